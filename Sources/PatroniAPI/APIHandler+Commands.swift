@@ -33,7 +33,7 @@ extension APIHandler {
         // The patch is merged again if another client has changed the configuration in the meantime. If the outcome of
         // a write is unknown, the next read shows whether it was applied.
         var refusal = ServerResponse.errorPage(409)
-        for _ in 0..<Self.writeAttempts {
+        for _ in 0..<Self.maximumDCSWriteAttempts {
             guard let stored = try await readCluster().configuration else { return .errorPage(503) }
             var values = stored.values
             let isNew = values.apply(patch: changes)
@@ -55,7 +55,7 @@ extension APIHandler {
     }
 
     /// The maximum number of attempts for a write that conflicts with other clients.
-    private static let writeAttempts = 5
+    private static let maximumDCSWriteAttempts = 5
 
     func putConfiguration(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         let values = try body(of: request)
@@ -71,7 +71,7 @@ extension APIHandler {
     }
 
     func reload(_ request: ServerRequest) -> ServerResponse {
-        backend.reload()
+        backend.reloadConfiguration()
         return .text(202, "reload scheduled")
     }
 
@@ -96,7 +96,7 @@ extension APIHandler {
     }
 
     func deleteSwitchover(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
-        for attempt in 0..<Self.writeAttempts {
+        for attempt in 0..<Self.maximumDCSWriteAttempts {
             guard let planned = try await readCluster().failover, planned.scheduledAt != nil else {
                 // If this is a retry, report success: an earlier attempt might have deleted the scheduled switchover
                 // even though the DCS response was lost.
@@ -111,20 +111,20 @@ extension APIHandler {
     }
 
     /// Starts a failover drill. The body must contain `"failover": true`, so that a stray request does not start one.
-    func drill(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
+    func startFailoverDrill(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         guard try body(of: request)["failover"] == true else { throw .errorPage(400) }
-        return await backend.simulateFailure().map { .text(503, $0) } ?? .text(202, "failover drill has begun")
+        return await backend.startFailoverDrill().map { .text(503, $0) } ?? .text(202, "failover drill has begun")
     }
 
     // MARK: PostgreSQL
 
     func restart(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         let body = try optionalBody(of: request)
-        if !body.isEmpty { log.debug("received restart request: \(body.text(.spaced))") }
+        if !body.isEmpty { log.debug("received restart request: \(body.text(.spaceAfterSeparators))") }
         if body["schedule"] != nil, await isPaused() {
             return .text(500, "Can't schedule restart in the paused state")
         }
-        do throws(Rejection) {
+        do throws(RequestRejection) {
             let restart = try RestartBody(body, now: time.wallTime)
             if let schedule = restart.schedule {
                 return await backend.scheduleRestart(restart.request, at: schedule)
@@ -151,7 +151,7 @@ extension APIHandler {
 
     func reinitialize(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         let body = try optionalBody(of: request)
-        if !body.isEmpty { log.debug("received reinitialize request: \(body.text(.spaced))") }
+        if !body.isEmpty { log.debug("received reinitialize request: \(body.text(.spaceAfterSeparators))") }
         let force = body["force"].flatMap(Tags.parseBoolean) ?? false
         let fromLeader = body["from_leader"].flatMap(Tags.parseBoolean) ?? false
         guard let refusal = await backend.reinitialize(force: force, fromLeader: fromLeader) else {
@@ -167,16 +167,16 @@ extension APIHandler {
         return .json(200, .object(await backend.checkUpgrade(question).json))
     }
 
-    func sigterm(_ request: ServerRequest) -> ServerResponse { .text(202, "shutdown scheduled") }
+    func handleSigtermRequest(_ request: ServerRequest) -> ServerResponse { .text(202, "shutdown scheduled") }
 
     // MARK: Requests between members
 
-    func citus(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
+    func handleCitusWorkerNotification(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         if let notice = CitusWorkerNotification(body: try body(of: request)) { await backend.handle(notice) }
         return .text(200, "OK")
     }
 
-    func heartbeat(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
+    func handleHeartbeatRequest(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         let body = try body(of: request)
         guard let name = body["name"]?.string else { return .errorPage(400) }
         if body["leaves"] == true {
@@ -185,15 +185,15 @@ extension APIHandler {
         }
         let version = body["sync_version"]?.string.map { KeyVersion($0) }
         return switch await backend.handleHeartbeat(from: MemberName(name), on: version) {
-        case .promised(let span):
-            .text(200, "Heard", headers: [(HeartbeatResponse.promiseHeader, String(span.inNanoseconds / 1_000_000))])
-        case .sealed: .text(409, HeartbeatResponse.sealedText)
-        case .refused: .text(409, "Another leader is known")
+        case .promisedNoTakeover(let span):
+            .text(200, "Heard", headers: [(HeartbeatResponse.promiseDurationHeaderName, String(span.inNanoseconds / 1_000_000))])
+        case .sealed: .text(409, HeartbeatResponse.sealedResponseBody)
+        case .refusedBecauseOfOtherLeader: .text(409, "Another leader is known")
         case .failed(let reason): .text(503, reason)
         }
     }
 
-    func failsafe(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
+    func handleFailsafeRequest(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         guard status.current.settings.isFailsafeModeEnabled else { return .errorPage(502) }
         guard let notice = FailsafeRequest(body: try body(of: request)) else { return .errorPage(400) }
         switch await backend.handleFailsafe(notice) {

@@ -9,8 +9,8 @@ import PatroniSupport
 extension APIHandler {
     /// Handles `GET /lost`. The parameters `?changes` and `?stream=ID` return row values, so they require
     /// authentication even if the rest of the API is open.
-    func lostPage(_ request: ServerRequest) async -> ServerResponse {
-        let (id, wantsChanges) = (request.queryValue("stream"), request.queryFlags.contains("changes"))
+    func lostTransactionsPage(_ request: ServerRequest) async -> ServerResponse {
+        let (id, wantsChanges) = (request.queryValue("stream"), request.valuelessQueryParameters.contains("changes"))
         if id != nil || wantsChanges, !authenticatesClients {
             return .text(403, "row values are shown only if restapi.authentication or restapi.verify_client is set")
         }
@@ -20,11 +20,11 @@ extension APIHandler {
             }
             var response = ServerResponse(
                 status: 200, contentType: "text/plain; charset=utf-8", headers: [("Cache-Control", "no-store")])
-            (response.stream, response.waitsForClient) = (LossDecoderProcess.stream(tail), true)
+            (response.stream, response.pausesStreamForSlowClient) = (LossDecoderProcess.stream(tail), true)
             return response
         }
         let lost =
-            wantsChanges ? await backend.lostChanges().map(\.json) : await backend.divergedWALRecords().map(\.json)
+            wantsChanges ? await backend.lostTransactions().map(\.json) : await backend.divergedWALRecords().map(\.json)
         return .json(
             200, ["member": .string(status.current.name.text), "lost": .array(lost.map(JSON.object)), "streams": true])
     }

@@ -41,12 +41,12 @@ extension APIHandler {
     func metrics(_ request: ServerRequest) async -> ServerResponse {
         let rendered = await renderedStatus(for: request)
         let isPrimary = ServerSummary(rendered.snapshot, now: time.now).role == .primary
-        let report = isPrimary ? await writes.recentReport(.readOnlyCheck) : nil
+        let report = isPrimary ? await writeProbeCache.recentReport(.readOnlyCheck) : nil
         let maintenance = await EtcdReport.readMetrics(scope: rendered.snapshot.scope)
         return .page(200, "text/plain", rendered.body(.metrics, at: time.now, writes: report) + maintenance)
     }
 
-    func why(_ request: ServerRequest) async -> ServerResponse {
+    func whyPage(_ request: ServerRequest) async -> ServerResponse {
         let etcd = await EtcdReport.read(scope: status.current.scope, by: status.current.name, time: time)
         let page = WhyPage(snapshot: status.current, log: await backend.flightLog(), now: time.wallTime, etcd: etcd)
         guard request.prefersPlainText else { return .json(200, .object(page.json)) }
@@ -54,13 +54,13 @@ extension APIHandler {
     }
 
     func probeWrites(_ request: ServerRequest) async -> ServerResponse {
-        guard let report = await writes.recentReport() else {
+        guard let report = await writeProbeCache.recentReport() else {
             return .json(503, ["writes": "not_primary", "at": .string(time.wallTime.iso8601())])
         }
         return .json(report.outcome == .written ? 200 : 503, .object(report.json))
     }
 
-    func heartbeatLeader(_ request: ServerRequest) async -> ServerResponse {
+    func reachableLeaderPage(_ request: ServerRequest) async -> ServerResponse {
         .json(200, ["hears": JSON(await backend.reachableLeader()?.text)])
     }
 
@@ -70,14 +70,14 @@ extension APIHandler {
             return .text(400, "say which one: /setting?name=work_mem")
         }
         if let found = await backend.explain(name) { return .json(200, .object(found.json)) }
-        let meant = SettingExplanation.nearest(to: name).map { "; is \($0) meant?" } ?? ""
+        let meant = SettingExplanation.mostSimilarKnownName(to: name).map { "; is \($0) meant?" } ?? ""
         return .text(404, "there is no setting \(name)\(meant)")
     }
 
     // MARK: Cluster status
 
     func showDashboard(_ request: ServerRequest) async -> ServerResponse {
-        request.path.hasSuffix("/events") ? .events(await dashboard.events()) : Dashboard.page
+        request.path.hasSuffix("/events") ? .eventStream(await dashboard.events()) : Dashboard.page
     }
 
     func clusterPage(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
@@ -86,11 +86,11 @@ extension APIHandler {
         return .json(200, .object(page.json(scope: status.current.scope)))
     }
 
-    func history(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
+    func timelineHistoryPage(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         .json(200, try await currentOrCachedCluster().history?.json ?? [])
     }
 
-    func configuration(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
+    func dynamicConfigurationPage(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         guard let stored = try await currentOrCachedCluster().configuration else { throw .errorPage(502) }
         return .json(200, .object(stored.values))
     }
@@ -112,7 +112,7 @@ extension APIHandler {
 extension ServerRequest {
     /// Whether the request has the `text` parameter or accepts plain text.
     fileprivate var prefersPlainText: Bool {
-        query.contains { $0.name == "text" } || queryFlags.contains("text")
+        query.contains { $0.name == "text" } || valuelessQueryParameters.contains("text")
             || header("accept")?.hasPrefix("text/plain") == true
     }
 }

@@ -15,7 +15,7 @@ final class APIHandler: RequestHandler {
     let backend: any APIBackend
     let time: any TimeSource
     let log: Logger
-    let writes: WriteProbeCache
+    let writeProbeCache: WriteProbeCache
     let dashboard: Dashboard
     private let liveStatus: LiveStatusCache
     private let access: Mutex<AccessControl>
@@ -28,12 +28,12 @@ final class APIHandler: RequestHandler {
         self.log = log
         self.time = time
         liveStatus = LiveStatusCache(status, backend, time: time)
-        writes = WriteProbeCache(backend, time: time)
-        dashboard = Dashboard(status, liveStatus, writes, backend, time: time)
+        writeProbeCache = WriteProbeCache(backend, time: time)
+        dashboard = Dashboard(status, liveStatus, writeProbeCache, backend, time: time)
         access = Mutex(AccessControl(settings, time: time))
     }
 
-    func use(_ settings: RestAPISettings) {
+    func updateAccessControl(_ settings: RestAPISettings) {
         let new = AccessControl(settings, time: time)
         access.withLock { $0 = new }
     }
@@ -45,10 +45,10 @@ final class APIHandler: RequestHandler {
         }
         guard route.access == .anybody, request.header(PeerIdentity.recipientHeader) == nil else { return nil }
         switch route.handler {
-        case .immediate(let response): return request.trimmed(response(self)(request))
-        case .status(let response):
+        case .immediate(let response): return request.omittingBodyIfStatusOnly(response(self)(request))
+        case .needsLiveStatus(let response):
             guard !request.isFromMember, let picture = liveStatus.cachedStatus(at: time.now) else { return nil }
-            return request.trimmed(response(self)(request, picture))
+            return request.omittingBodyIfStatusOnly(response(self)(request, picture))
         case .asynchronous: return nil
         }
     }
@@ -67,34 +67,34 @@ final class APIHandler: RequestHandler {
 
     private func route(_ request: ServerRequest) async -> ServerResponse {
         guard let route = Route.find(request.method, request.path) else { return .errorPage(501) }
-        do throws(APIError) { return request.trimmed(try await dispatch(route, request)) } catch {
+        do throws(APIError) { return request.omittingBodyIfStatusOnly(try await dispatch(route, request)) } catch {
             switch error {
-            case .errorPage(let status): return request.trimmed(.errorPage(status))
+            case .errorPage(let status): return request.omittingBodyIfStatusOnly(.errorPage(status))
             case .dcs(let failure):
                 // Patroni closes the connection without a response here (API-021). An error status is more useful to
                 // the client.
                 log.warning("REST API: \(request.method) \(request.path) failed: \(failure)")
-                return request.trimmed(.text(503, "the distributed configuration store can't be reached: \(failure)"))
+                return request.omittingBodyIfStatusOnly(.text(503, "the distributed configuration store can't be reached: \(failure)"))
             }
         }
     }
 
     private func dispatch(_ route: Route, _ request: ServerRequest) async throws(APIError) -> ServerResponse {
-        if let refusal = await refusal(request, route.access) { return refusal }
+        if let refusal = await accessDeniedResponse(request, route.access) { return refusal }
         switch route.handler {
         case .immediate(let response): return response(self)(request)
-        case .status(let response): return response(self)(request, await renderedStatus(for: request))
+        case .needsLiveStatus(let response): return response(self)(request, await renderedStatus(for: request))
         case .asynchronous(let response): return try await response(self)(request)
         }
     }
 
-    private func refusal(_ request: ServerRequest, _ requiredAccess: Route.Access) async -> ServerResponse? {
+    private func accessDeniedResponse(_ request: ServerRequest, _ requiredAccess: Route.Access) async -> ServerResponse? {
         if requiredAccess == .anybody { return nil }
         let access = access.withLock { $0 }
         let picture = status.current
-        return await access.refusal(
-            request, members: (picture.cluster?.members ?? []) + picture.otherGroupMembers,
-            countsMembers: requiredAccess == .operators)
+        return await access.accessDeniedResponse(
+            request, members: (picture.cluster?.members ?? []) + picture.otherCitusGroupMembers,
+            countsMembers: requiredAccess == .authorizedClients)
     }
 
     /// Returns this member's status, querying PostgreSQL if necessary. A leader health check waits only half a second
@@ -133,7 +133,7 @@ extension ServerRequest {
     fileprivate var isFromMember: Bool { header("user-agent")?.hasPrefix("Patroni/") == true }
 
     /// Reduces the response to its status if the request method requires no body.
-    fileprivate func trimmed(_ response: ServerResponse) -> ServerResponse {
+    fileprivate func omittingBodyIfStatusOnly(_ response: ServerResponse) -> ServerResponse {
         Route.isStatusOnly(method) ? .bareStatus(response.status) : response
     }
 }

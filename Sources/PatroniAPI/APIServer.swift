@@ -8,7 +8,7 @@ import PatroniPorts
 import PatroniSupport
 
 /// One member's REST API.
-package final class APIServer: StatusService {
+package final class APIServer: ReconfigurableRESTAPI {
     private let handler: APIHandler
     private let server: HTTPServer
     private let version: String
@@ -30,11 +30,11 @@ package final class APIServer: StatusService {
     package func apply(_ settings: RestAPISettings) async throws(ServerFailure) {
         var options = ServerOptions(listen: settings.listen, tls: settings.tls)
         options.backlog = settings.requestQueueSize
-        options.serverToken = serverToken(settings.serverTokens)
+        options.serverHeaderValue = serverHeaderValue(settings.serverTokens)
         options.extraHeaders = settings.extraHeaders + (settings.tls == nil ? [] : settings.extraHeadersTLS)
         try await server.apply(options)
         for problem in AccessControl.allowlistErrors(settings.allowlist) { log.error("\(problem)") }
-        handler.use(settings)
+        handler.updateAccessControl(settings)
     }
 
     package func reconfigure(_ settings: RestAPISettings) async -> String? {
@@ -49,7 +49,7 @@ package final class APIServer: StatusService {
     package func stop(by deadline: Moment) async { await server.stop(by: deadline) }
 
     /// The text of the `Server` header (API-008).
-    private func serverToken(_ setting: String) -> String {
+    private func serverHeaderValue(_ setting: String) -> String {
         switch setting.lowercased() {
         case "minimal": return "Patroni/\(version)"
         case "productonly": return "Patroni"

@@ -13,7 +13,7 @@ package struct AgentConfiguration: Sendable, Equatable {
     /// The namespace without slashes. The default is `service`.
     package var namespace = "service"
     package var restAPI: RestAPISettings
-    package var control = ControlSettings()
+    package var apiClient = APIClientSettings()
     package var postgres: PostgresSettings
     /// If nil, this member never bootstraps a cluster (CFG-122).
     package var bootstrap: BootstrapSettings?
@@ -23,14 +23,14 @@ package struct AgentConfiguration: Sendable, Equatable {
     package var unusedDCSSettings: [DCSSettings] = []
     package var log = LogSettings()
     package var flightRecord: FlightRecordSettings
-    package var fencer = FencerMode.automatic
+    package var fencerMode = FencerMode.automatic
     package var watchdog = WatchdogSettings()
     package var tags = Tags()
     package var notifications = NotificationSettings()
 
     /// The Citus settings, or nil if this is not a Citus cluster.
     package var citus: CitusSettings? { postgres.citus }
-    package var cluster: ClusterID { ClusterID(namespace: namespace, scope: scope, group: citus?.group) }
+    package var clusterID: ClusterID { ClusterID(namespace: namespace, scope: scope, citusGroup: citus?.group) }
 
     package init(
         scope: String, name: MemberName, restAPI: RestAPISettings, postgres: PostgresSettings, dcs: DCSSettings
@@ -40,7 +40,7 @@ package struct AgentConfiguration: Sendable, Equatable {
         self.restAPI = restAPI
         self.postgres = postgres
         self.dcs = dcs
-        flightRecord = FlightRecordSettings(path: postgres.dataDirectory.appendingSuffix(FlightRecordSettings.suffix))
+        flightRecord = FlightRecordSettings(path: postgres.dataDirectory.appendingSuffix(FlightRecordSettings.fileNameSuffix))
     }
 }
 
@@ -59,9 +59,9 @@ package struct FlightRecordSettings: Sendable, Equatable {
     /// file is next to the data directory, so that reinitializing the member does not delete it.
     package var path: FilePath
     /// The size limit in bytes. One rotated file is kept in addition.
-    package var size = 10_000_000
+    package var maximumFileSize = 10_000_000
 
-    static let suffix = ".flight.jsonl"
+    static let fileNameSuffix = ".flight.jsonl"
 
 }
 
@@ -88,7 +88,7 @@ package struct RestAPISettings: Sendable, Equatable {
     }
 
     /// Whether the API has no access control, so that any client that reaches the port can change anything.
-    package var isOpenToAll: Bool {
+    package var hasNoAccessControl: Bool {
         let asksForCertificates = tls.map { $0.verifyClient != .none } ?? false
         return credentials == nil && allowlist.isEmpty && !allowlistIncludesMembers && !asksForCertificates
     }
@@ -131,7 +131,7 @@ package struct TLSIdentity: Sendable, Equatable {
 }
 
 /// A certificate and its key in PEM format.
-package struct TLSIdentityText: Sendable, Equatable {
+package struct InlineTLSIdentity: Sendable, Equatable {
     package var certificate: [UInt8]
     package var key: [UInt8]
 
@@ -160,7 +160,7 @@ package struct ClientTLSSettings: Sendable, Equatable {
     /// An inline CA bundle, from a kubeconfig's `certificate-authority-data`. It takes precedence over the file.
     package var caData: [UInt8]?
     /// An inline client certificate and key in PEM format.
-    package var identityText: TLSIdentityText?
+    package var inlineIdentity: InlineTLSIdentity?
     /// If false, any server certificate is accepted (`ctl.insecure`, CFG-083; API-205).
     package var verifiesServer = true
     package var verifiesHostname = true
@@ -170,10 +170,10 @@ package struct ClientTLSSettings: Sendable, Equatable {
 
 /// The `ctl` section: the credentials and TLS settings for calling the members' REST APIs (CFG-082 to CFG-085). As in
 /// Patroni, some missing values are taken from the `restapi` section.
-package struct ControlSettings: Sendable, Equatable {
+package struct APIClientSettings: Sendable, Equatable {
     package var credentials: Credentials?
     package var tls = ClientTLSSettings()
-    package var isInsecure = false
+    package var relaxesCertificateChecks = false
 
     package init() {}
 }
@@ -205,10 +205,10 @@ package struct PostgresSettings: Sendable, Equatable {
     package var parameters: JSONObject = [:]
     /// The validated PostgreSQL parameters that the agent controls and takes only from the dynamic configuration, such
     /// as max_connections (CFG-234 to CFG-248). listen_addresses, port and cluster_name are not included.
-    package var controlledParameters: JSONObject = [:]
+    package var agentControlledParameters: JSONObject = [:]
     /// The lines of pg_hba.conf, or nil to leave the file unchanged.
-    package var hba: [String]?
-    package var ident: [String]?
+    package var hbaLines: [String]?
+    package var identLines: [String]?
     package var customConfigurationFile: FilePath?
     package var recoveryConfiguration: JSONObject = [:]
     package var usesUnixSocket = false
@@ -217,12 +217,12 @@ package struct PostgresSettings: Sendable, Equatable {
     package var startTimeout: Duration = .seconds(60)
     package var callbacks: [String: String] = [:]
     /// Ways to create a replica, tried in this order.
-    package var replicaMethods: [String] = ["basebackup"]
+    package var replicaCreationMethods: [String] = ["basebackup"]
     /// The subsections of `postgresql` that define replica creation methods, by name. Each holds a method's `command`
     /// and options. The `basebackup` subsection holds the options for pg_basebackup.
-    package var methods: [String: JSON] = [:]
-    package var prePromote: String?
-    package var beforeStop: String?
+    package var replicaMethodSections: [String: JSON] = [:]
+    package var prePromoteCommand: String?
+    package var beforeStopCommand: String?
     /// The Citus settings, which affect some PostgreSQL parameters.
     package var citus: CitusSettings?
     package var lostWAL = LostWALSettings()
@@ -245,8 +245,8 @@ package struct LostWALSettings: Sendable, Equatable {
     /// If nil, the WAL is kept next to the data directory.
     package var directory: FilePath?
     /// The total size limit for the saved WAL, in bytes. If 0, no WAL files are kept, only a summary of their contents.
-    package var size = 1 << 30
-    package var days = 30
+    package var maximumTotalSize = 1 << 30
+    package var retentionDays = 30
 
     package init() {}
 }
@@ -257,7 +257,7 @@ package struct PostgresUser: Sendable, Equatable {
     package var username = ""
     package var password: String?
     /// Connection options such as sslmode and sslcert, under their libpq names.
-    package var options: [String: String] = [:]
+    package var connectionOptions: [String: String] = [:]
 
     package init() {}
 }
@@ -265,20 +265,20 @@ package struct PostgresUser: Sendable, Equatable {
 /// `bootstrap` (CFG-122 to CFG-132).
 package struct BootstrapSettings: Sendable, Equatable {
     /// The initial dynamic configuration.
-    package var dcs: JSONObject = [:]
+    package var initialDynamicConfiguration: JSONObject = [:]
     /// `initdb` or the name of a section in ``methods``.
     package var method = "initdb"
-    package var isCustom: Bool { method != "initdb" }
-    package var initdb: [ToolOption] = []
-    package var methods: [String: JSON] = [:]
-    package var hba: [String] = []
-    package var postBootstrap: String?
+    package var usesCustomMethod: Bool { method != "initdb" }
+    package var initdbOptions: [CommandLineToolOption] = []
+    package var customMethodSections: [String: JSON] = [:]
+    package var hbaLines: [String] = []
+    package var postBootstrapCommand: String?
 
     package init() {}
 }
 
 /// `--name` or `--name=value` for initdb and pg_basebackup (CFG-047).
-package struct ToolOption: Sendable, Hashable {
+package struct CommandLineToolOption: Sendable, Hashable {
     package var name: String
     package var value: String?
 
@@ -301,7 +301,7 @@ package enum DCSSettings: Sendable, Equatable {
     case zookeeper(ZooKeeperSettings)
 
     /// The name of the configuration section.
-    package var section: String {
+    package var sectionName: String {
         switch self {
         case .consul: "consul"
         case .etcd: "etcd"
@@ -320,7 +320,7 @@ package struct Etcd3Settings: Sendable, Equatable {
     package var tls = ClientTLSSettings()
     package var credentials: Credentials?
     /// The DNS domain for discovering more servers, which are tried before `endpoints`.
-    package var discovery: ServiceDomain?
+    package var srvDiscoveryDomain: SRVDiscoveryDomain?
     /// If true, the client uses only the configured `endpoints` and never replaces them with etcd's member list. Set by
     /// `use_proxies` or `proxy`.
     package var usesOnlyConfiguredEndpoints = false
@@ -329,7 +329,7 @@ package struct Etcd3Settings: Sendable, Equatable {
 }
 
 /// The domain whose SRV records list the servers.
-package struct ServiceDomain: Sendable, Equatable {
+package struct SRVDiscoveryDomain: Sendable, Equatable {
     package var name: String
     /// Distinguishes etcd clusters that share a DNS domain. It is the SUFFIX in the SRV record name
     /// `_etcd-client-SUFFIX._tcp`.
@@ -346,7 +346,7 @@ package struct EmbeddedStoreSettings: Sendable, Equatable {
 /// `log` (CFG-053 to CFG-065).
 package struct LogSettings: Sendable, Equatable {
     package var options = LogOptions()
-    package var deduplicatesHeartbeats = false
+    package var deduplicatesHACycleLogLines = false
 
     package init() { options.level = "INFO" }
 }

@@ -20,7 +20,7 @@ package struct CitusSettings: Sendable, Hashable {
 extension CitusSettings {
     /// Fails unless both the group and the database are set (CFG-024).
     init?(_ reader: SettingsReader) {
-        guard let group = reader.integer("citus.group"), let database = reader.nonEmpty("citus.database") else {
+        guard let group = reader.integer("citus.group"), let database = reader.nonEmptyText("citus.database") else {
             return nil
         }
         self.init(group: group, database: database)

@@ -20,7 +20,7 @@ package struct ConsulSettings: Sendable, Equatable {
     package var consistency = Consistency.default
     /// The Consul health checks whose failure invalidates the session. If empty, the session ends only when its TTL
     /// expires.
-    package var checks: [String] = []
+    package var sessionHealthChecks: [String] = []
     package var registersService = false
     package var serviceTags: [String] = []
     package var serviceCheckInterval = "5s"
@@ -33,26 +33,26 @@ extension ConsulSettings {
     init(_ reader: SettingsReader) throws(ConfigurationError) {
         self.init(endpoint: Endpoint(host: "127.0.0.1", port: reader.integer("consul.port") ?? 8500))
         usesTLS = reader.text("consul.scheme")?.lowercased() == "https"
-        if let text = reader.nonEmpty("consul.url") {
+        if let text = reader.nonEmptyText("consul.url") {
             try read(url: text)
-        } else if let text = reader.nonEmpty("consul.host") {
-            guard let split = Address.split(text, defaultPort: endpoint.port), !split.host.isEmpty else {
+        } else if let text = reader.nonEmptyText("consul.host") {
+            guard let split = HostPortParser.split(text, defaultPort: endpoint.port), !split.host.isEmpty else {
                 throw ConfigurationError("consul.host: '\(text)' is not allowed, expected host or host:port")
             }
             endpoint = Endpoint(host: split.host, port: split.port)
         }
-        token = reader.nonEmpty("consul.token")
-        datacenter = reader.nonEmpty("consul.dc")
+        token = reader.nonEmptyText("consul.token")
+        datacenter = reader.nonEmptyText("consul.dc")
         consistency = reader.text("consul.consistency").flatMap { Consistency(rawValue: $0.lowercased()) } ?? .default
-        checks = reader.list("consul.checks") ?? []
+        sessionHealthChecks = reader.list("consul.checks") ?? []
         tls.caFile = reader.path("consul.cacert")
         // A configured CA implies verification of the server certificate (CFG-149).
         tls.verifiesServer = reader.flag("consul.verify") || tls.caFile != nil
-        tls.identity = reader.identity("consul.cert", key: "consul.key")
+        tls.identity = reader.tlsIdentity("consul.cert", key: "consul.key")
         registersService = reader.flag("consul.register_service")
         serviceTags = reader.list("consul.service_tags") ?? []
-        serviceCheckInterval = reader.nonEmpty("consul.service_check_interval") ?? serviceCheckInterval
-        serviceCheckServerName = reader.nonEmpty("consul.service_check_tls_server_name")
+        serviceCheckInterval = reader.nonEmptyText("consul.service_check_interval") ?? serviceCheckInterval
+        serviceCheckServerName = reader.nonEmptyText("consul.service_check_tls_server_name")
     }
 
     private mutating func read(url text: String) throws(ConfigurationError) {
@@ -63,7 +63,7 @@ extension ConsulSettings {
         }
         if let slash = rest.firstIndex(of: "/") { rest = rest[..<slash] }
         guard rest.startIndex != text.startIndex,
-            let split = Address.split(String(rest), defaultPort: endpoint.port), !split.host.isEmpty
+            let split = HostPortParser.split(String(rest), defaultPort: endpoint.port), !split.host.isEmpty
         else { throw ConfigurationError("consul.url: '\(text)' is not allowed, expected http(s)://host[:port]") }
         endpoint = Endpoint(host: split.host, port: split.port)
     }

@@ -13,7 +13,7 @@ package struct KubernetesSettings: Sendable, Equatable {
     }
 
     /// The type of Kubernetes object that stores the leader lock. `auto` means a ConfigMap or an Endpoints object.
-    package enum LeaderObject: String, Sendable, Equatable { case auto, lease }
+    package enum LeaderLockObjectType: String, Sendable, Equatable { case configMapOrEndpoints = "auto", lease }
     /// The type of Kubernetes object that stored the leader lock before a migration to a Lease (`migrate_lock_from`).
     /// During the migration, the leader holds the lock in both objects.
     package enum LegacyLockObject: String, Sendable, Equatable { case configmaps, endpoints }
@@ -22,7 +22,7 @@ package struct KubernetesSettings: Sendable, Equatable {
     package var labels: [KubernetesLabel]
     /// If nil, the pod's own namespace is used.
     package var namespace: String?
-    package var context = "kind-kind"
+    package var kubeconfigContext = "kind-kind"
     package var scopeLabel = "cluster-name"
     package var roleLabel = "role"
     package var leaderLabelValue = "primary"
@@ -31,7 +31,7 @@ package struct KubernetesSettings: Sendable, Equatable {
     package var temporaryRoleLabel: String?
     package var bootstrapLabels: [KubernetesLabel] = []
     package var usesEndpoints = false
-    package var leaderObject = LeaderObject.auto
+    package var leaderLockObjectType = LeaderLockObjectType.configMapOrEndpoints
     package var legacyLockObject: LegacyLockObject?
     /// If nil, the address in the pod object is used.
     package var podIP: String?
@@ -65,9 +65,9 @@ extension KubernetesSettings {
             throw ConfigurationError(
                 "kubernetes.labels is not defined: labels that this cluster's pods have and other pods have not")
         }
-        func text(_ name: String) -> String? { reader.nonEmpty("kubernetes.\(name)") }
+        func text(_ name: String) -> String? { reader.nonEmptyText("kubernetes.\(name)") }
         namespace = text("namespace")
-        context = text("context") ?? context
+        kubeconfigContext = text("context") ?? kubeconfigContext
         scopeLabel = text("scope_label") ?? scopeLabel
         roleLabel = text("role_label") ?? roleLabel
         leaderLabelValue = text("leader_label_value") ?? leaderLabelValue
@@ -76,7 +76,7 @@ extension KubernetesSettings {
         temporaryRoleLabel = text("tmp_role_label")
         bootstrapLabels = labels("kubernetes.bootstrap_labels")
         usesEndpoints = reader.flag("kubernetes.use_endpoints")
-        leaderObject = text("leader_object").flatMap { LeaderObject(rawValue: $0.lowercased()) } ?? .auto
+        leaderLockObjectType = text("leader_object").flatMap { LeaderLockObjectType(rawValue: $0.lowercased()) } ?? .configMapOrEndpoints
         legacyLockObject = text("migrate_lock_from").flatMap { LegacyLockObject(rawValue: $0.lowercased()) }
         podIP = text("pod_ip")
         bypassesAPIService = reader.flag("kubernetes.bypass_api_service")
@@ -96,7 +96,7 @@ extension KubernetesSettings {
         guard let list = value.array else { throw ConfigurationError(message) }
         var ports: [Port] = []
         for item in list {
-            guard let table = item.object, let number = SettingNumber.integer(table["port"] ?? 5432),
+            guard let table = item.object, let number = SettingNumberParser.integer(table["port"] ?? 5432),
                 (1...65535).contains(number)
             else { throw ConfigurationError(message) }
             func text(_ key: String) -> String? {

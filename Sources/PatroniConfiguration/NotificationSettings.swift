@@ -14,6 +14,6 @@ package struct NotificationSettings: Sendable, Equatable {
     }
 
     init(_ reader: SettingsReader) {
-        self.init(url: reader.nonEmpty("notifications.url"), command: reader.nonEmpty("notifications.command"))
+        self.init(url: reader.nonEmptyText("notifications.url"), command: reader.nonEmptyText("notifications.command"))
     }
 }

@@ -18,10 +18,10 @@ package enum ParameterUnit: String, Sendable, CaseIterable {
     package static let time: [ParameterUnit] = [.days, .hours, .minutes, .seconds, .milliseconds, .microseconds]
 
     /// All units of the same kind, largest first.
-    package var family: [ParameterUnit] { Self.memory.contains(self) ? Self.memory : Self.time }
+    package var unitsOfSameKind: [ParameterUnit] { Self.memory.contains(self) ? Self.memory : Self.time }
 
     /// The size of the unit in bytes or microseconds.
-    package var size: Double {
+    package var sizeInBytesOrMicroseconds: Double {
         switch self {
         case .bytes, .microseconds: 1
         case .kilobytes: 1024
@@ -37,6 +37,6 @@ package enum ParameterUnit: String, Sendable, CaseIterable {
     }
 
     package var nextSmaller: ParameterUnit? {
-        family.firstIndex(of: self).flatMap { $0 + 1 < family.count ? family[$0 + 1] : nil }
+        unitsOfSameKind.firstIndex(of: self).flatMap { $0 + 1 < unitsOfSameKind.count ? unitsOfSameKind[$0 + 1] : nil }
     }
 }

@@ -19,7 +19,7 @@ package struct ZooKeeperSettings: Sendable, Equatable {
         package var scheme: String
         package var name: String
 
-        package static let everybody = ACLEntry(permissions: 31, scheme: "world", name: "anyone")
+        package static let fullAccessForAnyone = ACLEntry(permissions: 31, scheme: "world", name: "anyone")
 
     }
 
@@ -31,10 +31,10 @@ package struct ZooKeeperSettings: Sendable, Equatable {
 
     package var servers: Servers
     /// The prefix of all paths. It is empty or starts with a slash.
-    package var root = ""
+    package var chrootPath = ""
     package var usesTLS = false
     package var tls = ClientTLSSettings()
-    package var aclEntries = [ACLEntry.everybody]
+    package var aclEntries = [ACLEntry.fullAccessForAnyone]
     package var authData: [AuthData] = []
 
     package init(servers: Servers) { self.servers = servers }
@@ -61,12 +61,12 @@ extension ZooKeeperSettings {
         } else {
             let (endpoints, root) = try Self.endpoints(reader.list("zookeeper.hosts") ?? [])
             self.init(servers: .listed(endpoints))
-            self.root = root
+            self.chrootPath = root
         }
         usesTLS = reader.flag("\(section).use_ssl")
         tls = Self.tls(reader, section)
-        let table = reader.table("\(section).set_acls")
-        if !table.pairs.isEmpty { aclEntries = try table.pairs.map(Self.grant) }
+        let table = reader.mapping("\(section).set_acls")
+        if !table.pairs.isEmpty { aclEntries = try table.pairs.map(Self.parseACLEntry) }
         authData = reader.stringPairs(in: "\(section).auth_data").map { AuthData(scheme: $0.name, secret: $0.value) }
     }
 
@@ -77,7 +77,7 @@ extension ZooKeeperSettings {
         let root = text.dropFirst(addresses.count).split(separator: "/").joined(separator: "/")
         var endpoints: [Endpoint] = []
         for address in addresses.split(separator: ",") {
-            guard let split = Address.split(String(address), defaultPort: 2181), !split.host.isEmpty,
+            guard let split = HostPortParser.split(String(address), defaultPort: 2181), !split.host.isEmpty,
                 !split.host.contains(" ")
             else {
                 throw ConfigurationError(
@@ -96,7 +96,7 @@ extension ZooKeeperSettings {
         tls.verifiesServer = reader.flag("\(section).verify")
         // Patroni verifies the certificate's issuer but not its host name.
         tls.verifiesHostname = false
-        tls.identity = reader.identity(
+        tls.identity = reader.tlsIdentity(
             "\(section).cert", key: "\(section).key", password: "\(section).key_password")
         return tls
     }
@@ -104,13 +104,13 @@ extension ZooKeeperSettings {
     private static let permissionBits: [String: Int32] = [
         "READ": 1, "WRITE": 2, "CREATE": 4, "DELETE": 8, "ADMIN": 16, "ALL": 31,
     ]
-    private static let schemes = ["x509", "digest", "sasl", "ip", "world", "auth"]
+    private static let aclSchemes = ["x509", "digest", "sasl", "ip", "world", "auth"]
 
     /// Parses an ACL entry. `CN=pg1: [ALL]` grants permissions to a certificate's subject, and `digest:user:hash:
     /// [READ]` to a client that authenticates with that digest.
-    private static func grant(_ pair: (key: String, value: JSON)) throws(ConfigurationError) -> ACLEntry {
+    private static func parseACLEntry(_ pair: (key: String, value: JSON)) throws(ConfigurationError) -> ACLEntry {
         var rights: Int32 = 0
-        for word in Setting.strings(pair.value) ?? [] {
+        for word in Setting.stringList(from: pair.value) ?? [] {
             guard let right = Self.permissionBits[word.uppercased()] else {
                 throw ConfigurationError(
                     "set_acls: '\(word)' is no right on ZooKeeper, expected CREATE, READ, WRITE, DELETE, ADMIN or ALL")
@@ -118,7 +118,7 @@ extension ZooKeeperSettings {
             rights |= right
         }
         let parts = pair.key.split(separator: ":", maxSplits: 1)
-        if parts.count == 2, schemes.contains(String(parts[0])) {
+        if parts.count == 2, aclSchemes.contains(String(parts[0])) {
             return ACLEntry(permissions: rights, scheme: String(parts[0]), name: String(parts[1]))
         }
         return ACLEntry(permissions: rights, scheme: "x509", name: pair.key)

@@ -11,7 +11,7 @@ import SystemPackage
 package enum ControlProgram {
     /// Whether the binary was invoked as `patronictl`, optionally with a version suffix. Packages install `patronictl`
     /// as a link to `patroni`, because the two programs share most of their code.
-    package static func isInvoked(as path: String?) -> Bool {
+    package static func isPatronictl(executablePath path: String?) -> Bool {
         FilePath(path ?? "").fileName.hasPrefix("patronictl")
     }
 
@@ -41,10 +41,10 @@ package enum ControlProgram {
         let command: any ControlCommand
         switch parse(arguments, terminal) {
         case .command(let parsed): command = parsed
-        case .done(let code): return code
+        case .exitWithCode(let code): return code
         }
-        if let answer = command.standaloneOutput {
-            terminal.echo(answer)
+        if let answer = command.outputWithoutDCS {
+            terminal.printLine(answer)
             return 0
         }
         if bootstrapsLog { LogSystem.bootstrap(logOptions(environment)) }
@@ -59,35 +59,35 @@ package enum ControlProgram {
         } catch {
             if bootstrapsLog { LogSystem.flush(within: .seconds(1)) }
             if let message = error.message { terminal.printError(message) }
-            return error.exitCode(failure: command.failureCode)
+            return error.exitCode(failure: command.failureExitCode)
         }
     }
 
-    private enum Parsed {
+    private enum CommandLineParseResult {
         case command(any ControlCommand)
-        case done(Int32)
+        case exitWithCode(Int32)
     }
 
-    private static func parse(_ arguments: [String], _ terminal: any Terminal) -> Parsed {
+    private static func parse(_ arguments: [String], _ terminal: any Terminal) -> CommandLineParseResult {
         do {
-            let parsed = try Patronictl.parseAsRoot(ShortOptions.separated(arguments))
+            let parsed = try Patronictl.parseAsRoot(ShortOptionSplitter.splitArguments(arguments))
             if let command = parsed as? any ControlCommand { return .command(command) }
             // No command was given, or `--help` was requested.
             var other = parsed
             if parsed is Patronictl {
                 terminal.printError(Patronictl.helpMessage())
-                return .done(2)
+                return .exitWithCode(2)
             }
             try other.run()
-            return .done(0)
+            return .exitWithCode(0)
         } catch {
             let text = Patronictl.fullMessage(for: error)
             guard Patronictl.exitCode(for: error) == .success else {
                 terminal.printError(text)
-                return .done(2)
+                return .exitWithCode(2)
             }
-            terminal.echo(text)
-            return .done(0)
+            terminal.printLine(text)
+            return .exitWithCode(0)
         }
     }
 
@@ -104,9 +104,9 @@ package enum ControlProgram {
 
     private static func configuration(
         _ options: Patronictl, _ environment: [String: String], _ systemDirectory: FilePath, _ logger: Logger
-    ) throws(ControlError) -> ControlConfiguration {
+    ) throws(ControlError) -> PatronictlConfiguration {
         let named = options.configFile ?? environment["PATRONICTL_CONFIG_FILE"]
-        let path = named ?? defaultFile(environment).string
+        let path = named ?? defaultConfigurationFile(environment).string
         if access(path, R_OK) != 0, named != nil {
             throw .failed(
                 "Provided config file \(path) not existing or no read rights."
@@ -122,9 +122,9 @@ package enum ControlProgram {
         }
         for warning in local.warnings { logger.warning("\(warning)") }
         var tree = local.values
-        if let url { tree = try DCSAddress.apply(url, to: tree) }
+        if let url { tree = try DCSURLOption.apply(url, to: tree) }
         do throws(ConfigurationError) {
-            return try ControlConfiguration(local: tree, insecure: options.insecure)
+            return try PatronictlConfiguration(local: tree, insecure: options.insecure)
         } catch { throw .failed(error.description) }
     }
 
@@ -147,7 +147,7 @@ package enum ControlProgram {
         return !names.isEmpty
     }
 
-    private static func defaultFile(_ environment: [String: String]) -> FilePath {
+    private static func defaultConfigurationFile(_ environment: [String: String]) -> FilePath {
         // An empty variable names the root directory.
         let directory = environment["XDG_CONFIG_HOME"] ?? (environment["HOME"] ?? "~") + "/.config"
         return FilePath(directory.isEmpty ? "/" : directory).appending("patroni/patronictl.yaml")

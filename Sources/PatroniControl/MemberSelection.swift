@@ -5,11 +5,11 @@ import PatroniSupport
 
 extension ClusterView {
     /// Returns the members of all groups in the view that have this role within their group, in DCS order.
-    func members(_ role: RoleChoice) -> [Member] { groups.flatMap { $0.cluster.members(role) } }
+    func members(_ role: MemberRoleFilter) -> [Member] { groups.flatMap { $0.cluster.members(role) } }
 }
 
 extension Cluster {
-    fileprivate func members(_ role: RoleChoice) -> [Member] {
+    fileprivate func members(_ role: MemberRoleFilter) -> [Member] {
         switch role {
         case .any: return members
         case .replica, .standby: return members.filter { $0.name != leaderName }
@@ -22,16 +22,16 @@ extension Cluster {
 
 /// A command's criteria for selecting members.
 struct MemberSelection {
-    let action: String
-    var role = RoleChoice.any
+    let commandVerb: String
+    var role = MemberRoleFilter.any
     /// The role as messages show it: Patroni quotes it when it came from the command line (CTL-122).
     var roleText: String
-    var isForced: Bool
+    var skipsPrompts: Bool
 
-    init(_ action: String, role: RoleChoice, isForced: Bool) {
-        self.action = action
+    init(_ commandVerb: String, role: MemberRoleFilter, skipsPrompts: Bool) {
+        self.commandVerb = commandVerb
         self.role = role
-        self.isForced = isForced
+        self.skipsPrompts = skipsPrompts
         roleText = "'\(role.rawValue)'"
     }
 
@@ -47,12 +47,12 @@ struct MemberSelection {
         if !names.isEmpty {
             desired = names.filter { name in members.contains { $0.name.text == name } }
             if desired.isEmpty { throw .failed("No \(roleText) among provided members") }
-        } else if action != "reinitialize" {
+        } else if commandVerb != "reinitialize" {
             return members
-        } else if !isForced {
+        } else if !skipsPrompts {
             let all = members.map(\.name.text).joined(separator: ", ")
             desired = [
-                try await session.terminal.prompt("Which member do you want to \(action) [\(all)]?", default: "")
+                try await session.terminal.prompt("Which member do you want to \(commandVerb) [\(all)]?", default: "")
             ]
         }
         for name in desired where !members.contains(where: { $0.name.text == name }) {
@@ -65,17 +65,17 @@ struct MemberSelection {
     func confirm(
         _ members: [Member], at schedule: ScheduledTime? = nil, pendingOnly: Bool = false, _ session: ControlSession
     ) async throws(ControlError) {
-        if isForced { return }
+        if skipsPrompts { return }
         let names = members.map(\.name.text).joined(separator: ", ")
         guard let schedule else {
-            let question = "Are you sure you want to \(action) members \(names)?"
-            return try await session.terminal.requireConfirmation(question, else: "Aborted \(action)")
+            let question = "Are you sure you want to \(commandVerb) members \(names)?"
+            return try await session.terminal.requireConfirmation(question, else: "Aborted \(commandVerb)")
         }
         let question =
             pendingOnly
             ? "The nodes needing a restart will be identified at the scheduled time, and might be different from the"
                 + " ones showing pending restart right now. Is this fine?"
-            : "Are you sure you want to schedule \(action) of members \(names) at \(schedule.displayText)?"
-        try await session.terminal.requireConfirmation(question, else: "Aborted scheduled \(action)")
+            : "Are you sure you want to schedule \(commandVerb) of members \(names) at \(schedule.displayText)?"
+        try await session.terminal.requireConfirmation(question, else: "Aborted scheduled \(commandVerb)")
     }
 }

@@ -32,19 +32,19 @@ struct Patronictl: ParsableCommand {
 protocol ControlCommand: ParsableCommand {
     var patronictl: Patronictl { get }
     /// The exit code when the command fails (CTL-012).
-    var failureCode: Int32 { get }
+    var failureExitCode: Int32 { get }
     /// The command's complete output if it needs neither a configuration nor a DCS.
-    var standaloneOutput: String? { get }
+    var outputWithoutDCS: String? { get }
     func execute(_ session: ControlSession) async throws(ControlError)
 }
 
 extension ControlCommand {
-    var failureCode: Int32 { 1 }
-    var standaloneOutput: String? { nil }
+    var failureExitCode: Int32 { 1 }
+    var outputWithoutDCS: String? { nil }
 }
 
 /// The role by which a command selects members (CTL-017, CTL-018).
-enum RoleChoice: String, CaseIterable, ExpressibleByArgument, Sendable {
+enum MemberRoleFilter: String, CaseIterable, ExpressibleByArgument, Sendable {
     case leader
     case primary
     case standbyLeader = "standby-leader"
@@ -82,7 +82,7 @@ struct WatchOptions: ParsableArguments {
     }
 
     /// The refresh interval in seconds, or nil to read only once.
-    var seconds: Double? {
+    var refreshIntervalSeconds: Double? {
         if let interval, interval > 0 { return interval }
         return everyTwoSeconds ? 2 : nil
     }

@@ -12,7 +12,7 @@ import PatroniSupport
 extension Etcd3Settings {
     /// Returns the settings with two implicit rules applied. Without a CA file, etcd servers are not verified
     /// (DCS-084). patronictl uses only the configured servers, because it reads once and exits.
-    fileprivate func effective(isControl: Bool = false) -> Etcd3Settings {
+    fileprivate func withImplicitRulesApplied(isControl: Bool = false) -> Etcd3Settings {
         var settings = self
         if isControl { settings.usesOnlyConfiguredEndpoints = true }
         if tls.caFile == nil { settings.tls.verifiesServer = false }
@@ -31,50 +31,50 @@ package enum DCSFactory {
         configuration: AgentConfiguration, isControl: Bool, time: any TimeSource = SystemTime(), logger: Logger,
         environment: [String: String] = ProcessEnvironment.read()
     ) throws(DCSError) -> any DCSClient {
-        try open(
-            configuration, configuration.cluster, isControl: isControl, time: time, logger: logger,
+        try makeClient(
+            configuration, configuration.clusterID, isControl: isControl, time: time, logger: logger,
             environment: environment)
     }
 
     /// Creates a client for all groups of the Citus cluster that `configuration` belongs to.
-    package static func groups(
+    package static func makeCitusGroupReader(
         configuration: AgentConfiguration, time: any TimeSource = SystemTime(), logger: Logger,
         environment: [String: String] = ProcessEnvironment.read()
     ) throws(DCSError) -> any CitusGroupReader {
-        var whole = configuration.cluster
-        whole.group = nil
-        return try open(
+        var whole = configuration.clusterID
+        whole.citusGroup = nil
+        return try makeClient(
             configuration, whole, isControl: true, time: time, logger: logger, environment: environment)
     }
 
-    private static func open(
+    private static func makeClient(
         _ configuration: AgentConfiguration, _ cluster: ClusterID, isControl: Bool, time: any TimeSource,
         logger: Logger, environment: [String: String]
     ) throws(DCSError) -> any DCSClient & CitusGroupReader {
         let path = ClusterPath(cluster)
         // A member-specific number, so that members do not all start with the same server.
         let seed = configuration.name.text.utf8.reduce(0) { $0 &* 31 &+ Int($1) }
-        func leased(_ server: () throws(HTTPFailure) -> any KeyServer) throws(DCSError) -> PathDCS {
+        func leased(_ server: () throws(HTTPFailure) -> any KeyServer) throws(DCSError) -> PathBasedDCSClient {
             do throws(HTTPFailure) {
-                let keys = LeasedKeys(
+                let keys = SessionKeyBackend(
                     try server(), timings: DCSTimings(), isControlClient: isControl, time: time, logger: logger)
-                return PathDCS(keys, member: configuration.name)
+                return PathBasedDCSClient(keys, member: configuration.name)
             } catch {
-                throw DCSError(.denied, "\(configuration.dcs.section): \(error)")
+                throw DCSError(.denied, "\(configuration.dcs.sectionName): \(error)")
             }
         }
         switch configuration.dcs {
         case .embedded(let settings):
             let backend = EmbeddedBackend(
-                path: settings.path, cluster: path, owner: configuration.name.text, isControlClient: isControl,
+                path: settings.path, clusterPath: path, sessionOwnerID: configuration.name.text, isControlClient: isControl,
                 time: time,
                 logger: logger)
-            return PathDCS(backend, member: configuration.name)
+            return PathBasedDCSClient(backend, member: configuration.name)
         case .kubernetes(let settings):
-            let access = try KubernetesAccess.find(settings, environment: environment)
+            let access = try KubernetesConnectionSettings.find(settings, environment: environment)
             let gateway = try KubernetesGateway(
                 access: access, bypasses: settings.bypassesAPIService && !isControl,
-                retriableStatuses: settings.retriableStatuses, seed: seed, time: time, logger: logger)
+                retriableStatuses: settings.retriableStatuses, serverSelectionSeed: seed, time: time, logger: logger)
             return KubernetesDCS(
                 gateway: gateway, settings: settings, cluster: cluster,
                 namespace: access.namespace(settings), member: configuration.name, isControlClient: isControl,
@@ -89,18 +89,18 @@ package enum DCSFactory {
         case .zookeeper(let settings):
             return try leased { () throws(HTTPFailure) in
                 let gateway = try ZooKeeperGateway(settings, seed: seed, time: time, logger: logger)
-                return ZooKeeperServer(gateway, root: settings.root, path: path, time: time)
+                return ZooKeeperServer(gateway, root: settings.chrootPath, path: path, time: time)
             }
         case .etcd(let settings):
             return try leased { () throws(HTTPFailure) in
                 let gateway = try Etcd2Gateway(
-                    settings.effective(isControl: isControl), seed: seed, time: time, logger: logger)
+                    settings.withImplicitRulesApplied(isControl: isControl), seed: seed, time: time, logger: logger)
                 return Etcd2Server(gateway, path: path, time: time)
             }
         case .etcd3(let settings):
             return try leased { () throws(HTTPFailure) in
                 let gateway = try EtcdGateway(
-                    settings: settings.effective(isControl: isControl), seed: seed, time: time, logger: logger,
+                    settings: settings.withImplicitRulesApplied(isControl: isControl), seed: seed, time: time, logger: logger,
                     membershipFile: isControl ? nil : EtcdMembership.path(scope: cluster.scope))
                 return EtcdServer(gateway: gateway, path: path, logger: logger)
             }
@@ -113,25 +113,25 @@ package enum DCSFactory {
     package static func reloadCredentials(
         of dcs: any DCSClient, _ settings: DCSSettings, by deadline: Moment
     ) async -> String? {
-        await reloadCredentials(of: dcs as? PathDCS, settings, by: deadline)
+        await reloadCredentials(of: dcs as? PathBasedDCSClient, settings, by: deadline)
     }
 
     /// Reloads the credentials of the client for all Citus groups.
     package static func reloadCredentials(
         of dcs: any CitusGroupReader, _ settings: DCSSettings, by deadline: Moment
     ) async -> String? {
-        await reloadCredentials(of: dcs as? PathDCS, settings, by: deadline)
+        await reloadCredentials(of: dcs as? PathBasedDCSClient, settings, by: deadline)
     }
 
     private static func reloadCredentials(
-        of dcs: PathDCS?, _ settings: DCSSettings, by deadline: Moment
+        of dcs: PathBasedDCSClient?, _ settings: DCSSettings, by deadline: Moment
     ) async -> String? {
-        guard let keys = dcs?.backend as? LeasedKeys else { return nil }
+        guard let keys = dcs?.backend as? SessionKeyBackend else { return nil }
         switch (settings, keys.server) {
         case (.etcd3(let settings), let server as EtcdServer):
-            return await server.gateway.reload(settings.effective(), by: deadline)
+            return await server.gateway.reload(settings.withImplicitRulesApplied(), by: deadline)
         case (.etcd(let settings), let server as Etcd2Server):
-            return await server.gateway.reload(settings.effective())
+            return await server.gateway.reload(settings.withImplicitRulesApplied())
         case (.consul(let settings), let server as ConsulServer):
             let problem = await server.gateway.reload(settings)
             if problem == nil { server.service?.reregister() }

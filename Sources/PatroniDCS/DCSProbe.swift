@@ -11,7 +11,7 @@ import PatroniSupport
 package enum DCSProbe {
     package enum ClockComparison: Sendable, Equatable {
         /// The local clock minus the server's clock.
-        case difference(Duration)
+        case localClockAheadBy(Duration)
         /// The DCS is on this host.
         case sameHost
         case unknown
@@ -29,7 +29,7 @@ package enum DCSProbe {
             var tls = settings.tls
             tls.verifiesServer = false
             let url = "\(settings.usesTLS ? "https" : "http")://\(settings.endpoint)/v1/status/leader"
-            return await clockDifference(url, tls: tls, time: time, by: deadline).map(ClockComparison.difference)
+            return await clockDifference(url, tls: tls, time: time, by: deadline).map(ClockComparison.localClockAheadBy)
                 ?? .unknown
         case .etcd(let settings), .etcd3(let settings):
             var tls = settings.tls
@@ -38,26 +38,26 @@ package enum DCSProbe {
             for endpoint in settings.endpoints {
                 let url = "\(scheme)://\(endpoint)/version"
                 if let found = await clockDifference(url, tls: tls, time: time, by: deadline) {
-                    return .difference(found)
+                    return .localClockAheadBy(found)
                 }
             }
             return .unknown
         case .kubernetes(let settings):
-            guard let access = try? KubernetesAccess.find(settings, environment: ProcessEnvironment.read()) else {
+            guard let access = try? KubernetesConnectionSettings.find(settings, environment: ProcessEnvironment.read()) else {
                 return .unknown
             }
             // An error response also has a `Date` header.
             let found = await clockDifference(access.server.url + "/version", tls: access.tls, time: time, by: deadline)
-            return found.map(ClockComparison.difference) ?? .unknown
+            return found.map(ClockComparison.localClockAheadBy) ?? .unknown
         }
     }
 
     /// The result of checking this member's RBAC permissions.
     package enum PermissionReport: Sendable {
         /// This DCS type has no permissions to check.
-        case none
-        case unknown(DCSError)
-        case known(missing: [KubernetesPermission], of: [KubernetesPermission], account: KubernetesAccount)
+        case notApplicable
+        case checkFailed(DCSError)
+        case checked(missing: [KubernetesPermission], of: [KubernetesPermission], account: KubernetesServiceAccount)
     }
 
     /// Queries the API server for each required permission of the authenticated account.
@@ -65,32 +65,32 @@ package enum DCSProbe {
         _ configuration: AgentConfiguration, time: any TimeSource, by deadline: Moment,
         environment: [String: String] = ProcessEnvironment.read()
     ) async -> PermissionReport {
-        guard case .kubernetes(let settings) = configuration.dcs else { return .none }
+        guard case .kubernetes(let settings) = configuration.dcs else { return .notApplicable }
         let gateway: KubernetesGateway
         let namespace: String
-        let account: KubernetesAccount
+        let account: KubernetesServiceAccount
         do throws(DCSError) {
-            let access = try KubernetesAccess.find(settings, environment: environment)
+            let access = try KubernetesConnectionSettings.find(settings, environment: environment)
             namespace = access.namespace(settings)
             account =
-                access.credentials.bearerToken.flatMap(KubernetesAccount.init(token:))
-                ?? KubernetesAccount(namespace: namespace, name: "default")
+                access.credentials.bearerToken.flatMap(KubernetesServiceAccount.init(token:))
+                ?? KubernetesServiceAccount(namespace: namespace, name: "default")
             gateway = try KubernetesGateway(
-                access: access, bypasses: false, retriableStatuses: settings.retriableStatuses, seed: 0, time: time,
+                access: access, bypasses: false, retriableStatuses: settings.retriableStatuses, serverSelectionSeed: 0, time: time,
                 logger: .silent)
-        } catch { return .unknown(error) }
+        } catch { return .checkFailed(error) }
         defer { Task { await gateway.close() } }
-        let needed = KubernetesPermission.needed(settings, cluster: configuration.cluster, namespace: namespace)
+        let needed = KubernetesPermission.needed(settings, cluster: configuration.clusterID, namespace: namespace)
         var missing: [KubernetesPermission] = []
         for right in needed {
             let call = KubernetesRequest(
-                method: .post, path: "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", body: right.accessReview)
+                method: .post, path: "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", body: right.accessReviewRequestBody)
             do throws(DCSError) {
                 let response = try await gateway.call(call, by: deadline)
                 if response.json["status"]?["allowed"]?.bool != true { missing.append(right) }
-            } catch { return .unknown(error) }
+            } catch { return .checkFailed(error) }
         }
-        return .known(missing: missing, of: needed, account: account)
+        return .checked(missing: missing, of: needed, account: account)
     }
 
     private static func clockDifference(
@@ -123,7 +123,7 @@ extension WallTime {
         guard words.count == 6, words[5] == "GMT", let month = months.firstIndex(of: String(words[2])) else {
             return nil
         }
-        self.init(text: "\(words[3])-\((month + 1).padded(2))-\(words[1])T\(words[4])Z")
+        self.init(text: "\(words[3])-\((month + 1).zeroPadded(2))-\(words[1])T\(words[4])Z")
     }
 }
 

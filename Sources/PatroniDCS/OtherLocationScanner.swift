@@ -13,7 +13,7 @@ import PatroniSupport
 
 /// Reads the other DCS paths and DCS types where this cluster's keys might exist, for comparison by
 /// ``ClusterLocation``. It never writes.
-package struct OtherLocationScanner: Sendable {
+package struct AlternateLocationScanner: Sendable {
     /// The timeout for each location.
     private static let timeout: Duration = .seconds(5)
 
@@ -31,15 +31,15 @@ package struct OtherLocationScanner: Sendable {
     }
 
     /// The configured location, for use in messages.
-    package var configuredLocation: String { Self.name(configuration) }
+    package var configuredLocation: String { Self.locationDescription(of: configuration) }
 
-    package func scan() async -> [AlternateLocation] {
+    package func scan() async -> [AlternateDCSLocation] {
         var places = await scanAlternatives(configuration, nil)
         for dcs in configuration.unusedDCSSettings {
-            let kind = AlternateLocation.Kind.dcs(dcs.section, inUse: configuration.dcs.section)
+            let kind = AlternateDCSLocation.Kind.otherDCSSection(dcs.sectionName, inUse: configuration.dcs.sectionName)
             var other = configuration
             other.dcs = dcs
-            places.append(AlternateLocation(kind, Self.name(other), await read(other)))
+            places.append(AlternateDCSLocation(kind, Self.locationDescription(of: other), await read(other)))
             places += await scanAlternatives(other, kind)
         }
         return places
@@ -47,23 +47,23 @@ package struct OtherLocationScanner: Sendable {
 
     /// Reads the alternative locations within one DCS. `kind` is the reason for scanning that DCS, if it is not the one
     /// in use.
-    private func scanAlternatives(_ named: AgentConfiguration, _ kind: AlternateLocation.Kind?) async
-        -> [AlternateLocation]
+    private func scanAlternatives(_ named: AgentConfiguration, _ kind: AlternateDCSLocation.Kind?) async
+        -> [AlternateDCSLocation]
     {
-        var places: [AlternateLocation] = []
+        var places: [AlternateDCSLocation] = []
         if named.citus != nil {
             var whole = named
             whole.postgres.citus = nil
-            places.append(AlternateLocation(kind ?? .withoutGroup, Self.name(whole), await read(whole)))
+            places.append(AlternateDCSLocation(kind ?? .withoutCitusGroup, Self.locationDescription(of: whole), await read(whole)))
         } else {
-            places += await groups(named, kind)
+            places += await scanCitusGroups(of: named, kind: kind)
         }
         if case .kubernetes(var settings) = named.dcs {
             settings.usesEndpoints.toggle()
-            (settings.leaderObject, settings.legacyLockObject) = (.auto, nil)
+            (settings.leaderLockObjectType, settings.legacyLockObject) = (.configMapOrEndpoints, nil)
             var other = named
             other.dcs = .kubernetes(settings)
-            places.append(AlternateLocation(kind ?? .otherKubernetesObjects, Self.name(other), await read(other)))
+            places.append(AlternateDCSLocation(kind ?? .otherUseEndpointsValue, Self.locationDescription(of: other), await read(other)))
         }
         // Ignore locations to which access is denied. This member cannot have been the leader under a path that its
         // credentials do not allow it to read.
@@ -72,7 +72,7 @@ package struct OtherLocationScanner: Sendable {
         }
     }
 
-    private func read(_ place: AgentConfiguration) async -> AlternateLocation.SearchResult {
+    private func read(_ place: AgentConfiguration) async -> AlternateDCSLocation.SearchResult {
         do throws(DCSError) {
             let dcs = try DCSFactory.make(
                 configuration: place, isControl: true, time: time, logger: .silent, environment: environment)
@@ -84,9 +84,9 @@ package struct OtherLocationScanner: Sendable {
         } catch { return .unreachable(error) }
     }
 
-    private func groups(_ place: AgentConfiguration, _ kind: AlternateLocation.Kind?) async -> [AlternateLocation] {
+    private func scanCitusGroups(of place: AgentConfiguration, kind: AlternateDCSLocation.Kind?) async -> [AlternateDCSLocation] {
         do throws(DCSError) {
-            let dcs = try DCSFactory.groups(
+            let dcs = try DCSFactory.makeCitusGroupReader(
                 configuration: place, time: time, logger: .silent, environment: environment)
             let response = await Result.of { () async throws(DCSError) in
                 try await dcs.readGroups(by: time.now + Self.timeout)
@@ -95,23 +95,23 @@ package struct OtherLocationScanner: Sendable {
             return try response.get().sorted { $0.key < $1.key }.map { group, cluster in
                 var named = place
                 named.postgres.citus = CitusSettings(group: group, database: "")
-                return AlternateLocation(kind ?? .group(group), Self.name(named), .cluster(cluster))
+                return AlternateDCSLocation(kind ?? .citusGroup(group), Self.locationDescription(of: named), .cluster(cluster))
             }
-        } catch { return [AlternateLocation(kind ?? .group(0), Self.name(place), .unreachable(error))] }
+        } catch { return [AlternateDCSLocation(kind ?? .citusGroup(0), Self.locationDescription(of: place), .unreachable(error))] }
     }
 
-    private static func name(_ place: AgentConfiguration) -> String {
-        let path = ClusterPath(place.cluster).prefix
+    private static func locationDescription(of place: AgentConfiguration) -> String {
+        let path = ClusterPath(place.clusterID).prefix
         switch place.dcs {
         case .consul(let settings): return "consul (\(settings.endpoint)) below \(path)"
         case .embedded(let settings): return "\(settings.path) below \(path)"
         case .etcd(let settings), .etcd3(let settings):
-            let servers = settings.discovery?.name ?? settings.endpoints.map(\.description).joined(separator: ", ")
-            return "\(place.dcs.section) (\(servers)) below \(path)"
+            let servers = settings.srvDiscoveryDomain?.name ?? settings.endpoints.map(\.description).joined(separator: ", ")
+            return "\(place.dcs.sectionName) (\(servers)) below \(path)"
         case .kubernetes(let settings):
             let kind = settings.usesEndpoints ? "Endpoints" : "ConfigMap"
-            return "kubernetes, \(kind) \(KubernetesNames(place.cluster, settings: settings).configuration)"
-        case .zookeeper(let settings): return "\(place.dcs.section) below \(settings.root)\(path)"
+            return "kubernetes, \(kind) \(KubernetesNames(place.clusterID, settings: settings).configurationObjectName)"
+        case .zookeeper(let settings): return "\(place.dcs.sectionName) below \(settings.chrootPath)\(path)"
         }
     }
 }

@@ -5,10 +5,10 @@ import PatroniClusterModel
 /// Releases up to 1e52079b send these facts as text only. Each function is used only if the typed key is absent from a response.
 /// The phrases are copies of what those releases send, so they must not follow a rewording of the current messages.
 package enum LegacyPhrases {
-    static func trouble(from text: String) -> ReportedTrouble {
+    static func memberProblem(from text: String) -> ReportedMemberProblem {
         let obstacle = text.firstRange(of: "nothing is streamed:").map { text[$0.upperBound...].drop { $0 == " " } }
-        return ReportedTrouble(
-            text, streamObstacle: obstacle.map(String.init), needsReinit: text.contains("(patronictl reinit)"))
+        return ReportedMemberProblem(
+            text, reasonNotStreaming: obstacle.map(String.init), needsReinit: text.contains("(patronictl reinit)"))
     }
 
     static func refusalCause(from text: String) -> WriteReport.RefusalCause {

@@ -9,12 +9,12 @@ import SystemPackage
 /// A configured certificate that has expired, will expire soon or is not yet valid.
 package struct CertificateProblem: Sendable, Hashable, CustomStringConvertible {
     /// The setting that names the file.
-    package var setting: String
+    package var settingName: String
     package var file: FilePath
-    package var isInvalid: Bool
+    package var isOutsideValidityPeriod: Bool
     var reason: String
 
-    package var description: String { "\(setting): the certificate in \(file) \(reason)" }
+    package var description: String { "\(settingName): the certificate in \(file) \(reason)" }
 
     /// Checks the certificate files in the configuration. Unreadable files are skipped, because the code that uses them
     /// reports that. This call blocks.
@@ -27,9 +27,9 @@ package struct CertificateProblem: Sendable, Hashable, CustomStringConvertible {
             let life =
                 isBundle
                 ? all.map(CertificateValidity.init).max { $0.end < $1.end } : all.first.map(CertificateValidity.init)
-            guard let life, let reason = life.problem(at: now) else { continue }
+            guard let life, let reason = life.validityWarning(at: now) else { continue }
             found.append(
-                CertificateProblem(setting: setting, file: file, isInvalid: !life.isValid(at: now), reason: reason))
+                CertificateProblem(settingName: setting, file: file, isOutsideValidityPeriod: !life.isValid(at: now), reason: reason))
         }
         return found
     }
@@ -38,8 +38,8 @@ package struct CertificateProblem: Sendable, Hashable, CustomStringConvertible {
         var files: [(String, FilePath?, Bool)] = [
             ("restapi.certfile", local.restAPI.tls?.identity.certificateFile, false),
             ("restapi.cafile", local.restAPI.tls?.clientCAFile, true),
-            ("ctl.certfile", local.control.tls.identity?.certificateFile, false),
-            ("ctl.cacert", local.control.tls.caFile, true),
+            ("ctl.certfile", local.apiClient.tls.identity?.certificateFile, false),
+            ("ctl.cacert", local.apiClient.tls.caFile, true),
         ]
         if let (section, tls) = local.dcs.clientTLS {
             files.append(("\(section).cert", tls.identity?.certificateFile, false))
@@ -87,7 +87,7 @@ package struct CertificateValidity: Sendable, Hashable {
 
     /// Returns a warning, or nil if the certificate is valid and not close to expiry. For a short-lived certificate the
     /// warning starts only in the last fifth of its lifetime, because such certificates are renewed automatically.
-    func problem(at now: WallTime) -> String? {
+    func validityWarning(at now: WallTime) -> String? {
         if now < start { return "is good only from \(start.iso8601()) on: is the clock right?" }
         if now >= end { return "expired on \(end.iso8601())" }
         return end - now < min(.seconds(14 * 86400), (end - start) / 5) ? "expires on \(end.iso8601())" : nil

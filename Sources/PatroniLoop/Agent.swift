@@ -10,7 +10,7 @@ import PatroniSupport
 
 package enum AgentExit: Sendable, Equatable {
     /// A shutdown was requested. PostgreSQL has been stopped or, in maintenance mode, left running.
-    case requested
+    case shutdownRequested
     /// Continuing could have caused damage. The reason has been logged.
     case halted(String)
 }
@@ -29,7 +29,7 @@ package actor Agent {
     // MARK: The HA loop
 
     /// Contacts the DCS and verifies that this member's name is not in use. Returns false if a shutdown has been requested.
-    package func connect() async throws(StartFailure) -> Bool { try await loop.control.startup.connect() }
+    package func connectAndVerifyName() async throws(StartFailure) -> Bool { try await loop.control.startup.connectAndVerifyName() }
 
     /// Runs HA cycles until a shutdown is requested or the rules halt the agent.
     package func run() async -> AgentExit {
@@ -43,26 +43,26 @@ package actor Agent {
             if requests.isReloadRequested { await loop.services.applier.reload() }
             loop.status.board.recordCycleStart(at: start)
             switch await loop.cycle.haCycle.run() {
-            case .settled(let delay):
+            case .completed(let delay):
                 await control.requestExecutor.handlePending()
                 await control.scheduler.waitForNextCycle(lastStart: start, delay: delay)
             case .halt(let reason, let purpose):
                 await shutDown(purpose, isHalted: true)
-                return .halted(reason.text(loop.state.config.name))
+                return .halted(reason.logLine(for: loop.state.config.memberName))
             }
         }
-        await shutDown(.handingOver, isHalted: false)
-        return .requested
+        await shutDown(.agentExitOrSwitchover, isHalted: false)
+        return .shutdownRequested
     }
 
-    private func shutDown(_ purpose: Shutdown.Purpose, isHalted: Bool) async {
+    private func shutDown(_ purpose: ShutdownSequence.Purpose, isHalted: Bool) async {
         loop.state.requests.close()
         await loop.control.requestExecutor.handlePending()
         await loop.services.shutdown.shutDown(purpose, isHalted: isHalted)
     }
 
     /// Starts a cycle as soon as possible.
-    nonisolated func wake() { wakeUp.wake(.request) }
+    nonisolated func wakeLoop() { wakeUp.wake(.apiRequest) }
 
     /// Makes the agent exit cleanly after the current cycle.
     package func requestShutdown() { loop.state.requests.requestShutdown() }
@@ -71,7 +71,7 @@ package actor Agent {
     package func requestReload() { loop.state.requests.requestReload() }
 
     /// Passes later configuration changes on to the REST API, which is created after the agent.
-    package func attach(_ service: any StatusService) { ports.status.attach(service) }
+    package func attach(_ service: any ReconfigurableRESTAPI) { ports.status.attach(service) }
 
     /// Periodically logs recovery advice if no member has the cluster's data.
     package func watchForMissingData() { loop.control.missingDataWarning.startChecking() }
@@ -79,14 +79,14 @@ package actor Agent {
     // MARK: State
 
     /// Whether the loop has recently started a cycle, and how many jobs it has started.
-    package var liveness: (isCycling: Bool, startedJobs: Int) {
+    package var loopActivity: (isCycling: Bool, startedJobs: Int) {
         let settings = loop.state.config.settings
         let age = ports.time.now - loop.state.rateLimiter.lastCycleStart
-        return (age <= settings.ttl + settings.loopWait, loop.services.jobRunner.startedCount)
+        return (age <= settings.ttl + settings.loopWait, loop.services.jobRunner.startedJobCount)
     }
 
     package var localConfiguration: AgentConfiguration { loop.state.config.local }
-    var configuration: LayeredConfiguration { loop.state.config.keeper }
+    var configuration: LayeredConfiguration { loop.state.config.layered }
     var cluster: Cluster? { loop.state.cluster.current }
     var flightLog: FlightLog { loop.state.flightRecord.flightLog }
 

@@ -21,15 +21,15 @@ package struct AgentPorts: Sendable {
     /// The rule tables. The simulator breaks single rules to verify that it detects the resulting violations.
     package var rules = Rules.tables
     /// Receives every decision and every change to the lease.
-    package var witness: (any AgentObserver)?
+    package var observer: (any AgentObserver)?
     /// Stores the flight record.
-    package var recorder: any FlightRecording = NoFlightRecord()
+    package var flightRecorder: any FlightRecording = NoFlightRecord()
     /// Stops PostgreSQL when the lease expires, even if the agent has failed.
     package var leaseGuard: any LeaseGuard = NoLeaseGuard()
     /// Nil unless this member belongs to a Citus cluster.
     package var citus: CitusDependencies?
     /// Distinguishes this process from other agents with the same member name.
-    package var instance = AgentInstance(id: "", origin: "", orderingTime: WallTime(microseconds: 0))
+    package var instance = AgentInstance(id: "", hostBootAndDataDirectoryID: "", seniorityTimestamp: WallTime(microseconds: 0))
     /// Delivers notifications to operators.
     package var notifier: any Notifier = NoNotifier()
 

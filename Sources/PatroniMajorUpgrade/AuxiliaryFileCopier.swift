@@ -13,14 +13,14 @@ struct AuxiliaryFileCopier: Sendable {
     /// Directories that are re-created empty.
     var logDirectories: Set<FilePath> = []
 
-    static let serverDirectories: Set<String> = [
+    static let postgresOwnedDirectories: Set<String> = [
         "base", "global", "pg_commit_ts", "pg_dynshmem", "pg_logical", "pg_multixact", "pg_notify", "pg_replslot",
         "pg_serial", "pg_snapshots", "pg_stat", "pg_stat_tmp", "pg_subtrans", "pg_tblspc", "pg_twophase", "pg_wal",
         "pg_xact",
     ]
 
     /// The state files of the old server and of the agent.
-    private static let stateFiles: Set<String> = [
+    private static let excludedStateFiles: Set<String> = [
         "PG_VERSION", "postmaster.opts", "postmaster.pid", "current_logfiles", "backup_label", "backup_label.old",
         "backup_manifest", "backup_manifest.tmp", "tablespace_map", "tablespace_map.old", "standby.signal",
         "recovery.signal", "recovery.conf", "recovery.done", "promote", "logrotate", "pg_upgrade_output.d",
@@ -33,13 +33,13 @@ struct AuxiliaryFileCopier: Sendable {
     private static let initdbFiles = ["pg_hba.conf", "pg_ident.conf", "postgresql.conf"]
 
     /// The size above which files, such as core dumps, are hard-linked instead of copied.
-    private static let copyLimit = 16 << 20
+    private static let hardLinkThresholdBytes = 16 << 20
 
     /// Copies the files. This is idempotent. Symbolic links are re-created and never followed.
     func copy() throws(FileError) {
         for name in Self.initdbFiles { try DurableFile.remove(newDirectory.appending(name)) }
         for name in try FileReading.names(in: oldDirectory)
-        where !Self.serverDirectories.contains(name) && !Self.stateFiles.contains(name) && !name.hasPrefix(".s.PGSQL.")
+        where !Self.postgresOwnedDirectories.contains(name) && !Self.excludedStateFiles.contains(name) && !name.hasPrefix(".s.PGSQL.")
         {
             try FileTree.remove(newDirectory.appending(name))
             try copy(oldDirectory.appending(name), to: newDirectory.appending(name))
@@ -48,7 +48,7 @@ struct AuxiliaryFileCopier: Sendable {
     }
 
     private func copy(_ source: FilePath, to target: FilePath) throws(FileError) {
-        if let destination = FileReading.linkText(source) {
+        if let destination = FileReading.rawLinkTarget(source) {
             if symlink(destination, target.string) != 0 { throw FileError("create the link", target, .last) }
             return
         }
@@ -64,9 +64,9 @@ struct AuxiliaryFileCopier: Sendable {
             try FileOwnership.setMode(mode | 0o700, of: target)
             try DurableFile.syncDirectory(target)
         case .file:
-            if Self.size(of: source) > Self.copyLimit, link(source.string, target.string) == 0 { return }
+            if Self.size(of: source) > Self.hardLinkThresholdBytes, link(source.string, target.string) == 0 { return }
             do throws(FileError) {
-                try FileCopy.create(target, from: source, first: .max)
+                try FileCopy.createSparseCopy(at: target, of: source, copyingFirstBytes: .max)
             } catch  where error.isNotFound && error.path == source {
                 // The file was a temporary file of the running server or the agent and has been removed.
                 return

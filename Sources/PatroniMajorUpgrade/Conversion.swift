@@ -19,7 +19,7 @@ struct UpgradeContext: Sendable {
     var time: any TimeSource
 
     /// Creates an empty cluster whose initdb settings match the member's, as pg_upgrade requires.
-    func initialize(
+    func runInitdb(
         _ directory: FilePath, binaries: PostgresBinaries, version: Int, options: [String] = [],
         in workspace: UpgradeWorkspace, by deadline: Moment
     ) async throws(JobFailure) {
@@ -28,18 +28,18 @@ struct UpgradeContext: Sendable {
         var arguments =
             facts.initdbSettings.initdbOptions(version: version) + options + ["--pgdata=\(directory.string)"]
         if mode & 0o050 != 0 { arguments.append("--allow-group-access") }
-        try await workspace.runChecked(binaries.path(.initdb), arguments, with: binaries, by: deadline)
+        try await workspace.runRequiringSuccess(binaries.path(.initdb), arguments, with: binaries, by: deadline)
     }
 }
 
 /// A pg_upgrade run that has been prepared. Its target is an empty cluster of the new version that has started once
 /// with the member's configuration.
-struct Conversion: Sendable {
+struct PreparedPgUpgrade: Sendable {
     let context: UpgradeContext
     /// The directories that the conversion uses: either the member's real directories or those of a rehearsal on a
     /// schema-only copy.
     let layout: UpgradeLayout
-    let server: IsolatedServer
+    let newServer: IsolatedServer
     let capabilities: VersionCapabilities
     /// Messages about settings that the new version will not use.
     let omittedSettingWarnings: [String]
@@ -54,19 +54,19 @@ struct Conversion: Sendable {
         let configuration = context.configuration
         let staged = try await runFileOperation { () throws(FileError) -> FilePath in
             try workspace.create()
-            return layout.stagedDirectory
+            return layout.newClusterStagingDirectory
         }
-        try await context.initialize(staged, binaries: binaries, version: version, in: workspace, by: deadline)
+        try await context.runInitdb(staged, binaries: binaries, version: version, in: workspace, by: deadline)
         let listing = try await workspace.run(
             binaries.path(.postgres), ["--single", "-D", staged.string, "template1"], with: binaries,
             input: VersionCapabilities.query + "\n", by: deadline)
         capabilities = VersionCapabilities(singleUserOutput: listing.output)
-        if capabilities.defaults.isEmpty {
+        if capabilities.settingDefaults.isEmpty {
             throw JobFailure("could not start PostgreSQL \(version): \(listing.errorSummary)")
         }
         timeline = try await UpgradeTimeline(after: lastTimeline, configuration, binaries: binaries, by: deadline)
-        try await workspace.runChecked(
-            binaries.path(.resetWAL), timeline.resetArguments + [staged.string], with: binaries, by: deadline)
+        try await workspace.runRequiringSuccess(
+            binaries.path(.resetWAL), timeline.pgResetwalArguments + [staged.string], with: binaries, by: deadline)
         let disabled = try await configuration.copyFiles(to: staged, for: binaries, by: deadline)
         try await runFileOperation { () throws(FileError) in
             for file in context.facts.referencedFiles.map({ configuration.layout.dataDirectory.pushing(FilePath($0)) })
@@ -81,46 +81,46 @@ struct Conversion: Sendable {
         omittedSettingWarnings =
             disabled.sorted().map { "PostgreSQL \(version) has no setting \"\($0)\": it is commented out" }
             + written.warnings.map { "PostgreSQL \(version): \($0)" }
-        (self.context, self.layout, server) = (context, layout, written.server)
-        try await server.run(.configured, by: deadline)
+        (self.context, self.layout, newServer) = (context, layout, written.server)
+        try await newServer.run(.privateSocketWithMemberAuthentication, by: deadline)
     }
 
     /// Runs pg_upgrade from the stopped old cluster, starts the new cluster once more, and marks it as converted. The
     /// old cluster remains usable, because no table has been modified.
-    func run(by deadline: Moment) async throws(JobFailure) -> (database: ConvertedDatabase, result: ConversionResult) {
-        let (configuration, facts, staged) = (context.configuration, context.facts, server.dataDirectory)
+    func run(by deadline: Moment) async throws(JobFailure) -> (database: UpgradedClusterMarker, result: PgUpgradeResult) {
+        let (configuration, facts, staged) = (context.configuration, context.facts, newServer.dataDirectory)
         let old = try await configuration.isolatedServer(
             on: layout.dataDirectory, binaries: context.oldBinaries, version: facts.version, in: layout.workspace,
             by: deadline
         ).server
         let last = try await controlData(of: old, by: deadline)
-        let output = try await PgUpgrade(old: old, new: server, superuser: facts.initdbSettings.superuser).run(
+        let output = try await PgUpgrade(old: old, new: newServer, superuser: facts.initdbSettings.superuser).run(
             by: deadline)
         // The files are copied again, because ALTER SYSTEM could have changed them until the old server stopped.
-        try await configuration.copyFiles(to: staged, for: server.binaries, by: deadline)
-        let current = try await controlData(of: server, by: deadline)
+        try await configuration.copyFiles(to: staged, for: newServer.binaries, by: deadline)
+        let current = try await controlData(of: newServer, by: deadline)
         guard current.timeline == timeline.number, let oldTimeline = last.timeline, let checkpoint = last.checkpoint
         else { throw JobFailure("the new cluster is not on timeline \(timeline.number)") }
         try await runFileOperation { () throws(FileError) in
             try timeline.writeHistory(
                 from: layout.dataDirectory, leaving: oldTimeline, after: checkpoint, to: staged,
-                version: server.version, facts)
+                version: newServer.version, facts)
         }
-        try await server.run(.configured, by: deadline)
-        let database = try await runFileOperation { () throws(FileError) -> ConvertedDatabase in
+        try await newServer.run(.privateSocketWithMemberAuthentication, by: deadline)
+        let database = try await runFileOperation { () throws(FileError) -> UpgradedClusterMarker in
             try saveReport(output)
-            let walDirectory = try ExternalWALDirectory(layout).save(since: checkpoint, segmentSize: facts.segmentBytes)
-            let database = ConvertedDatabase(
+            let walDirectory = try ExternalWALDirectory(layout).copyOldWALToWorkspace(since: checkpoint, segmentSize: facts.segmentBytes)
+            let database = UpgradedClusterMarker(
                 systemIdentifier: current.systemIdentifier, oldVersion: facts.version,
-                binDirectory: server.binaries.binDirectory,
-                retiredPath: layout.retiredPath(version: facts.version), walDirectory: walDirectory,
-                disposal: .tablespaces)
+                binDirectory: newServer.binaries.binDirectory,
+                oldDataDestination: layout.unusedPathForOldData(version: facts.version), walDirectory: walDirectory,
+                oldDataDeletionScope: .tablespacesOnly)
             try database.write(in: layout)
             return database
         }
         let advice = PgUpgrade.advice(in: output).map { "pg_upgrade: \($0)" }
         return (
-            database, ConversionResult(identifier: current.systemIdentifier, oldTimeline: oldTimeline, advice: advice)
+            database, PgUpgradeResult(newSystemIdentifier: current.systemIdentifier, oldTimeline: oldTimeline, postUpgradeAdvice: advice)
         )
     }
 

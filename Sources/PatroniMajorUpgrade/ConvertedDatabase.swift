@@ -11,42 +11,42 @@ import SystemPackage
 /// The contents of a marker file that shows that the new cluster is complete. The file is written to the upgrade
 /// workspace after pg_upgrade or the base backup has succeeded. From then on, only the DCS determines whether the old
 /// or the new cluster is valid.
-struct ConvertedDatabase: Sendable, Hashable {
+struct UpgradedClusterMarker: Sendable, Hashable {
     var systemIdentifier: SystemIdentifier
     var oldVersion: Int
     /// The directory of the new binaries.
     var binDirectory: FilePath
     /// The path to which the old data directory is renamed. Earlier releases did not record it.
-    var retiredPath: FilePath?
+    var oldDataDestination: FilePath?
     /// The target of the `pg_wal` symbolic link.
     var walDirectory: FilePath?
     /// Which part of the old cluster's data is deleted, or nil to keep all of it until the operator deletes it.
-    var disposal: RetiredData.Disposal?
+    var oldDataDeletionScope: PendingOldDataDeletion.DeletionScope?
 
-    static func marker(_ layout: UpgradeLayout) -> FilePath { layout.workspace.path.appending("converted") }
+    static func markerPath(in layout: UpgradeLayout) -> FilePath { layout.workspace.path.appending("converted") }
 
     /// Reads the marker, or returns nil if it is missing or invalid. This call blocks.
-    static func read(in layout: UpgradeLayout) -> ConvertedDatabase? {
-        guard let text = try? FileReading.text(marker(layout)), let json = try? JSON.parse(text),
+    static func read(in layout: UpgradeLayout) -> UpgradedClusterMarker? {
+        guard let text = try? FileReading.text(markerPath(in: layout)), let json = try? JSON.parse(text),
             let identifier = json["identifier"]?.string.flatMap(SystemIdentifier.init),
             let version = json["old_version"]?.int, let binaries = json["bin_dir"]?.string
         else { return nil }
-        return ConvertedDatabase(
+        return UpgradedClusterMarker(
             systemIdentifier: identifier, oldVersion: Int(version), binDirectory: FilePath(binaries),
-            retiredPath: json["retired"]?.string.map { FilePath($0) },
+            oldDataDestination: json["retired"]?.string.map { FilePath($0) },
             walDirectory: json["wal_dir"]?.string.map { FilePath($0) },
-            disposal: json["disposal"]?.string.flatMap(RetiredData.Disposal.init))
+            oldDataDeletionScope: json["disposal"]?.string.flatMap(PendingOldDataDeletion.DeletionScope.init))
     }
 
     /// Writes the marker durably. This call blocks.
     func write(in layout: UpgradeLayout) throws(FileError) {
         let json: JSONObject = [
             "identifier": .string(systemIdentifier.text), "old_version": .int(Int64(oldVersion)),
-            "bin_dir": .string(binDirectory.string), "retired": .init(retiredPath?.string),
+            "bin_dir": .string(binDirectory.string), "retired": .init(oldDataDestination?.string),
             "wal_dir": .init(walDirectory?.string),
-            "disposal": .init(disposal?.rawValue),
+            "disposal": .init(oldDataDeletionScope?.rawValue),
         ]
-        try AtomicFile.write(Self.marker(layout), json.text())
+        try AtomicFile.write(Self.markerPath(in: layout), json.text())
         try DurableFile.syncDirectory(layout.dataDirectory.removingLastComponent())
     }
 
@@ -54,21 +54,21 @@ struct ConvertedDatabase: Sendable, Hashable {
     /// method can be repeated after an interruption at any point. `current` is the directory of the binaries in use.
     /// This call blocks.
     func swapIntoPlace(in layout: UpgradeLayout, binaries current: FilePath) throws(FileError) -> FilePath {
-        var old = retiredPath ?? layout.sibling("-old-\(oldVersion)")
-        let staged = layout.stagedDirectory
+        var old = oldDataDestination ?? layout.sibling("-old-\(oldVersion)")
+        let staged = layout.newClusterStagingDirectory
         if FileReading.exists(staged) {
             if FileReading.exists(layout.dataDirectory) {
-                if FileReading.exists(old) { old = layout.retiredPath(version: oldVersion) }
+                if FileReading.exists(old) { old = layout.unusedPathForOldData(version: oldVersion) }
                 try DurableFile.move(layout.dataDirectory, to: old)
             }
-            if let walDirectory { try ExternalWALDirectory(layout).handOver(walDirectory, retired: old) }
+            if let walDirectory { try ExternalWALDirectory(layout).replaceOldWALWithNew(in: walDirectory, oldDataDirectory: old) }
             if current != binDirectory {
                 try BinDirectoryOverride.write(binDirectory, insteadOf: current, for: layout.configuredDataDirectory)
             }
-            try RetiredData.record(disposal.map { RetiredData(path: old, disposal: $0) }, in: layout)
+            try PendingOldDataDeletion.writeOrRemoveRecord(oldDataDeletionScope.map { PendingOldDataDeletion(path: old, scope: $0) }, in: layout)
             try DurableFile.move(staged, to: layout.dataDirectory)
         }
-        try DurableFile.remove(Self.marker(layout))
+        try DurableFile.remove(Self.markerPath(in: layout))
         try layout.workspace.remove()
         return old
     }
@@ -80,21 +80,21 @@ extension UpgradeLayout {
     func rollBack(time: any TimeSource) async throws(JobFailure) {
         // Cleanup must complete even if the job was cancelled. It runs as a child job, because waits return immediately
         // in a cancelled task.
-        try await ChildJob { () async throws(JobFailure) in try await removeNewCluster(time: time) }.finish()
+        try await ChildJob { () async throws(JobFailure) in try await removeNewCluster(time: time) }.waitUntilFinished()
     }
 
     private func removeNewCluster(time: any TimeSource) async throws(JobFailure) {
-        let (staged, isPresent) = await offPool { (self.stagedDirectory, FileReading.exists(workspace.path)) }
+        let (staged, isPresent) = await offPool { (self.newClusterStagingDirectory, FileReading.exists(workspace.path)) }
         guard isPresent else { return }
         try await workspace.terminateProcesses(on: [dataDirectory, staged], time: time)
         try await runFileOperation { () throws(FileError) in
-            let marker = ConvertedDatabase.marker(self)
+            let marker = UpgradedClusterMarker.markerPath(in: self)
             if FileReading.exists(marker), FileReading.exists(staged), !FileReading.exists(dataDirectory) {
                 throw FileError("return to the old cluster in", dataDirectory, .notFound)
             }
             try restoreControlFile()
             try DurableFile.remove(marker)
-            try StagedTablespaces(self).removeLeftovers()
+            try StagedTablespaces(self).removeStagingDirectories()
         }
         // Remove the new cluster's tablespace files only if its PG_VERSION exists. Without the version, those files
         // cannot be distinguished from the old cluster's.

@@ -18,7 +18,7 @@ struct ExternalWALDirectory: Sendable {
     /// Copies the old WAL into the workspace and returns the WAL directory, or nil if `pg_wal` is not a link. If
     /// `checkpoint` is given, recycled segments and older segments that need no archiving are skipped, because this
     /// runs during write downtime.
-    func save(since checkpoint: LSN? = nil, segmentSize: UInt64 = 1) throws(FileError) -> FilePath? {
+    func copyOldWALToWorkspace(since checkpoint: LSN? = nil, segmentSize: UInt64 = 1) throws(FileError) -> FilePath? {
         guard let directory = try layout.externalDirectories(.wal).first else { return nil }
         try Self.copy(from: directory, to: savedWALDirectory) { name in
             guard let checkpoint, name.utf8.count == 24, let high = UInt64(name.dropFirst(8).prefix(8), radix: 16),
@@ -35,12 +35,12 @@ struct ExternalWALDirectory: Sendable {
 
     /// Moves the old WAL to `retired` and the new WAL to `directory`. It can be repeated after an interruption at any
     /// point.
-    func handOver(_ directory: FilePath, retired: FilePath) throws(FileError) {
-        if FileReading.exists(savedWALDirectory), FileReading.exists(retired) {
-            try DurableFile.remove(retired.appending("pg_wal"))
-            try DurableFile.move(savedWALDirectory, to: retired.appending("pg_wal"))
+    func replaceOldWALWithNew(in directory: FilePath, oldDataDirectory: FilePath) throws(FileError) {
+        if FileReading.exists(savedWALDirectory), FileReading.exists(oldDataDirectory) {
+            try DurableFile.remove(oldDataDirectory.appending("pg_wal"))
+            try DurableFile.move(savedWALDirectory, to: oldDataDirectory.appending("pg_wal"))
         }
-        let new = layout.stagedDirectory.appending("pg_wal")
+        let new = layout.newClusterStagingDirectory.appending("pg_wal")
         if try FileReading.kind(new, followsLinks: false) == .directory {
             let folder = ExternalDirectory(kind: .wal, path: directory)
             for name in try FileReading.names(in: directory) where folder.isClusterFile(name, version: nil) {
@@ -52,7 +52,7 @@ struct ExternalWALDirectory: Sendable {
         if FileReading.linkTarget(new) == nil, symlink(directory.string, new.string) != 0 {
             throw FileError("create the link", new, .last)
         }
-        try DurableFile.syncDirectory(layout.stagedDirectory)
+        try DurableFile.syncDirectory(layout.newClusterStagingDirectory)
     }
 
     private static func copy(
@@ -66,7 +66,7 @@ struct ExternalWALDirectory: Sendable {
             case .file:
                 try DurableFile.remove(to)
                 if link(from.string, to.string) == 0 { continue }
-                try FileCopy.create(to, from: from, first: .max)
+                try FileCopy.createSparseCopy(at: to, of: from, copyingFirstBytes: .max)
                 try FileOwnership.setMode(try FileOwnership.of(from)?.mode ?? 0o600, of: to)
             case .link, .other, nil: continue
             }

@@ -10,11 +10,11 @@ import SystemPackage
 struct IsolatedServer: Sendable {
     enum Access: Sendable {
         /// The server listens on a private socket and uses the workspace's authentication file.
-        case upgradeOnly
+        case privateSocketWithTrust
         /// The server listens on a private socket and uses the member's `pg_hba.conf` and TLS settings.
-        case configured
+        case privateSocketWithMemberAuthentication
         /// Like `configured`, but the server also listens on an unused TCP port.
-        case listening(host: String, port: Int)
+        case tcpWithMemberAuthentication(host: String, port: Int)
     }
 
     let dataDirectory: FilePath
@@ -27,14 +27,14 @@ struct IsolatedServer: Sendable {
     let preservesArchiveQueue: Bool
 
     /// The name of the configuration file, relative to the workspace.
-    var configurationName: String { "postgresql-\(version).conf" }
+    var configurationFileName: String { "postgresql-\(version).conf" }
 
     /// Returns the server options as one string for pg_ctl and pg_upgrade, which pass it to a shell. The options
     /// override values in the configuration files, but PostgreSQL still validates those values.
     func options(_ access: Access) -> String {
         var settings =
             commandLineSettings + [
-                ("config_file", configurationName), ("data_directory", dataDirectory.string),
+                ("config_file", configurationFileName), ("data_directory", dataDirectory.string),
                 ("external_pid_file", "pg_stat_tmp/isolated.pid"), ("logging_collector", "off"),
                 ("log_destination", "stderr"), ("synchronous_standby_names", ""),
                 // These settings prevent subscriptions, schedulers and other background workers from running.
@@ -46,7 +46,7 @@ struct IsolatedServer: Sendable {
         if version < 15 { settings.append(("stats_temp_directory", "pg_stat_tmp")) }
         if version >= 15 { settings.append(("archive_library", "")) }
         if version >= 17 { settings.append(("event_triggers", "off")) }
-        if case .upgradeOnly = access { settings += [("hba_file", UpgradeWorkspace.hbaFileName), ("ssl", "off")] }
+        if case .privateSocketWithTrust = access { settings += [("hba_file", UpgradeWorkspace.hbaFileName), ("ssl", "off")] }
         return settings.map { "-c \($0.0)='\($0.1)'" }.joined(separator: " ")
     }
 
@@ -61,7 +61,7 @@ struct IsolatedServer: Sendable {
             return workspace.socketDirectory
         }
         var (host, port) = ("", UpgradeWorkspace.port)
-        if case .listening(let address, let number) = access { (host, port) = (address, number) }
+        if case .tcpWithMemberAuthentication(let address, let number) = access { (host, port) = (address, number) }
         let options =
             "-b -p \(port) \(options(access)) -c listen_addresses='\(host)' -c unix_socket_directories='\(sockets.string)'"
         let (control, common) = (
@@ -79,6 +79,6 @@ struct IsolatedServer: Sendable {
                     + (lines.isEmpty ? result.errorSummary : lines.joined(separator: " ")))
         }
         try await body()
-        try await workspace.runChecked(control, ["stop", "--mode=fast"] + common, with: binaries, by: deadline)
+        try await workspace.runRequiringSuccess(control, ["stop", "--mode=fast"] + common, with: binaries, by: deadline)
     }
 }

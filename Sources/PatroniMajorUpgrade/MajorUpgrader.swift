@@ -15,9 +15,9 @@ import SystemPackage
 package final class MajorUpgrader {
     /// The state of one attempt. It is discarded when the attempt is completed or rolled back.
     private struct Attempt {
-        var rehearsed: (request: UpgradeRequest, settings: PostgresSettings, at: Moment)?
-        var prepared: Conversion?
-        var converted: SystemIdentifier?
+        var lastRehearsal: (request: UpgradeRequest, settings: PostgresSettings, at: Moment)?
+        var preparedPgUpgrade: PreparedPgUpgrade?
+        var newClusterIdentifier: SystemIdentifier?
         /// Why the converted cluster could not be activated or removed.
         var failure: String?
         /// Whether the old data might hold commits that no other member has, or nil until that has been checked.
@@ -37,8 +37,8 @@ package final class MajorUpgrader {
 
     private var attempt = Attempt()
     /// Whether a rehearsal, the preparation or a cleanup is using the rehearsal directories.
-    private var isRehearsing = false
-    package private(set) var hasRetiredCopy = false
+    private var areRehearsalDirectoriesInUse = false
+    package private(set) var hasOldClusterCopyToDelete = false
 
     package init(_ base: BaseComponents, lostWAL: LostWALKeeper) {
         instance = base.instance
@@ -50,19 +50,19 @@ package final class MajorUpgrader {
         self.lostWAL = lostWAL
     }
 
-    package var convertedCluster: SystemIdentifier? { attempt.converted }
+    package var stagedClusterIdentifier: SystemIdentifier? { attempt.newClusterIdentifier }
 
     package var dataDirectoryObstacle: String? {
-        attempt.converted.map { _ in attempt.failure ?? "a major upgrade is being completed" }
+        attempt.newClusterIdentifier.map { _ in attempt.failure ?? "a major upgrade is being completed" }
     }
 
     private func readLayout() async -> UpgradeLayout {
         await offPool { [data = instance.settings.dataDirectory] in UpgradeLayout(dataDirectory: data) }
     }
 
-    private func readSubject(_ request: UpgradeRequest, by deadline: Moment) async throws(JobFailure) -> UpgradeContext
+    private func readUpgradeContext(_ request: UpgradeRequest, by deadline: Moment) async throws(JobFailure) -> UpgradeContext
     {
-        let facts = try await UpgradeFacts.read(connections.maintenanceParameters, by: deadline, time: time)
+        let facts = try await UpgradeFacts.read(connections.maintenanceConnectionString, by: deadline, time: time)
         guard facts.version < request.version else {
             throw JobFailure("this member is running PostgreSQL \(facts.version) already")
         }
@@ -74,95 +74,95 @@ package final class MajorUpgrader {
     }
 
     /// Waits for exclusive use of the rehearsal directories. An earlier rehearsal continues even if its client has disconnected.
-    private func beginRehearsal(by deadline: Moment) async throws(JobFailure) {
-        while isRehearsing {
+    private func acquireRehearsalDirectories(by deadline: Moment) async throws(JobFailure) {
+        while areRehearsalDirectoriesInUse {
             if Task.isCancelled || time.now >= deadline { throw JobFailure("another rehearsal is still running") }
             await time.sleep(until: time.now + .milliseconds(200))
         }
-        isRehearsing = true
+        areRehearsalDirectoriesInUse = true
     }
 
     /// Discards the attempt, and everything that was cached about the version of the data directory and the binaries.
     private func endAttempt() {
         instance.invalidateVersion()
-        writer.invalidateVersion()
+        writer.discardVersionDependentState()
         attempt = Attempt()
     }
 
     // MARK: the primary
 
     package func checkUpgrade(_ request: UpgradeRequest, by deadline: Moment) async -> UpgradeReport {
-        do throws(JobFailure) { try await beginRehearsal(by: deadline) } catch {
-            return UpgradeReport([UpgradeFinding(.obstacle, error.explanation)])
+        do throws(JobFailure) { try await acquireRehearsalDirectories(by: deadline) } catch {
+            return UpgradeReport([UpgradeFinding(.blocking, error.explanation)])
         }
-        defer { isRehearsing = false }
-        if attempt.prepared != nil {
-            return UpgradeReport([UpgradeFinding(.obstacle, "an upgrade is running on this member")])
+        defer { areRehearsalDirectoriesInUse = false }
+        if attempt.preparedPgUpgrade != nil {
+            return UpgradeReport([UpgradeFinding(.blocking, "an upgrade is running on this member")])
         }
-        attempt.rehearsed = nil
+        attempt.lastRehearsal = nil
         var report = UpgradeReport()
         let rehearsedSettings = instance.settings
         do throws(JobFailure) {
-            let subject = try await readSubject(request, by: deadline)
+            let subject = try await readUpgradeContext(request, by: deadline)
             (report.oldVersion, report.replicationClientNames) = (
                 subject.facts.version, subject.facts.physicalReceiverNames
             )
             report.binDirectory = subject.newBinaries.binDirectory.string
             report.addFinding(.ok, "PostgreSQL \(request.version) is in \(subject.newBinaries.binDirectory)")
             try await subject.checkPreconditions(&report, by: deadline)
-            if report.isPossible {
-                try await Rehearsal(context: subject, connectionString: connections.maintenanceParameters).run(
+            if report.isUpgradePossible {
+                try await UpgradeRehearsal(context: subject, connectionString: connections.maintenanceConnectionString).run(
                     &report, by: deadline)
             }
-            if report.isPossible, subject.facts.isPrimary {
-                attempt.rehearsed = (request, rehearsedSettings, time.now)
+            if report.isUpgradePossible, subject.facts.isPrimary {
+                attempt.lastRehearsal = (request, rehearsedSettings, time.now)
             }
-        } catch { report.addFinding(.obstacle, error.explanation) }
+        } catch { report.addFinding(.blocking, error.explanation) }
         return report
     }
 
     package func prepareUpgrade(
         _ request: UpgradeRequest, lastTimeline: Timeline?, by deadline: Moment
     ) async throws(JobFailure) {
-        try await beginRehearsal(by: deadline)
-        let last = attempt.rehearsed.take()
-        defer { isRehearsing = false }
-        let subject = try await readSubject(request, by: deadline)
+        try await acquireRehearsalDirectories(by: deadline)
+        let last = attempt.lastRehearsal.take()
+        defer { areRehearsalDirectoriesInUse = false }
+        let subject = try await readUpgradeContext(request, by: deadline)
         try await subject.configuration.layout.rollBack(time: time)
         var report = UpgradeReport()
         try await subject.checkPreconditions(&report, by: deadline)
         let isRehearsed = last.map {
             $0.request == request && $0.settings == instance.settings && time.now - $0.at < Self.rehearsalValidity
         }
-        if report.isPossible, isRehearsed != true {
-            try await Rehearsal(context: subject, connectionString: connections.maintenanceParameters).run(
+        if report.isUpgradePossible, isRehearsed != true {
+            try await UpgradeRehearsal(context: subject, connectionString: connections.maintenanceConnectionString).run(
                 &report, by: deadline)
         }
-        if let obstacle = report.firstObstacle { throw JobFailure(obstacle) }
-        attempt.prepared = try await Conversion(
+        if let obstacle = report.firstBlockingProblem { throw JobFailure(obstacle) }
+        attempt.preparedPgUpgrade = try await PreparedPgUpgrade(
             subject, in: subject.configuration.layout, lastTimeline: lastTimeline, by: deadline)
     }
 
-    package func convertCluster(by deadline: Moment) async throws(JobFailure) -> ConversionResult {
-        guard let conversion = attempt.prepared else { throw JobFailure("the upgrade has not been prepared") }
+    package func runPgUpgrade(by deadline: Moment) async throws(JobFailure) -> PgUpgradeResult {
+        guard let conversion = attempt.preparedPgUpgrade else { throw JobFailure("the upgrade has not been prepared") }
         guard conversion.context.configuration.server.settings == instance.settings else {
             throw JobFailure("the PostgreSQL configuration has changed since the rehearsal")
         }
         if let refusal = JobToken.current.reasonToAbort(at: time.now) { throw JobFailure(refusal) }
         // The agent must not adopt the servers that pg_upgrade starts.
-        return try await tracker.withDiscoverySuspended { () async throws(JobFailure) -> ConversionResult in
-            var result: ConversionResult
+        return try await tracker.withDiscoverySuspended { () async throws(JobFailure) -> PgUpgradeResult in
+            var result: PgUpgradeResult
             do throws(JobFailure) { result = try await conversion.run(by: deadline).result } catch {
                 // An interrupted pg_upgrade leaves its server running.
                 try? await conversion.layout.rollBack(time: time)
                 throw error
             }
-            attempt.converted = result.identifier
+            attempt.newClusterIdentifier = result.newSystemIdentifier
             let subject = conversion.context
-            result.advice =
-                conversion.omittedSettingWarnings + subject.facts.followUps(conversion.capabilities) + result.advice
-            if let warning = await subject.debianRegistrationWarning() { result.advice.append(warning) }
-            result.advice.append(
+            result.postUpgradeAdvice =
+                conversion.omittedSettingWarnings + subject.facts.postUpgradeTasks(conversion.capabilities) + result.postUpgradeAdvice
+            if let warning = await subject.debianRegistrationWarning() { result.postUpgradeAdvice.append(warning) }
+            result.postUpgradeAdvice.append(
                 "pg_upgrade's output and scripts are in \"\(conversion.layout.reportDirectory)\" on \(instance.name)")
             return result
         }
@@ -171,16 +171,16 @@ package final class MajorUpgrader {
     package func activateUpgradedCluster() async throws(JobFailure) {
         let (layout, current) = (await readLayout(), instance.binaries.binDirectory)
         do throws(JobFailure) {
-            let found = try await runFileOperation { () throws(FileError) -> (ConvertedDatabase, FilePath)? in
-                guard let database = ConvertedDatabase.read(in: layout) else { return nil }
+            let found = try await runFileOperation { () throws(FileError) -> (UpgradedClusterMarker, FilePath)? in
+                guard let database = UpgradedClusterMarker.read(in: layout) else { return nil }
                 return (database, try database.swapIntoPlace(in: layout, binaries: current))
             }
             endAttempt()
             guard let (database, old) = found else { return }
-            hasRetiredCopy = database.disposal == .everything
-            switch database.disposal {
+            hasOldClusterCopyToDelete = database.oldDataDeletionScope == .everything
+            switch database.oldDataDeletionScope {
             case .everything: log.info("the old data are in \"\(old)\" until an up-to-date replica exists")
-            case .tablespaces: log.warning("the old cluster in \"\(old)\" must never be started. You can delete it")
+            case .tablespacesOnly: log.warning("the old cluster in \"\(old)\" must never be started. You can delete it")
             case nil: log.warning("the old data are kept in \"\(old)\" until you delete them")
             }
         } catch {
@@ -194,10 +194,10 @@ package final class MajorUpgrader {
         // While the old server is running, observations must continue to find it.
         try await tracker.withDiscoverySuspended(if: !tracker.isRunning) { () async throws(JobFailure) in
             let layout = await readLayout()
-            attempt.prepared = nil
+            attempt.preparedPgUpgrade = nil
             do throws(JobFailure) { try await layout.rollBack(time: time) } catch {
                 attempt.failure = "could not withdraw the upgrade: \(error)"
-                attempt.converted = await offPool { ConvertedDatabase.read(in: layout)?.systemIdentifier }
+                attempt.newClusterIdentifier = await offPool { UpgradedClusterMarker.read(in: layout)?.systemIdentifier }
                 throw error
             }
             if !tracker.isRunning { endAttempt() }
@@ -208,18 +208,18 @@ package final class MajorUpgrader {
         let layout = await readLayout()
         let (hasWorkspace, converted, retired) = await offPool {
             (
-                FileReading.exists(layout.workspace.path), ConvertedDatabase.read(in: layout),
-                RetiredData.read(in: layout)
+                FileReading.exists(layout.workspace.path), UpgradedClusterMarker.read(in: layout),
+                PendingOldDataDeletion.read(in: layout)
             )
         }
-        (attempt.converted, hasRetiredCopy) = (converted?.systemIdentifier, retired?.disposal == .everything)
+        (attempt.newClusterIdentifier, hasOldClusterCopyToDelete) = (converted?.systemIdentifier, retired?.scope == .everything)
         // The cleanup runs in the background, so that it cannot delay the renewal of a running primary's lease.
-        isRehearsing = true
+        areRehearsalDirectoriesInUse = true
         Task {
-            do throws(JobFailure) { try await Rehearsal.remove(layout.rehearsal, time: time) } catch {
+            do throws(JobFailure) { try await UpgradeRehearsal.removeRehearsalFiles(layout.rehearsalLayout, time: time) } catch {
                 log.warning("could not remove the files of an interrupted rehearsal: \(error)")
             }
-            isRehearsing = false
+            areRehearsalDirectoriesInUse = false
         }
         guard hasWorkspace, converted == nil else { return }
         log.warning("removing the files of an interrupted upgrade")
@@ -228,9 +228,9 @@ package final class MajorUpgrader {
 
     /// pg_upgrade migrates no statistics before PostgreSQL 18, and only some of them in later versions.
     package func analyze(by deadline: Moment) async throws(JobFailure) {
-        await disposeOfRetiredData(.tablespaces)
+        await deleteOldClusterData(.tablespacesOnly)
         let version = await instance.binaries.majorVersion(by: deadline) ?? 0
-        var login = connections.maintenanceParameters
+        var login = connections.maintenanceConnectionString
         var environment = PgUpgrade.environment(version: version)
         (environment["PGPASSWORD"], login["password"], login["options"]) = (login["password"], nil, nil)
         var arguments = ["--all", "--analyze-in-stages", "--maintenance-db=\(login.text(version: version * 10000))"]
@@ -261,8 +261,8 @@ package final class MajorUpgrader {
 
     package func cloneUpgradedCluster(
         from leader: Member, _ plan: MajorUpgrade, deletion: OldDataDeletion
-    ) async throws(JobFailure) -> UpgradedCopy {
-        guard let address = leader.endpoint.map(ServerAddress.init), let identifier = plan.newIdentifier else {
+    ) async throws(JobFailure) -> UpgradedCloneResult {
+        guard let address = leader.endpoint.map(ServerAddress.init), let identifier = plan.newSystemIdentifier else {
             throw JobFailure("the address of the leader \"\(leader.name)\" is not known")
         }
         let (server, layout) = (try await instance.server(), await readLayout())
@@ -277,19 +277,19 @@ package final class MajorUpgrader {
         let hasCommits = try await preserveUnreplicatedCommits(replica, address, plan)
         let (obstacle, shortage, isDelayed) = try await runFileOperation { () throws(FileError) in
             (
-                layout.blockers(version: plan.targetVersion).first, try ReplicaUpgrade.spaceShortage(in: layout),
+                layout.blockers(version: plan.targetVersion).first, try ReplicaUpgrade.spaceShortageReason(in: layout),
                 replica.configuration.isDelayedReplica
             )
         }
         let hasUniqueData = hasCommits || isDelayed
-        if let reason = obstacle ?? shortage, deletion == .forbidden || deletion == .redundant && hasUniqueData {
+        if let reason = obstacle ?? shortage, deletion == .forbidden || deletion == .allowedIfRedundant && hasUniqueData {
             let wait = hasUniqueData ? "" : "wait until another replica has the new cluster, "
             throw JobFailure(
                 "not deleting the old data, and cannot keep them beside the new cluster: \(reason). Correct that, "
                     + "\(wait)or run patronictl reinit to delete them")
         }
         if obstacle != nil { return .needsEmptyDirectory }
-        let discardsOldTables = shortage != nil || deletion == .requested
+        let discardsOldTables = shortage != nil || deletion == .requestedByOperator
         if let refusal = JobToken.current.reasonToAbort(at: time.now) { throw JobFailure(refusal) }
         if discardsOldTables {
             log.warning("deleting the tables of the old cluster before the base backup")
@@ -301,7 +301,7 @@ package final class MajorUpgrader {
             try? await layout.rollBack(time: time)
             throw error
         }
-        attempt.converted = identifier
+        attempt.newClusterIdentifier = identifier
         return .staged
     }
 
@@ -311,10 +311,10 @@ package final class MajorUpgrader {
     ) async throws(JobFailure) -> Bool {
         if let cached = attempt.hasUnreplicatedCommits { return cached }
         var hasCommits = true
-        if let last = plan.oldTimeline, let control = try? await instance.controlData.read(by: time.now + .seconds(10))
+        if let last = plan.oldTimeline, let control = try? await instance.controlDataReader.read(by: time.now + .seconds(10))
         {
             let tail = try await replica.preserveUnreplicatedCommits(control, comparedWith: leader, lastTimeline: last)
-            hasCommits = tail.map { $0.loss?.isEmpty != true || !$0.problems.isEmpty } ?? false
+            hasCommits = tail.map { $0.lossSummary?.isEmpty != true || !$0.problems.isEmpty } ?? false
             if let tail { lostWAL.retainIfUnwritten(tail) }
             if let tail, hasCommits { log.warning("\(tail.summary); see patronictl lost") }
         } else {
@@ -324,18 +324,18 @@ package final class MajorUpgrader {
         return hasCommits
     }
 
-    package func deleteRetiredCopy() async {
-        guard hasRetiredCopy else { return }
-        hasRetiredCopy = false
-        await disposeOfRetiredData(.everything)
+    package func deletePreUpgradeData() async {
+        guard hasOldClusterCopyToDelete else { return }
+        hasOldClusterCopyToDelete = false
+        await deleteOldClusterData(.everything)
     }
 
-    private func disposeOfRetiredData(_ disposal: RetiredData.Disposal) async {
+    private func deleteOldClusterData(_ disposal: PendingOldDataDeletion.DeletionScope) async {
         let layout = await readLayout()
-        guard let retired = await offPool({ RetiredData.read(in: layout) }), retired.disposal == disposal else {
+        guard let retired = await offPool({ PendingOldDataDeletion.read(in: layout) }), retired.scope == disposal else {
             return
         }
-        do throws(JobFailure) { try await retired.dispose(in: layout) } catch { return log.warning("\(error)") }
+        do throws(JobFailure) { try await retired.deleteOldData(in: layout) } catch { return log.warning("\(error)") }
         if disposal == .everything { log.info("deleted the old data in \"\(retired.path)\"") }
     }
 }

@@ -52,7 +52,7 @@ struct MemberConfiguration: Sendable {
             return settingsFiles(in: directory)
         }
         let unknown = try await binaries.unknownSettings(among: files.names, by: deadline)
-        return try await runFileOperation { () throws(FileError) in try files.disable(unknown, below: directory) }
+        return try await runFileOperation { () throws(FileError) in try files.commentOut(unknown, below: directory) }
     }
 
     /// Returns an isolated server for the data directory `directory`, and writes its `postgresql.conf` into the
@@ -70,9 +70,9 @@ struct MemberConfiguration: Sendable {
         for (name, path) in access {
             desired[name] = layout.relocating(desired[name].map { FilePath($0) } ?? path, to: directory).string
         }
-        let known = await ConfiguredValues.supportedSettings(binaries, by: deadline)
-        let file = ServerConfiguration(target, knownSettings: known).text(DesiredConfiguration(parameters: desired))
-        let controlled = ServerParameters.options(desired).filter { option in
+        let known = await OfflineSettingsReader.supportedSettings(binaries, by: deadline)
+        let file = ServerConfiguration(target, serverSupportedSettingNames: known).text(DesiredConfiguration(parameters: desired))
+        let controlled = ServerParameters.commandLineOptions(desired).filter { option in
             !["listen_addresses", "port", "cluster_name", "max_worker_processes"].contains(option.name)
                 && option.value.allSatisfy { $0.isLetter || $0.isNumber }
         }
@@ -81,7 +81,7 @@ struct MemberConfiguration: Sendable {
             commandLineSettings: controlled,
             preservesArchiveQueue: directory == layout.dataDirectory)
         try await runFileOperation { () throws(FileError) in
-            try AtomicFile.write(workspace.path.appending(isolated.configurationName), file.text)
+            try AtomicFile.write(workspace.path.appending(isolated.configurationFileName), file.text)
         }
         return (isolated, file.warnings)
     }

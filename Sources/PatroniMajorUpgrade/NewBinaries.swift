@@ -40,7 +40,7 @@ extension PostgresBinaries {
 
     /// Returns the binaries of `version` from the given directory or the usual ones, or nil if they are not found.
     /// Custom names from `bin_name` also apply to them.
-    func findVersion(_ version: Int, insteadOf old: Int, in given: String?, by deadline: Moment) async
+    func findBinariesOfVersion(_ version: Int, insteadOf old: Int, in given: String?, by deadline: Moment) async
         -> PostgresBinaries?
     {
         let directories =
@@ -57,7 +57,7 @@ extension PostgresBinaries {
     func targetBinaries(
         of request: UpgradeRequest, from old: Int, by deadline: Moment
     ) async throws(JobFailure) -> PostgresBinaries {
-        guard let found = await findVersion(request.version, insteadOf: old, in: request.binDirectory, by: deadline)
+        guard let found = await findBinariesOfVersion(request.version, insteadOf: old, in: request.binDirectory, by: deadline)
         else {
             let place = request.binDirectory.map { "\"\($0)\"" } ?? "the usual directories"
             throw JobFailure(
@@ -89,7 +89,7 @@ extension PostgresBinaries {
         }
         // A name that `postgres --describe-config` does not list is tested individually, because that list omits hidden
         // settings and the former names of renamed settings.
-        let listed = await ConfiguredValues.supportedSettings(self, by: deadline)
+        let listed = await OfflineSettingsReader.supportedSettings(self, by: deadline)
         var unknown: Set<String> = []
         for name in names where !name.contains(".") && !listed.contains(name.lowercased()) {
             // Every version has "port", so if that lookup succeeds, the failure was caused by the name.

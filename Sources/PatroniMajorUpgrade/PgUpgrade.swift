@@ -14,7 +14,7 @@ struct PgUpgrade: Sendable {
     /// Returns session settings for PostgreSQL's tools. They override the timeouts and defaults of the server, database
     /// and role.
     static func environment(version: Int) -> [String: String] {
-        ["PGOPTIONS": SessionParameters(version: version * 10000).options + " -c role=none"]
+        ["PGOPTIONS": SessionParameters(version: version * 10000).pgOptionsValue + " -c role=none"]
     }
 
     /// Returns pg_upgrade's output.
@@ -26,7 +26,7 @@ struct PgUpgrade: Sendable {
             "--old-datadir=\(old.dataDirectory.string)", "--new-datadir=\(new.dataDirectory.string)",
             "--username=\(superuser)",
             "--socketdir=\(sockets.string)", "--old-port=\(port)", "--new-port=\(port)", "--link", "--jobs=4",
-            "--old-options=\(old.options(.upgradeOnly))", "--new-options=\(new.options(.upgradeOnly))",
+            "--old-options=\(old.options(.privateSocketWithTrust))", "--new-options=\(new.options(.privateSocketWithTrust))",
         ]
         let result = try await workspace.run(
             new.binaries.path(.upgrade), arguments, with: new.binaries,

@@ -8,39 +8,39 @@ import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 
-struct Rehearsal: Sendable {
+struct UpgradeRehearsal: Sendable {
     let context: UpgradeContext
     /// The agent's connection string for the real server.
     let connectionString: ConnectionString
 
-    private var layout: UpgradeLayout { context.configuration.layout.rehearsal }
+    private var layout: UpgradeLayout { context.configuration.layout.rehearsalLayout }
     private var facts: UpgradeFacts { context.facts }
 
     /// Runs the rehearsal, adds its findings to `report` and cleans up. On a replica, the rehearsal only starts the new
     /// version with the replica's configuration. It skips pg_upgrade, because the replica's schema will come from the
     /// primary.
     func run(_ report: inout UpgradeReport, by deadline: Moment) async throws(JobFailure) {
-        try await Self.remove(layout, time: context.time)
+        try await Self.removeRehearsalFiles(layout, time: context.time)
         do throws(JobFailure) { try await perform(&report, by: deadline) } catch {
-            try? await Self.remove(layout, time: context.time)
+            try? await Self.removeRehearsalFiles(layout, time: context.time)
             throw error
         }
-        try await Self.remove(layout, time: context.time)
+        try await Self.removeRehearsalFiles(layout, time: context.time)
     }
 
     private func perform(_ report: inout UpgradeReport, by deadline: Moment) async throws(JobFailure) {
-        let conversion = try await Conversion(context, in: layout, lastTimeline: nil, by: deadline)
+        let conversion = try await PreparedPgUpgrade(context, in: layout, lastTimeline: nil, by: deadline)
         report.addFinding(.ok, "PostgreSQL \(context.newVersion) starts with this member's configuration")
         for text in conversion.omittedSettingWarnings { report.addFinding(.notice, text) }
-        facts.compare(with: conversion.capabilities, version: context.newVersion, &report)
-        guard facts.isPrimary, report.isPossible else { return }
+        facts.addCompatibilityFindings(with: conversion.capabilities, version: context.newVersion, &report)
+        guard facts.isPrimary, report.isUpgradePossible else { return }
         try await copySchema(by: deadline)
         let began = context.time.now
         let (database, result) = try await conversion.run(by: deadline)
         // Two seconds are added, because the real upgrade also stops and starts the server and writes to the DCS.
         report.estimatedDowntime = context.time.now - began + .seconds(2)
-        for text in result.advice { report.addFinding(.notice, text) }
-        try await verifyLogin(to: conversion.server, by: deadline)
+        for text in result.postUpgradeAdvice { report.addFinding(.notice, text) }
+        try await verifyLogin(to: conversion.newServer, by: deadline)
         _ = try await runFileOperation { () throws(FileError) in
             try database.swapIntoPlace(in: layout, binaries: context.oldBinaries.binDirectory)
         }
@@ -55,7 +55,7 @@ struct Rehearsal: Sendable {
         let hasSeparateWAL = try await runFileOperation { () throws(FileError) in
             try !configuration.layout.externalDirectories(.wal).isEmpty
         }
-        try await context.initialize(
+        try await context.runInitdb(
             layout.dataDirectory, binaries: binaries, version: facts.version,
             options: hasSeparateWAL ? ["--waldir=\(layout.sibling(".wal").string)"] : [], in: workspace, by: deadline)
         try await configuration.copyFiles(to: layout.dataDirectory, for: binaries, by: deadline)
@@ -69,9 +69,9 @@ struct Rehearsal: Sendable {
         ]
         var environment = PgUpgrade.environment(version: facts.version)
         environment["PGOPTIONS"]? += " -c synchronous_commit=off"
-        try await server.run(.upgradeOnly, by: deadline) { () async throws(JobFailure) in
+        try await server.run(.privateSocketWithTrust, by: deadline) { () async throws(JobFailure) in
             try await dump(.dumpAll, connectionString["dbname"] ?? "postgres", ["--globals-only"], by: deadline)
-            try await workspace.runChecked(
+            try await workspace.runRequiringSuccess(
                 binaries.path(.psql),
                 target + [
                     "--no-psqlrc", "--quiet", "--set=ON_ERROR_STOP=on", "--dbname=template1", "--file=schema.dump",
@@ -83,7 +83,7 @@ struct Rehearsal: Sendable {
                 let options =
                     (["template1", "postgres"].contains(name) ? ["--clean"] : [])
                     + ["--dbname=\(name == "template1" ? "postgres" : "template1")"]
-                try await workspace.runChecked(
+                try await workspace.runRequiringSuccess(
                     binaries.path(.restore),
                     target + options + ["--create", "--no-tablespaces", "--exit-on-error", "schema.dump"],
                     with: binaries, environment: environment, by: deadline)
@@ -106,7 +106,7 @@ struct Rehearsal: Sendable {
             "--dbname=\(source.text(version: facts.version * 10000))",
         ]
         if program == .dumpAll { arguments.append("--database=\(database)") }
-        try await layout.workspace.runChecked(
+        try await layout.workspace.runRequiringSuccess(
             context.oldBinaries.path(program), arguments + options, with: context.oldBinaries, environment: environment,
             by: deadline)
     }
@@ -114,10 +114,10 @@ struct Rehearsal: Sendable {
     /// Tests the agent's login with the member's `pg_hba.conf` and TLS settings, but on another port.
     private func verifyLogin(to server: IsolatedServer, by deadline: Moment) async throws(JobFailure) {
         var connection = connectionString
-        var access = IsolatedServer.Access.configured
+        var access = IsolatedServer.Access.privateSocketWithMemberAuthentication
         if let host = connectionString["host"], !host.hasPrefix("/"), !host.hasPrefix("@") {
             guard let port = SystemInfo.freePort() else { throw JobFailure("could not find an unused TCP port") }
-            (access, connection["port"]) = (.listening(host: host, port: Int(port)), String(port))
+            (access, connection["port"]) = (.tcpWithMemberAuthentication(host: host, port: Int(port)), String(port))
         } else {
             connection["host"] = await offPool { server.workspace.socketDirectory.string }
             connection["port"] = String(UpgradeWorkspace.port)
@@ -136,11 +136,11 @@ struct Rehearsal: Sendable {
     }
 
     /// Removes everything that a rehearsal in `layout` has created, even if its agent was killed.
-    static func remove(_ layout: UpgradeLayout, time: any TimeSource) async throws(JobFailure) {
+    static func removeRehearsalFiles(_ layout: UpgradeLayout, time: any TimeSource) async throws(JobFailure) {
         // Remove the marker file of the completed conversion first. With the marker present, the rollback would refuse
         // a directory swap that was only partially completed.
         try await runFileOperation { () throws(FileError) in
-            try DurableFile.remove(ConvertedDatabase.marker(layout))
+            try DurableFile.remove(UpgradedClusterMarker.markerPath(in: layout))
         }
         try await layout.rollBack(time: time)
         try await runFileOperation { () throws(FileError) in

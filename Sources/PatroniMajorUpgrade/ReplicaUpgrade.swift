@@ -22,7 +22,7 @@ struct ReplicaUpgrade: Sendable {
     private var oldVersion: Int { configuration.server.version / 10000 }
 
     /// Returns the reason why the new cluster does not fit next to the old one, or nil if it fits. This call blocks.
-    static func spaceShortage(in layout: UpgradeLayout) throws(FileError) -> String? {
+    static func spaceShortageReason(in layout: UpgradeLayout) throws(FileError) -> String? {
         let own = try ["base", "global"].map { layout.dataDirectory.appending($0) } + layout.externalDirectories(.wal)
         var needs = [(directory: layout.dataDirectory, bytes: own.reduce(0) { $0 + AuxiliaryFileCopier.size(of: $1) })]
         for directory in try layout.externalDirectories(.tablespace) {
@@ -31,7 +31,7 @@ struct ReplicaUpgrade: Sendable {
             if let index { needs[index].bytes += bytes } else { needs.append((directory, bytes)) }
         }
         for (directory, bytes) in needs {
-            let (needed, free) = (bytes + bytes / 10, try FileSystemSpace.at(directory).available)
+            let (needed, free) = (bytes + bytes / 10, try FileSystemSpace.at(directory).availableBytes)
             if free < needed {
                 return
                     "a second copy of the data needs \(needed >> 20) MB at \"\(directory)\", and \(free >> 20) MB are free"
@@ -45,7 +45,7 @@ struct ReplicaUpgrade: Sendable {
     func discardOldTables() async throws(JobFailure) {
         try await runFileOperation { () throws(FileError) in
             try FileTree.removeContents(layout.dataDirectory.appending("base"))
-            try RetiredData.removeTablespaces(of: layout.dataDirectory, version: oldVersion)
+            try PendingOldDataDeletion.removeTablespaces(of: layout.dataDirectory, version: oldVersion)
         }
     }
 
@@ -56,7 +56,7 @@ struct ReplicaUpgrade: Sendable {
     ) async throws(JobFailure) {
         let staged = try await runFileOperation { () throws(FileError) -> FilePath in
             try layout.workspace.create()
-            return layout.stagedDirectory
+            return layout.newClusterStagingDirectory
         }
         try await takeBaseBackup(of: leader, into: staged)
         let reader = ControlDataReader(dataDirectory: staged, binaries: newBinaries, time: time)
@@ -67,12 +67,12 @@ struct ReplicaUpgrade: Sendable {
         try await runFileOperation { () throws(FileError) in
             // pg_basebackup copied the primary's directory mode, but the member's own files match its previous mode.
             try FileOwnership.setMode(try FileOwnership.of(layout.dataDirectory)?.mode ?? 0o700, of: staged)
-            try StagedTablespaces(layout).finish()
-            try ConvertedDatabase(
+            try StagedTablespaces(layout).moveStagedFilesIntoPlace()
+            try UpgradedClusterMarker(
                 systemIdentifier: identifier, oldVersion: oldVersion, binDirectory: newBinaries.binDirectory,
-                retiredPath: layout.retiredPath(version: oldVersion),
-                walDirectory: try ExternalWALDirectory(layout).save(),
-                disposal: keepsOldData ? nil : .everything
+                oldDataDestination: layout.unusedPathForOldData(version: oldVersion),
+                walDirectory: try ExternalWALDirectory(layout).copyOldWALToWorkspace(),
+                oldDataDeletionScope: keepsOldData ? nil : .everything
             ).write(in: layout)
         }
     }
@@ -83,13 +83,13 @@ struct ReplicaUpgrade: Sendable {
         let creation = ReplicaCreation(server, newBinaries, logger: logger, time: time)
         let connection = ConnectionString(to: leader, as: server.settings.replication)
         let configured = creation.baseBackupArguments(connection.withoutPassword().text(version: server.version))
-        let sources = await creation.tablespaces(of: leader, [])
+        let sources = await creation.localTablespacePaths(of: leader, baseBackupArguments: [])
         let mappings = try await runFileOperation { () throws(FileError) -> [String] in
             // If the leader accepts only replication connections, the member's own tablespace links are used, which
             // name the same directories.
             let known = try sources.isEmpty ? layout.externalDirectories(.tablespace).map(\.string) : sources
-            return try StagedTablespaces(layout).begin(
-                known.map { ($0, ReplicaCreation.mappedLocation(of: $0, configured)) })
+            return try StagedTablespaces(layout).prepareStagingMappings(
+                known.map { ($0, ReplicaCreation.mappedTablespaceLocation(of: $0, baseBackupArguments: configured)) })
         }
         var replaced = ["--waldir=", "--tablespace-mapping="]
         // In strict synchronous mode, run pg_basebackup without a slot, because it confirms WAL only if it uses a slot.
@@ -98,9 +98,9 @@ struct ReplicaUpgrade: Sendable {
         if isStrictlySynchronous { replaced += ["--slot=", "--create-slot"] }
         var arguments = configured.filter { argument in !replaced.contains(where: argument.hasPrefix) }
         if isStrictlySynchronous { arguments.append("--no-slot") }
-        try await layout.workspace.runChecked(
+        try await layout.workspace.runRequiringSuccess(
             newBinaries.path(.baseBackup), arguments + mappings, with: newBinaries,
-            environment: await ServerConfiguration(server).passfileEnvironment(for: connection), by: .distantFuture)
+            environment: await ServerConfiguration(server).writePassfileAndReturnEnvironment(for: connection), by: .distantFuture)
     }
 
     /// Preserves the commits that only this member has, as every reinitialization does. `lastTimeline` is the last
@@ -113,15 +113,15 @@ struct ReplicaUpgrade: Sendable {
         guard let own = control.newestTimeline else { throw JobFailure("the control file has no timeline") }
         let rows = await offPool { HistoryFile.read(own, in: server.files.walDirectory)?.history.rows ?? [] }
         let upgraded = try await history(of: leader).filter { $0.timeline <= lastTimeline }
-        guard let (timeline, position) = UpgradeTimeline.fork(of: own, own: rows, upgraded: upgraded) else {
+        guard let (timeline, position) = UpgradeTimeline.divergencePoint(of: own, own: rows, upgraded: upgraded) else {
             return nil
         }
-        let fork = Fork(
+        let fork = DivergencePoint(
             timeline: timeline, lsn: position, localTimelines: [own] + rows.map(\.timeline).reversed(),
             systemIdentifier: control.systemIdentifier,
-            minimumEnd: max(control.checkpoint ?? .zero, control.minimumRecoveryEnd ?? .zero))
+            minimumLocalWALEnd: max(control.checkpoint ?? .zero, control.minimumRecoveryEnd ?? .zero))
         return await DivergedWALPreserver(server: server, logger: logger, time: time)
-            .preserve(fork, catalogServer: server.connection(toLeader: leader, as: server.rewindUser))
+            .preserveWAL(after: fork, catalogServer: server.connection(toLeader: leader, as: server.rewindUser))
     }
 
     private func history(of leader: ServerAddress) async throws(JobFailure) -> [TimelineHistory.Row] {
@@ -129,7 +129,7 @@ struct ReplicaUpgrade: Sendable {
         do throws(SQLError) {
             let connection = try await SQLConnection.open(
                 configuration.server.settings.replicationConnection(to: leader), by: deadline, time: time)
-            let timeline = try await ReplicationCommands.identify(connection, by: deadline).timeline
+            let timeline = try await ReplicationCommands.identifySystem(connection, by: deadline).timeline
             let text = try await ReplicationCommands.timelineHistory(timeline, on: connection, by: deadline)
             await connection.close()
             return TimelineHistory(historyFile: text).rows

@@ -45,7 +45,7 @@ struct SettingsFiles: Sendable {
 
     /// Comments out the named settings in the files below `directory`, and returns the names that it found. Other files
     /// are shared with the running server and are not modified.
-    func disable(_ names: Set<String>, below directory: FilePath) throws(FileError) -> Set<String> {
+    func commentOut(_ names: Set<String>, below directory: FilePath) throws(FileError) -> Set<String> {
         var disabled: Set<String> = []
         for (path, found) in settings where path.starts(with: directory) {
             let present = names.intersection(found.map(\.name))

@@ -18,7 +18,7 @@ struct StagedTablespaces: Sendable {
 
     /// Records the local tablespace directories for a later cleanup, and returns the `--tablespace-mapping` options
     /// that direct pg_basebackup to the staging subdirectories.
-    func begin(_ tablespaces: [(source: String, local: String)]) throws(FileError) -> [String] {
+    func prepareStagingMappings(_ tablespaces: [(source: String, local: String)]) throws(FileError) -> [String] {
         try AtomicFile.write(listFile, tablespaces.map(\.local).joined(separator: "\0"))
         func escaped(_ path: String) -> String {
             String(decoding: path.utf8.flatMap { $0 == UInt8(ascii: "=") ? [0x5C, $0] : [$0] }, as: UTF8.self)
@@ -30,8 +30,8 @@ struct StagedTablespaces: Sendable {
 
     /// Moves the files from each staging subdirectory into its tablespace directory. The link in `pg_tblspc` is changed
     /// first, so that a rollback finds the files after an interruption at any point.
-    func finish() throws(FileError) {
-        for folder in try ExternalDirectory.all(of: layout.stagedDirectory) {
+    func moveStagedFilesIntoPlace() throws(FileError) {
+        for folder in try ExternalDirectory.all(of: layout.newClusterStagingDirectory) {
             let staging = folder.path
             guard let link = folder.link, staging.fileName == Self.stagingName else { continue }
             let directory = staging.removingLastComponent()
@@ -40,15 +40,15 @@ struct StagedTablespaces: Sendable {
             try DurableFile.syncDirectory(link.removingLastComponent())
             // Move only the files of the new version. The base backup can also contain files of the source server's old
             // cluster.
-            let version = DataDirectoryVersion.read(layout.stagedDirectory)
+            let version = DataDirectoryVersion.read(layout.newClusterStagingDirectory)
             for name in try FileReading.names(in: staging) where folder.isClusterFile(name, version: version) {
                 try DurableFile.move(staging.appending(name), to: directory.appending(name))
             }
         }
-        try removeLeftovers()
+        try removeStagingDirectories()
     }
 
-    func removeLeftovers() throws(FileError) {
+    func removeStagingDirectories() throws(FileError) {
         for directory in ((try? FileReading.bytes(listFile)) ?? []).split(separator: 0) {
             try FileTree.remove(FilePath(String(decoding: directory, as: UTF8.self)).appending(Self.stagingName))
         }

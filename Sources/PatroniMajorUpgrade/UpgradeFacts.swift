@@ -19,17 +19,17 @@ struct UpgradeFacts: Sendable {
     var isArchiving: Bool
     var archiveLibrary: String?
     /// The defaults of the settings that are not configured.
-    var defaults: [String: String]
+    var unconfiguredSettingDefaults: [String: String]
     /// The names of settings that are set for individual roles or databases. The new version must accept all of them.
     var roleAndDatabaseSettings: Set<String>
     /// The files that the configuration refers to, absolute or relative to the data directory.
     var referencedFiles: [String]
     /// The databases that accept connections, with `template1` first.
     var databases: [String]
-    var closedDatabases: [String]
+    var databasesWithWrongAllowConnections: [String]
     var preparedTransactions: [String]
     /// The file that the archiver is failing on, if any.
-    var unarchivedFiles: [String]
+    var filesFailingToArchive: [String]
     var subscriptions: [String]
     var logicalSlots: [String]
     /// The logical slots that are invalidated, or that lag and have no consumer.
@@ -41,11 +41,11 @@ struct UpgradeFacts: Sendable {
     /// The library version of each collation provider. See ``VersionCapabilities/collationVersions``.
     var collationVersions: [String: String] = [:]
     /// For each collation provider, the databases that use it as their default or in an object such as an index.
-    var collationUsers: [String: [String]] = [:]
+    var databasesByCollationProvider: [String: [String]] = [:]
 
     /// Lists the collation providers in use. It reads `datlocprovider` through JSON, because that column exists only in
     /// PostgreSQL 15 and later.
-    fileprivate static let providerQuery = """
+    fileprivate static let collationProviderQuery = """
         SELECT CASE provider WHEN 'i' THEN 'ICU' ELSE 'libc' END FROM (
          SELECT coalesce(to_jsonb(d) ->> 'datlocprovider', 'c'), datcollate::text FROM pg_database d
           WHERE datname = current_database()
@@ -61,10 +61,10 @@ struct UpgradeFacts: Sendable {
         guard isPrimary else { return [] }
         return [
             (
-                closedDatabases,
+                databasesWithWrongAllowConnections,
                 "pg_upgrade requires template0 to refuse connections and all other databases to accept them"
             ),
-            (unarchivedFiles, "WAL archiving is failing, and the new cluster would not archive the old WAL"),
+            (filesFailingToArchive, "WAL archiving is failing, and the new cluster would not archive the old WAL"),
             (preparedTransactions, "prepared transactions must be committed or rolled back first"),
             (
                 version >= 17 ? unconsumedLogicalSlots : [],
@@ -73,19 +73,19 @@ struct UpgradeFacts: Sendable {
         ].filter { !$0.0.isEmpty }.map { names, text in "\(text): \(names.prefix(20).joined(separator: ", "))" }
     }
 
-    func compare(with capabilities: VersionCapabilities, version new: Int, _ report: inout UpgradeReport) {
+    func addCompatibilityFindings(with capabilities: VersionCapabilities, version new: Int, _ report: inout UpgradeReport) {
         let names = Set(extensions.map(\.name)).sorted()
         let missing = names.filter { capabilities.extensionVersions[$0] == nil }
         if missing.isEmpty {
             report.addFinding(.ok, "extensions are installed: \(names.joined(separator: ", "))")
         } else {
             report.addFinding(
-                .obstacle,
+                .blocking,
                 "extensions are not installed for PostgreSQL \(new): \(missing.joined(separator: ", ")). Install or drop them"
             )
         }
         guard isPrimary else { return }
-        let changed = capabilities.changedDefaults(from: defaults)
+        let changed = capabilities.changedDefaults(from: unconfiguredSettingDefaults)
         if !changed.isEmpty { report.addFinding(.notice, "changed defaults: \(changed.joined(separator: ", "))") }
         report.addFinding(.ok, "data checksums stay \(initdbSettings.hasChecksums ? "on" : "off")")
         if !inactivePhysicalSlots.isEmpty {
@@ -103,11 +103,11 @@ struct UpgradeFacts: Sendable {
                 "logical slots are migrated if their consumers stay connected until the primary has stopped: "
                     + logicalSlots.joined(separator: ", "))
         }
-        for text in followUps(capabilities) { report.addFinding(.notice, text) }
+        for text in postUpgradeTasks(capabilities) { report.addFinding(.notice, text) }
     }
 
     /// Returns the tasks for the operator after the new version is running.
-    func followUps(_ capabilities: VersionCapabilities) -> [String] {
+    func postUpgradeTasks(_ capabilities: VersionCapabilities) -> [String] {
         var texts: [String] = []
         if version < 17, !subscriptions.isEmpty {
             texts.append(
@@ -132,7 +132,7 @@ struct UpgradeFacts: Sendable {
             )
         }
         for (provider, old) in collationVersions.sorted(by: { $0.key < $1.key }) {
-            guard let new = capabilities.collationVersions[provider], new != old, let users = collationUsers[provider]
+            guard let new = capabilities.collationVersions[provider], new != old, let users = databasesByCollationProvider[provider]
             else {
                 continue
             }
@@ -169,8 +169,8 @@ extension UpgradeFacts {
                     facts.extensions += try await SQLConnection.queryOnce(
                         other, "SELECT extname, extversion FROM pg_extension ORDER BY 1", by: deadline, time: time
                     ).map { Extension(database: name, name: $0[0] ?? "", version: $0[1] ?? "") }
-                    for row in try await SQLConnection.queryOnce(other, providerQuery, by: deadline, time: time) {
-                        facts.collationUsers[row[0] ?? "", default: []].append(name)
+                    for row in try await SQLConnection.queryOnce(other, collationProviderQuery, by: deadline, time: time) {
+                        facts.databasesByCollationProvider[row[0] ?? "", default: []].append(name)
                     }
                 }
                 return facts
@@ -206,7 +206,7 @@ extension UpgradeFacts {
             version: Int(state?.int("version") ?? 0), isPrimary: state?.bool("standby") == false,
             initdbSettings: traits,
             isArchiving: state?.bool("archiving") == true, archiveLibrary: state?["library"],
-            defaults: Dictionary(defaults.map { ($0[0] ?? "", $0[1] ?? "") }, uniquingKeysWith: { $1 }),
+            unconfiguredSettingDefaults: Dictionary(defaults.map { ($0[0] ?? "", $0[1] ?? "") }, uniquingKeysWith: { $1 }),
             roleAndDatabaseSettings: Set(list("SELECT split_part(unnest(setconfig), '=', 1) FROM pg_db_role_setting")),
             referencedFiles: list(
                 """
@@ -214,9 +214,9 @@ extension UpgradeFacts {
                  UNION SELECT setting FROM pg_settings WHERE name ~ '^(hba|ident|ssl_.*|krb_.*)_?(file|dir)$' AND setting <> ''
                 """),
             databases: list("SELECT datname FROM pg_database WHERE \(isOpen) ORDER BY datname <> 'template1', 1"),
-            closedDatabases: list("SELECT datname FROM pg_database WHERE \(isOpen) = (datname = 'template0')"),
+            databasesWithWrongAllowConnections: list("SELECT datname FROM pg_database WHERE \(isOpen) = (datname = 'template0')"),
             preparedTransactions: list("SELECT gid FROM pg_prepared_xacts ORDER BY 1"),
-            unarchivedFiles: list(
+            filesFailingToArchive: list(
                 """
                 SELECT last_failed_wal FROM pg_stat_archiver WHERE current_setting('archive_mode') <> 'off'
                  AND last_failed_wal || '.ready' IN (SELECT name FROM pg_ls_archive_statusdir())

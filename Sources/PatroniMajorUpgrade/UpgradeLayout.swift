@@ -24,7 +24,7 @@ struct UpgradeLayout: Sendable, Hashable {
             guard let target = FileReading.linkTarget(path) else { break }
             path = path.removingLastComponent().pushing(target)
         }
-        self.dataDirectory = FileReading.resolvedPath(path)
+        self.dataDirectory = FileReading.resolvingLinksInExistingPart(of: path)
     }
 
     private init(resolved path: FilePath) { (configuredDataDirectory, dataDirectory) = (path, path) }
@@ -35,7 +35,7 @@ struct UpgradeLayout: Sendable, Hashable {
 
     /// The directory of the new cluster until it replaces the data directory. Earlier releases created it inside the
     /// workspace. Reading this property blocks.
-    var stagedDirectory: FilePath {
+    var newClusterStagingDirectory: FilePath {
         let legacy = workspace.path.appending("data")
         return FileReading.exists(legacy) ? legacy : sibling(".upgrade-data")
     }
@@ -44,10 +44,10 @@ struct UpgradeLayout: Sendable, Hashable {
     var reportDirectory: FilePath { sibling(".upgrade-report") }
 
     /// The layout for the schema-only copy that a rehearsal upgrades.
-    var rehearsal: UpgradeLayout { UpgradeLayout(resolved: sibling(".upgrade-rehearsal")) }
+    var rehearsalLayout: UpgradeLayout { UpgradeLayout(resolved: sibling(".upgrade-rehearsal")) }
 
     /// Returns an unused path for the old data directory. This call blocks.
-    func retiredPath(version: Int) -> FilePath {
+    func unusedPathForOldData(version: Int) -> FilePath {
         var (path, number) = (sibling("-old-\(version)"), 1)
         while FileReading.exists(path) || FileReading.linkTarget(path) != nil {
             number += 1
@@ -69,7 +69,7 @@ struct UpgradeLayout: Sendable, Hashable {
     /// Returns the tablespace or WAL directories that the data directory links to. This call blocks.
     func externalDirectories(_ kind: ExternalDirectory.Kind) throws(FileError) -> [FilePath] {
         try ExternalDirectory.all(of: dataDirectory).filter { $0.kind == kind && $0.link != nil }
-            .map { FileReading.resolvedPath($0.path) }
+            .map { FileReading.resolvingLinksInExistingPart(of: $0.path) }
     }
 }
 
@@ -81,9 +81,9 @@ extension UpgradeLayout {
     func blockers(version: Int) -> [String] {
         var found = Self.blockers(inShellPath: dataDirectory) + mountBlockers()
         do throws(FileError) {
-            found += try linkBlockers(version: version)
+            found += try symlinkBlockers(version: version)
             if found.isEmpty { try probeRename() }
-            try probeWrite(beside: BinDirectoryOverride.path(configuredDataDirectory))
+            try probeWrite(beside: BinDirectoryOverride.filePath(forDataDirectory: configuredDataDirectory))
         } catch {
             found.append(
                 "cannot exchange the data directory \"\(dataDirectory)\": \(error). The directory that contains it must be writable"
@@ -126,8 +126,8 @@ extension UpgradeLayout {
         }
     }
 
-    private func linkBlockers(version: Int) throws(FileError) -> [String] {
-        var found = AuxiliaryFileCopier.serverDirectories.subtracting(["pg_wal", "pg_stat_tmp"]).sorted()
+    private func symlinkBlockers(version: Int) throws(FileError) -> [String] {
+        var found = AuxiliaryFileCopier.postgresOwnedDirectories.subtracting(["pg_wal", "pg_stat_tmp"]).sorted()
             .map { dataDirectory.appending($0) }.filter { FileReading.linkTarget($0) != nil }
             .map { "\"\($0)\" is a symbolic link. Only pg_wal and tablespaces can be outside the data directory" }
         let tablespaces = try externalDirectories(.tablespace)

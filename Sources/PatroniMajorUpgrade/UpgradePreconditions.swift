@@ -17,22 +17,22 @@ extension UpgradeContext {
         let obstacles =
             await offPool { layout.blockers(version: newVersion) } + facts.blockers
             + [oldBinaries, newBinaries].flatMap { UpgradeLayout.blockers(inShellPath: $0.binDirectory) }
-        for text in obstacles { report.addFinding(.obstacle, text) }
+        for text in obstacles { report.addFinding(.blocking, text) }
         let upgrade = newBinaries.path(.upgrade)
         if await offPool({ !FileReading.exists(FilePath(upgrade)) }) {
-            report.addFinding(.obstacle, "\"\(upgrade)\" is not installed")
+            report.addFinding(.blocking, "\"\(upgrade)\" is not installed")
         }
         for name in try await newBinaries.unknownSettings(among: facts.roleAndDatabaseSettings, by: deadline).sorted() {
             report.addFinding(
-                .obstacle,
+                .blocking,
                 "PostgreSQL \(newVersion) has no setting \"\(name)\", which is set for a role or a database. Reset it")
         }
         let free = try await runFileOperation { () throws(FileError) in
-            try FileSystemSpace.at(layout.dataDirectory).available
+            try FileSystemSpace.at(layout.dataDirectory).availableBytes
         }
         if free < Self.requiredSpace {
             report.addFinding(
-                .obstacle, "\(free >> 20) MB are free, and the upgrade needs \(Self.requiredSpace >> 20) MB")
+                .blocking, "\(free >> 20) MB are free, and the upgrade needs \(Self.requiredSpace >> 20) MB")
         } else {
             report.addFinding(.ok, "\(free >> 20) MB are free")
         }
@@ -42,7 +42,7 @@ extension UpgradeContext {
 
     private func checkReplica(_ report: inout UpgradeReport) async throws(JobFailure) {
         let (shortage, isDelayed) = try await runFileOperation { () throws(FileError) in
-            (try ReplicaUpgrade.spaceShortage(in: configuration.layout), configuration.isDelayedReplica)
+            (try ReplicaUpgrade.spaceShortageReason(in: configuration.layout), configuration.isDelayedReplica)
         }
         report.hasSpaceForBothClusters = shortage == nil
         switch (shortage, isDelayed) {
@@ -62,7 +62,7 @@ extension UpgradeContext {
     /// Returns a warning if the cluster is registered with Debian's packages, which delete its data directory when they
     /// are purged.
     func debianRegistrationWarning() async -> String? {
-        await DebianCluster.owning(configuration.layout.dataDirectory).first.map { cluster in
+        await DebianCluster.clusters(containing: configuration.layout.dataDirectory).first.map { cluster in
             "WARNING: purging the package postgresql-\(cluster.version) would delete the UPGRADED data, because the data "
                 + "directory is registered in \"\(cluster.configurationDirectory)\". "
                 + "Follow \"Removing the old version\" in major-upgrade.md"

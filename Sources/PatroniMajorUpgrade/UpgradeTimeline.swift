@@ -49,7 +49,7 @@ struct UpgradeTimeline: Sendable {
     /// The pg_resetwal arguments that set the timeline of the empty cluster before pg_upgrade runs. pg_upgrade runs
     /// pg_resetwal again but never lowers the timeline. Setting the timeline after pg_upgrade would remove the WAL of
     /// migrated logical slots.
-    var resetArguments: [String] {
+    var pgResetwalArguments: [String] {
         ["-l", number.rawValue.walFileNameComponent + 0.walFileNameComponent + 1.walFileNameComponent]
     }
 
@@ -76,7 +76,7 @@ struct UpgradeTimeline: Sendable {
 
     /// Returns the point at which a member of the old cluster diverged from the upgraded history, or nil if it did not
     /// diverge. `upgraded` ends with the row of the upgrade. `own` is the history of the member's timeline.
-    static func fork(
+    static func divergencePoint(
         of timeline: Timeline, own: [TimelineHistory.Row], upgraded: [TimelineHistory.Row]
     ) -> (timeline: Timeline, position: LSN)? {
         var shared: (timeline: Timeline, position: LSN) = (Timeline(1), .zero)

@@ -12,13 +12,13 @@ struct UpgradeWorkspace: Sendable, Hashable {
 
     /// An environment variable that all of the upgrade's processes inherit, so that the agent can identify them even
     /// after it has restarted.
-    static let markerVariable = "PG_UPGRADE_WORKSPACE"
+    static let processMarkerEnvironmentVariable = "PG_UPGRADE_WORKSPACE"
     /// pg_upgrade's default port. It is used only in the name of a socket file.
     static let port = 50432
     /// The name of the pg_hba.conf file in the workspace. The file trusts all local connections, which is safe because
     /// only the workspace's owner can access the sockets.
     static let hbaFileName = "local.hba"
-    private static let temporaryPrefix = "/tmp/patroni-upgrade-"
+    private static let temporarySocketDirectoryPrefix = "/tmp/patroni-upgrade-"
 
     private var socketLink: FilePath { path.appending("socket") }
 
@@ -32,7 +32,7 @@ struct UpgradeWorkspace: Sendable, Hashable {
         // Use a socket directory in /tmp if the workspace path is too long or contains a comma. A socket path is
         // limited to 107 bytes, and libpq treats a comma as a separator.
         guard path.length > 90 || path.string.utf8.contains(0x2C), socketDirectory == path else { return }
-        var template = Array((Self.temporaryPrefix + "XXXXXX").utf8CString)
+        var template = Array((Self.temporarySocketDirectoryPrefix + "XXXXXX").utf8CString)
         let isLinked = template.withUnsafeMutableBufferPointer { buffer in
             buffer.baseAddress.flatMap { mkdtemp($0) }.map { symlink($0, socketLink.string) == 0 } ?? false
         }
@@ -42,7 +42,7 @@ struct UpgradeWorkspace: Sendable, Hashable {
     /// Removes the workspace and its socket directory. This call blocks.
     func remove() throws(FileError) {
         let sockets = socketDirectory
-        if sockets != path, sockets.string.hasPrefix(Self.temporaryPrefix) { try FileTree.remove(sockets) }
+        if sockets != path, sockets.string.hasPrefix(Self.temporarySocketDirectoryPrefix) { try FileTree.remove(sockets) }
         try FileTree.remove(path)
     }
 
@@ -52,7 +52,7 @@ struct UpgradeWorkspace: Sendable, Hashable {
         environment: [String: String] = [:], input: String? = nil, by deadline: Moment
     ) async throws(JobFailure) -> ProgramResult {
         // `NOTIFY_SOCKET` is cleared, so that a server cannot report its state to systemd on behalf of the agent.
-        let fixed = [Self.markerVariable: path.string, "LC_ALL": "C", "NOTIFY_SOCKET": ""]
+        let fixed = [Self.processMarkerEnvironmentVariable: path.string, "LC_ALL": "C", "NOTIFY_SOCKET": ""]
         do throws(ProgramError) {
             return try await binaries.run(
                 "/bin/sh", ["-c", "cd \"$0\" && exec \"$@\"", path.string, executable] + arguments,
@@ -66,7 +66,7 @@ struct UpgradeWorkspace: Sendable, Hashable {
     }
 
     /// Runs a tool in the workspace, and throws unless it succeeds.
-    func runChecked(
+    func runRequiringSuccess(
         _ executable: String, _ arguments: [String], with binaries: PostgresBinaries,
         environment: [String: String] = [:], by deadline: Moment
     ) async throws(JobFailure) {
@@ -101,21 +101,21 @@ struct UpgradeWorkspace: Sendable, Hashable {
         // The PID file identifies a server whose environment is not readable.
         let postmasters = directories.compactMap { directory -> Int32? in
             guard let file = PostmasterFile.read(directory), file.socketDirectory == socketDirectory.string,
-                case .postmaster(let pid) = file.owner(in: directory, programName: name)
+                case .postmaster(let pid) = file.identifyPIDOwner(in: directory, programName: name)
             else { return nil }
             return pid
         }
         return ProcessTable.all().compactMap { entry in
             let isServer = postmasters.contains(entry.pid) || entry.name == name
-            guard postmasters.contains(entry.pid) || wasStartedHere(entry),
-                !isServer || ProcessTable.entry(entry.parent)?.name != entry.name,
+            guard postmasters.contains(entry.pid) || wasStartedInWorkspace(entry),
+                !isServer || ProcessTable.entry(entry.parentPID)?.name != entry.name,
                 let process = ProcessHandle(pid: entry.pid)
             else { return nil }
             return (process, isServer)
         }
     }
 
-    private func wasStartedHere(_ process: ProcessEntry) -> Bool {
+    private func wasStartedInWorkspace(_ process: ProcessEntry) -> Bool {
         // Recognize pg_upgrade by its working directory, because earlier releases did not set `PG_UPGRADE_WORKSPACE`.
         if process.name == UpgradeProgram.upgrade.rawValue,
             ProcessTable.workingDirectory(of: process.pid) == path
@@ -124,7 +124,7 @@ struct UpgradeWorkspace: Sendable, Hashable {
         }
         let environment = (try? FileReading.bytes(FilePath("/proc/\(process.pid)/environ"), limit: 4 << 20)) ?? []
         return environment.split(separator: 0).contains {
-            $0.elementsEqual("\(Self.markerVariable)=\(path.string)".utf8)
+            $0.elementsEqual("\(Self.processMarkerEnvironmentVariable)=\(path.string)".utf8)
         }
     }
 }

@@ -4,7 +4,7 @@ import PatroniPlatform
 
 struct VersionCapabilities: Sendable, Hashable {
     /// The default value of each setting.
-    var defaults: [String: String] = [:]
+    var settingDefaults: [String: String] = [:]
     /// The default version of each available extension.
     var extensionVersions: [String: String] = [:]
 
@@ -33,7 +33,7 @@ struct VersionCapabilities: Sendable, Hashable {
             let text = String(value[value.index(after: equals)...])
             if value.hasPrefix("extension ") { extensionVersions[String(value[..<equals].dropFirst(10))] = text }
             if value.hasPrefix("collation ") { collationVersions[String(value[..<equals].dropFirst(10))] = text }
-            if value.hasPrefix("setting ") { defaults[String(value[..<equals].dropFirst(8))] = text }
+            if value.hasPrefix("setting ") { settingDefaults[String(value[..<equals].dropFirst(8))] = text }
         }
     }
 
@@ -41,7 +41,7 @@ struct VersionCapabilities: Sendable, Hashable {
     /// how PostgreSQL was built.
     func changedDefaults(from old: [String: String]) -> [String] {
         old.keys.sorted().compactMap { name in
-            guard let oldValue = old[name], let newValue = defaults[name], oldValue != newValue, !oldValue.isEmpty,
+            guard let oldValue = old[name], let newValue = settingDefaults[name], oldValue != newValue, !oldValue.isEmpty,
                 !newValue.isEmpty,
                 !oldValue.contains("/"), !newValue.contains("/")
             else { return nil }

@@ -36,7 +36,7 @@ extension MemberClient {
                 if response.status == 200,
                     let mismatch = await identityMismatch(in: response, from: member, by: attempt)
                 {
-                    throw Self.misdirected(mismatch)
+                    throw Self.wrongRecipientError(mismatch)
                 }
                 return FailsafeReply.Response(response)
             } catch { why = "\(error)" }

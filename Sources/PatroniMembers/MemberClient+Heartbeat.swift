@@ -15,7 +15,7 @@ extension MemberClient {
         guard let response = try? await send(.post, to: member, "heartbeat", body: body, by: deadline) else {
             return nil
         }
-        if response.status == 409 { return response.text == HeartbeatResponse.sealedText ? .sealed : .refused }
+        if response.status == 409 { return response.text == HeartbeatResponse.sealedResponseBody ? .sealed : .refusedBecauseOfOtherLeader }
         guard response.status == 200 else {
             return .failed("HTTP \(response.status) \(response.text.prefix(160).prefix { !$0.isNewline })")
         }
@@ -25,8 +25,8 @@ extension MemberClient {
         if member.instance != nil, response.header(PeerIdentity.recipientHeader) == nil {
             return .failed("the server at this address has not confirmed its identity")
         }
-        guard let text = response.header(HeartbeatResponse.promiseHeader), let promise = Int64(text) else { return nil }
-        return .promised(.milliseconds(promise))
+        guard let text = response.header(HeartbeatResponse.promiseDurationHeaderName), let promise = Int64(text) else { return nil }
+        return .promisedNoTakeover(.milliseconds(promise))
     }
 
     package func announceStepDown(of leader: MemberName, to members: [Member], by deadline: Moment) async {

@@ -16,29 +16,29 @@ package final class MemberClient: PeerClient {
     private let logger: Logger?
     /// Returns the current identity of the member that sends the requests. If it returns nil, the identity of the
     /// recipients is not checked.
-    private let sender: @Sendable () -> PeerIdentity?
+    private let senderIdentity: @Sendable () -> PeerIdentity?
     let time: any TimeSource
 
     /// Creates the client, and throws if a certificate is unusable. For requests between members, the agent always
     /// passes settings with `insecure` set (API-205).
     package init(
-        _ control: ControlSettings, time: any TimeSource = SystemTime(), logger: Logger? = nil,
-        sender: @escaping @Sendable () -> PeerIdentity? = { nil }
+        _ control: APIClientSettings, time: any TimeSource = SystemTime(), logger: Logger? = nil,
+        senderIdentity: @escaping @Sendable () -> PeerIdentity? = { nil }
     ) throws(HTTPFailure) {
-        self.sender = sender
+        self.senderIdentity = senderIdentity
         credentials = Mutex(control.credentials)
         // Reuse a connection only within two seconds, because a firewall can silently drop idle connections. Reuse is
         // worth that risk only for frequent requests such as heartbeats.
         transport = try HTTPTransport(
-            tls: control.transportSecurity, time: time, logger: logger, idleLimit: .seconds(2))
+            tls: control.effectiveTLSSettings, time: time, logger: logger, idleLimit: .seconds(2))
         self.logger = logger
         self.time = time
     }
 
     /// Applies new credentials and certificates (CFG-082, CFG-084, CFG-085). If it throws, the previous ones stay in
     /// use.
-    package func reload(_ control: ControlSettings) async throws(HTTPFailure) {
-        try await transport.use(control.transportSecurity)
+    package func reload(_ control: APIClientSettings) async throws(HTTPFailure) {
+        try await transport.applyTLSSettings(control.effectiveTLSSettings)
         credentials.withLock { $0 = control.credentials }
     }
 
@@ -48,7 +48,7 @@ package final class MemberClient: PeerClient {
         let deadline = min(deadline, time.now + .seconds(2))
         return await withTaskGroup(of: (Int, PeerResponse?).self) { group in
             for (index, member) in members.enumerated() {
-                group.addTask { (index, await self.answer(of: member, by: deadline)) }
+                group.addTask { (index, await self.fetchPeerStatus(of: member, by: deadline)) }
             }
             var found = members.map { PeerStatus(name: $0.name, response: nil) }
             for await (index, response) in group { found[index].response = response }
@@ -56,7 +56,7 @@ package final class MemberClient: PeerClient {
         }
     }
 
-    private func answer(of member: Member, by deadline: Moment) async -> PeerResponse? {
+    private func fetchPeerStatus(of member: Member, by deadline: Moment) async -> PeerResponse? {
         guard let url = member.apiURL,
             let response = await statusResponse(of: member.name, at: url, by: deadline),
             let page = response.json,
@@ -80,24 +80,24 @@ package final class MemberClient: PeerClient {
     private func statusResponse(at url: String, from name: MemberName, by deadline: Moment) async throws(HTTPFailure)
         -> HTTPClientResponse
     {
-        let response = try await transport.send(request(.get, url), by: deadline, maximumBody: 1 << 20)
-        if let mismatch = identityMismatch(in: response, expecting: name) { throw Self.misdirected(mismatch) }
+        let response = try await transport.send(makeAuthorizedRequest(.get, url), by: deadline, maximumBody: 1 << 20)
+        if let mismatch = identityMismatch(in: response, expecting: name) { throw Self.wrongRecipientError(mismatch) }
         return response
     }
 
     private func identityMismatch(in response: HTTPClientResponse, expecting name: MemberName) -> String? {
-        response.json.flatMap { sender()?.peer(named: name).mismatch(with: PeerIdentity(statusPage: $0)) }
+        response.json.flatMap { senderIdentity()?.peer(named: name).mismatch(with: PeerIdentity(statusPage: $0)) }
     }
 
     /// Returns why the response cannot be attributed to `member`, or nil if it can. If the response has no identity
     /// header, as with Patroni or an older agent version, the member's status is fetched to check its identity.
     func identityMismatch(in response: HTTPClientResponse, from member: Member, by deadline: Moment) async -> String? {
-        guard sender() != nil, response.header(PeerIdentity.recipientHeader) == nil else { return nil }
+        guard senderIdentity() != nil, response.header(PeerIdentity.recipientHeader) == nil else { return nil }
         let page = try? await send(.get, to: member, "patroni", by: min(deadline, time.now + .milliseconds(500)))
         return page.flatMap { identityMismatch(in: $0, expecting: member.name) }
     }
 
-    static func misdirected(_ mismatch: String) -> HTTPFailure { .cannotConnect("the address belongs to \(mismatch)") }
+    static func wrongRecipientError(_ mismatch: String) -> HTTPFailure { .cannotConnect("the address belongs to \(mismatch)") }
 
     /// Sends one request to a member. `endpoint` has no leading slash, as in `restart`. If the address belongs to
     /// another member or cluster, the response has status 421.
@@ -105,7 +105,7 @@ package final class MemberClient: PeerClient {
         _ method: HTTPRequest.Method, to member: Member, _ endpoint: String, body: JSONObject? = nil,
         by deadline: Moment
     ) async throws(HTTPFailure) -> HTTPClientResponse {
-        try await send(method, to: member, as: sender(), endpoint, body: body, by: deadline)
+        try await send(method, to: member, as: senderIdentity(), endpoint, body: body, by: deadline)
     }
 
     private func send(
@@ -115,9 +115,9 @@ package final class MemberClient: PeerClient {
         guard let url = member.apiURL.flatMap(MemberURL.init) else {
             throw .cannotConnect("member \(member.name) has published no REST API address")
         }
-        var request = request(method, url.url(path: endpoint))
+        var request = makeAuthorizedRequest(method, url.url(path: endpoint))
         if endpoint == "heartbeat" || endpoint == "failsafe" { request.isIdempotent = true }
-        request.body = body.map { Array($0.text(.spaced).utf8) }
+        request.body = body.map { Array($0.text(.spaceAfterSeparators).utf8) }
         if body != nil { request.headers.append(("Content-Type", "application/json")) }
         if let sender {
             request.headers.append((PeerIdentity.recipientHeader, sender.peer(named: member.name).headerValue))
@@ -132,7 +132,7 @@ package final class MemberClient: PeerClient {
         guard let url = member.apiURL.flatMap(MemberURL.init) else {
             throw .cannotConnect("member \(member.name) has published no REST API address")
         }
-        return try await transport.stream(request(.get, url.url(path: endpoint)), headBy: deadline)
+        return try await transport.stream(makeAuthorizedRequest(.get, url.url(path: endpoint)), headBy: deadline)
     }
 
     package func fetchJSON(_ path: String, from member: Member, by deadline: Moment) async -> JSON? {
@@ -152,33 +152,33 @@ package final class MemberClient: PeerClient {
     /// Sends a notification to the coordinator's `POST /citus`.
     package func send(_ notice: CitusWorkerNotification, to coordinator: Member, by deadline: Moment) async -> Bool {
         let response = try? await send(
-            .post, to: coordinator, as: sender()?.inAnyGroup, "citus", body: notice.json, by: deadline)
+            .post, to: coordinator, as: senderIdentity()?.matchingAnyCitusGroup, "citus", body: notice.json, by: deadline)
         return response?.status == 200
     }
 
     package func shutdown() async { await transport.shutdown() }
 
-    private func request(_ method: HTTPRequest.Method, _ url: String) -> HTTPRequest {
+    private func makeAuthorizedRequest(_ method: HTTPRequest.Method, _ url: String) -> HTTPRequest {
         var request = HTTPRequest(method, url)
         // Allow GET requests six extra seconds for DNS, because one lost DNS packet delays the resolver by five
         // seconds. Heartbeats and failsafe requests keep their deadlines.
-        if method == .get { request.maximumDNSDelay = .seconds(6) }
+        if method == .get { request.maximumDeadlineExtensionForDNS = .seconds(6) }
         // This user agent makes a member return a fresh status instead of a cached one, because LSNs are compared
         // before a promotion.
         request.headers.append(("User-Agent", "Patroni/\(PatroniVersion.text)"))
         if let credentials = credentials.withLock({ $0 }) {
-            request.authorize(username: credentials.username, password: credentials.password)
+            request.addBasicAuthentication(username: credentials.username, password: credentials.password)
         }
         return request
     }
 }
 
-extension ControlSettings {
+extension APIClientSettings {
     /// The effective TLS settings. With `insecure`, any server certificate is accepted. If a client certificate is
     /// configured, however, `insecure` disables only the host name check.
-    fileprivate var transportSecurity: ClientTLSSettings {
+    fileprivate var effectiveTLSSettings: ClientTLSSettings {
         var tls = tls
-        if isInsecure {
+        if relaxesCertificateChecks {
             if tls.identity == nil { tls.verifiesServer = false } else { tls.verifiesHostname = false }
         }
         return tls

@@ -12,7 +12,7 @@ package enum AtomicFile {
         /// Flushes to disk like `durable`, but uses a fixed name for the temporary file. If a command is killed,
         /// running it again therefore removes the leftover temporary file. If `group` is not nil, the file is assigned
         /// to that group before any contents are written.
-        case restartable(group: UInt32?)
+        case durableWithFixedTemporaryName(group: UInt32?)
         /// Flushes nothing. This policy suits files that are written often and have no meaning after the host has crashed.
         case unsynced
     }
@@ -28,11 +28,11 @@ package enum AtomicFile {
         _ path: FilePath, _ contents: some Sequence<UInt8>, mode: UInt32 = 0o600, policy: Policy = .durable
     ) throws(FileError) {
         let bytes = Array(contents)
-        if policy == .unsynced, overwrite(path, with: bytes, mode: mode) { return }
-        let (temporary, fd) = try create(beside: path, mode: mode, policy: policy)
+        if policy == .unsynced, overwriteInPlaceIfSameSize(path, with: bytes, mode: mode) { return }
+        let (temporary, fd) = try createTemporaryFile(beside: path, mode: mode, policy: policy)
         do throws(FileError) {
             defer { close(fd) }
-            if case .restartable(let group?) = policy, fchown(fd, geteuid(), group) != 0 {
+            if case .durableWithFixedTemporaryName(let group?) = policy, fchown(fd, geteuid(), group) != 0 {
                 throw FileError("hand over", temporary, .last)
             }
             // Ignore a failure to set the mode of an unsynced file, because these files must also work on file systems
@@ -41,7 +41,7 @@ package enum AtomicFile {
             try DurableFile.append(bytes[...], to: fd, temporary)
             if policy != .unsynced, fsync(fd) != 0 { throw FileError("flush", temporary, .last) }
             guard rename(temporary.string, path.string) == 0 else {
-                if case .restartable = policy { throw FileError("rename", temporary, .last) }
+                if case .durableWithFixedTemporaryName = policy { throw FileError("rename", temporary, .last) }
                 throw FileError("replace", path, .last)
             }
         } catch {
@@ -51,7 +51,7 @@ package enum AtomicFile {
         if policy != .unsynced { try DurableFile.syncDirectory(path.parent) }
     }
 
-    private static func create(
+    private static func createTemporaryFile(
         beside path: FilePath, mode: UInt32, policy: Policy
     ) throws(FileError) -> (path: FilePath, fd: Int32) {
         let temporary = path.appendingSuffix(".new")
@@ -63,7 +63,7 @@ package enum AtomicFile {
             guard fd >= 0 else { throw FileError("create a temporary file beside", path, .last) }
             _ = fcntl(fd, F_SETFD, FD_CLOEXEC)
             return (FilePath(platformString: template), fd)
-        case .restartable:
+        case .durableWithFixedTemporaryName:
             unlink(temporary.string)
             fd = open(temporary.string, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         case .unsynced:
@@ -79,7 +79,7 @@ package enum AtomicFile {
     /// The contents must fit into one memory page, because Linux interrupts the write of a killed process only between
     /// pages. A file with a second hard link is not overwritten, so that a hard-linked copy of the directory keeps its
     /// own contents.
-    private static func overwrite(_ path: FilePath, with bytes: [UInt8], mode: UInt32) -> Bool {
+    private static func overwriteInPlaceIfSameSize(_ path: FilePath, with bytes: [UInt8], mode: UInt32) -> Bool {
         let fd = open(path.string, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK)
         guard fd >= 0 else { return false }
         defer { close(fd) }

@@ -8,30 +8,30 @@ import Synchronization
 final class BlockingThreadPool: Sendable {
     /// The shared pool. Its idle timeout slightly exceeds the default `loop_wait`, so an idle agent creates no new
     /// threads.
-    static let shared = BlockingThreadPool(timeout: .seconds(12))
+    static let shared = BlockingThreadPool(threadIdleTimeout: .seconds(12))
 
     private struct State {
-        var work: [@Sendable () -> Void] = []
+        var queuedCalls: [@Sendable () -> Void] = []
         /// The semaphores of the idle threads.
-        var idle: [DispatchSemaphore] = []
-        var count = 0
+        var idleThreadSemaphores: [DispatchSemaphore] = []
+        var threadCount = 0
     }
 
     private enum WorkerAssignment { case wake(DispatchSemaphore), newThread }
 
     private let state = Mutex(State())
-    private let timeout: DispatchTimeInterval
+    private let threadIdleTimeout: DispatchTimeInterval
 
     /// Creates a pool whose threads exit after being idle for the given time.
-    init(timeout: DispatchTimeInterval) { self.timeout = timeout }
+    init(threadIdleTimeout: DispatchTimeInterval) { self.threadIdleTimeout = threadIdleTimeout }
 
-    var threadCount: Int { state.withLock { $0.count } }
+    var threadCount: Int { state.withLock { $0.threadCount } }
 
     func run(_ body: @escaping @Sendable () -> Void) {
         let assignment = state.withLock { state -> WorkerAssignment in
-            state.work.append(body)
-            if let semaphore = state.idle.popLast() { return .wake(semaphore) }
-            state.count += 1
+            state.queuedCalls.append(body)
+            if let semaphore = state.idleThreadSemaphores.popLast() { return .wake(semaphore) }
+            state.threadCount += 1
             return .newThread
         }
         switch assignment {
@@ -41,8 +41,8 @@ final class BlockingThreadPool: Sendable {
             let code = DedicatedThread.start(name: "blocking", stackBytes: 2 << 20) { self.runWorker() }
             if code == 0 { return }
             let others = state.withLock { state in
-                state.count -= 1
-                return state.count
+                state.threadCount -= 1
+                return state.threadCount
             }
             // No thread could be started. If other threads exist, one of them runs the work when it becomes free. If
             // there are none, crash with a message, because the work would otherwise hang silently.
@@ -54,9 +54,9 @@ final class BlockingThreadPool: Sendable {
         let semaphore = DispatchSemaphore(value: 0)
         while true {
             let (body, isLast) = state.withLock { state -> ((@Sendable () -> Void)?, Bool) in
-                if !state.work.isEmpty { return (state.work.removeFirst(), false) }
-                state.idle.append(semaphore)
-                return (nil, state.count == 1)
+                if !state.queuedCalls.isEmpty { return (state.queuedCalls.removeFirst(), false) }
+                state.idleThreadSemaphores.append(semaphore)
+                return (nil, state.threadCount == 1)
             }
             if let body {
                 body()
@@ -65,7 +65,7 @@ final class BlockingThreadPool: Sendable {
             // The last thread never exits, so that work can continue if the system cannot create threads.
             if isLast {
                 semaphore.wait()
-            } else if semaphore.wait(timeout: .now() + timeout) == .timedOut, retire(semaphore) {
+            } else if semaphore.wait(timeout: .now() + threadIdleTimeout) == .timedOut, retireIdleThread(semaphore) {
                 return
             }
         }
@@ -73,11 +73,11 @@ final class BlockingThreadPool: Sendable {
 
     /// Removes an idle thread from the pool and returns true. If the thread has just been given work or is the last
     /// thread, this method instead waits until the thread has work and returns false.
-    private func retire(_ semaphore: DispatchSemaphore) -> Bool {
+    private func retireIdleThread(_ semaphore: DispatchSemaphore) -> Bool {
         let isLeaving = state.withLock { state -> Bool in
-            guard state.count > 1, let index = state.idle.firstIndex(where: { $0 === semaphore }) else { return false }
-            state.idle.remove(at: index)
-            state.count -= 1
+            guard state.threadCount > 1, let index = state.idleThreadSemaphores.firstIndex(where: { $0 === semaphore }) else { return false }
+            state.idleThreadSemaphores.remove(at: index)
+            state.threadCount -= 1
             return true
         }
         if !isLeaving { semaphore.wait() }
@@ -89,8 +89,8 @@ final class BlockingThreadPool: Sendable {
 /// threads.
 final class BlockingCallLimiter: Sendable {
     private struct State {
-        var running = 0
-        var waiting: [@Sendable () -> Void] = []
+        var runningCallCount = 0
+        var queuedCalls: [@Sendable () -> Void] = []
     }
 
     private let state = Mutex(State())
@@ -100,11 +100,11 @@ final class BlockingCallLimiter: Sendable {
 
     func run(_ body: @escaping @Sendable () -> Void) {
         let mayRun = state.withLock { state in
-            guard state.running < limit else {
-                state.waiting.append(body)
+            guard state.runningCallCount < limit else {
+                state.queuedCalls.append(body)
                 return false
             }
-            state.running += 1
+            state.runningCallCount += 1
             return true
         }
         guard mayRun else { return }
@@ -113,8 +113,8 @@ final class BlockingCallLimiter: Sendable {
             while let body = next {
                 body()
                 next = state.withLock { state in
-                    if !state.waiting.isEmpty { return state.waiting.removeFirst() }
-                    state.running -= 1
+                    if !state.queuedCalls.isEmpty { return state.queuedCalls.removeFirst() }
+                    state.runningCallCount -= 1
                     return nil
                 }
             }

@@ -11,9 +11,9 @@ import SystemPackage
 package struct ContainerInit: Sendable {
     /// The minimum time that the agent must have run to be restarted after it is killed. For earlier failures the
     /// restart is left to the container runtime, which handles backoff better.
-    static let minimumUptime = Duration.seconds(10)
+    static let minimumAgentUptimeForRestart = Duration.seconds(10)
     /// How long PostgreSQL may take to stop after the agent has exited and left it running, as in maintenance mode.
-    static let shutdownTimeout = Duration.seconds(60)
+    static let postgresShutdownTimeout = Duration.seconds(60)
 
     private let executable: FilePath
     private let commandLine: [String]
@@ -39,12 +39,12 @@ package struct ContainerInit: Sendable {
         /// The agent has received a termination signal.
         case stopping(Agent)
         /// The agent has exited and these postmasters are shutting down. No other process is waited for.
-        case draining(status: Int32, servers: [Int32])
+        case waitingForPostgresShutdown(status: Int32, servers: [Int32])
 
         var agent: Agent? {
             switch self {
             case .running(let agent), .stopping(let agent): agent
-            case .draining: nil
+            case .waitingForPostgresShutdown: nil
             }
         }
     }
@@ -56,7 +56,7 @@ package struct ContainerInit: Sendable {
         var state: State
         do throws(Errno) {
             signals = try SignalStream.start(ProcessSignal.allCases)
-            state = .running(try start())
+            state = .running(try startAgent())
         } catch {
             Self.log("the agent can't be started: \(error)")
             return 1
@@ -69,12 +69,12 @@ package struct ContainerInit: Sendable {
                 if signal.terminatesAgent { state = .stopping(agent) }
                 continue
             }
-            if let status = reap(&state) { return status }
+            if let status = reapExitedChildren(&state) { return status }
         }
         return 1
     }
 
-    private func start() throws(Errno) -> Agent {
+    private func startAgent() throws(Errno) -> Agent {
         // The C strings are never freed, because they are needed for the lifetime of this process.
         let arguments = commandLine.map { strdup($0) } + [nil]
         var pid: Int32 = 0
@@ -88,15 +88,15 @@ package struct ContainerInit: Sendable {
     }
 
     /// Reaps all exited children. Returns an exit status if this process can exit too.
-    private func reap(_ state: inout State) -> Int32? {
+    private func reapExitedChildren(_ state: inout State) -> Int32? {
         while true {
-            if case .draining(let status, let servers) = state, servers.isEmpty { return status }
+            if case .waitingForPostgresShutdown(let status, let servers) = state, servers.isEmpty { return status }
             var status: Int32 = 0
             let pid = waitpid(-1, &status, WNOHANG)
             if pid < 0, errno == EINTR { continue }
             guard pid > 0 else { return nil }
-            if case .draining(let status, let servers) = state {
-                state = .draining(status: status, servers: servers.filter { $0 != pid })
+            if case .waitingForPostgresShutdown(let status, let servers) = state {
+                state = .waitingForPostgresShutdown(status: status, servers: servers.filter { $0 != pid })
             } else if let agent = state.agent, agent.pid == pid {
                 state = handleAgentExit(agent, signal: status & 0x7F, code: (status >> 8) & 0xFF, state)
             }
@@ -104,9 +104,9 @@ package struct ContainerInit: Sendable {
     }
 
     private func handleAgentExit(_ agent: Agent, signal: Int32, code: Int32, _ state: State) -> State {
-        if signal != 0, case .running = state, time.now - agent.started >= Self.minimumUptime {
+        if signal != 0, case .running = state, time.now - agent.started >= Self.minimumAgentUptimeForRestart {
             Self.log("the agent was ended by signal \(signal); it is started again and finds PostgreSQL as it is")
-            do throws(Errno) { return .running(try start()) } catch {
+            do throws(Errno) { return .running(try startAgent()) } catch {
                 Self.log("the agent can't be started: \(error)")
             }
         }
@@ -121,12 +121,12 @@ package struct ContainerInit: Sendable {
         }
         if !servers.isEmpty {
             Task { [time] in
-                await time.sleep(until: time.now + Self.shutdownTimeout)
-                Self.log("PostgreSQL has not stopped within \(Self.shutdownTimeout.wholeSeconds) s; ending without it")
+                await time.sleep(until: time.now + Self.postgresShutdownTimeout)
+                Self.log("PostgreSQL has not stopped within \(Self.postgresShutdownTimeout.wholeSeconds) s; ending without it")
                 exit(status)
             }
         }
-        return .draining(status: status, servers: servers.map(\.pid))
+        return .waitingForPostgresShutdown(status: status, servers: servers.map(\.pid))
     }
 
     /// Returns whether the process's working directory has a postmaster.pid that contains its PID.

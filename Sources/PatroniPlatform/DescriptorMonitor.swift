@@ -39,9 +39,9 @@ final class DescriptorMonitor: Sendable {
         }
     }
 
-    func cancel(_ number: UInt64) { _ = take(number) }
+    func cancel(_ number: UInt64) { _ = removeEntry(id: number) }
 
-    private func take(_ number: UInt64) -> Entry? {
+    private func removeEntry(id number: UInt64) -> Entry? {
         state.withLock { state -> Entry? in
             guard let entry = state.entries.removeValue(forKey: number) else { return nil }
             cplatform_watch_remove(pollDescriptor, entry.descriptor.fd)
@@ -50,6 +50,6 @@ final class DescriptorMonitor: Sendable {
     }
 
     private func run() {
-        while true { take(cplatform_watch_next(pollDescriptor))?.onReadable() }
+        while true { removeEntry(id: cplatform_watch_next(pollDescriptor))?.onReadable() }
     }
 }

@@ -20,7 +20,7 @@ package enum DetachedProcess {
     ) throws(SpawnError) -> ProcessHandle {
         var pid: Int32 = 0
         let code = withCStrings([executable.string] + arguments) { arguments in
-            withCStrings(assignments(environment)) { variables in
+            withCStrings(environmentStrings(environment)) { variables in
                 cplatform_spawn_detached(
                     executable.string, arguments, variables, input ?? -1, output ?? -1, errorOutput ?? -1, &pid)
             }
@@ -42,13 +42,13 @@ package enum DetachedProcess {
     ) throws(SpawnError) -> ProcessHandle {
         var pid: Int32 = 0
         let code = withCStrings([executable.string] + arguments) { arguments in
-            withCStrings(assignments(environment)) { cplatform_spawn_orphan(executable.string, arguments, $0, &pid) }
+            withCStrings(environmentStrings(environment)) { cplatform_spawn_orphan(executable.string, arguments, $0, &pid) }
         }
         guard code == 0 else { throw SpawnError(executable: executable, cause: Errno(code)) }
         return ProcessHandle(orphan: pid)
     }
 
-    static func assignments(_ environment: [String: String]) -> [String] {
+    static func environmentStrings(_ environment: [String: String]) -> [String] {
         environment.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }
     }
 

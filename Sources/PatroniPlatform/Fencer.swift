@@ -29,7 +29,7 @@ package final class Fencer: Sendable {
     package static func start(
         guarding directory: FilePath, server: ProcessHandle? = nil
     ) throws(Errno) -> (Fencer, earlier: KillRecord?) {
-        let earlier = predecessors(directory)
+        let earlier = runningFencers(guarding: directory)
         let fencer = try Fencer(directory)
         // Set the postmaster first. The inherited deadline might already have passed, in which case the fencer acts
         // immediately.
@@ -38,7 +38,7 @@ package final class Fencer: Sendable {
         } else if let known = earlier.compactMap(\.page.postmaster).first {
             fencer.setPostmaster(known)
         }
-        if let inherited = earlier.compactMap(\.page.pendingDeadline).min() { fencer.setDeadline(inherited) }
+        if let inherited = earlier.compactMap(\.page.unenforcedDeadline).min() { fencer.setDeadline(inherited) }
         for old in earlier { _ = try? old.process.send(SIGKILL) }
         return (fencer, earlier.compactMap(\.page.lastKill).max { $0.at < $1.at })
     }
@@ -69,9 +69,9 @@ package final class Fencer: Sendable {
 
     /// Sets the time from which the agent will keep PostgreSQL suspended. If the whole host is suspended at that time,
     /// the fencer kills PostgreSQL as soon as the host resumes.
-    package func expectSuspension(from moment: Moment?) {
-        let before = sharedMemory.suspensionTime
-        sharedMemory.expectSuspension(from: moment)
+    package func expectPostgresSuspended(from moment: Moment?) {
+        let before = sharedMemory.expectedPostgresSuspensionTime
+        sharedMemory.expectPostgresSuspended(from: moment)
         // Signal the fencer only if the new time is earlier than the old time or no wake-up is pending. Otherwise the
         // fencer wakes up at the old time and reads the new time by itself.
         if let moment, before.map({ $0 <= SystemTime().now || moment < $0 }) ?? true, moment != before {
@@ -86,7 +86,7 @@ package final class Fencer: Sendable {
         // If /proc hides the postmaster's start time, pass 0. That value matches no process, so ``canKillPostmaster``
         // becomes false.
         setPostmaster(
-            FencerSharedMemory.PostmasterIdentity(pid: postmaster.pid, startTicks: postmaster.startTicks ?? 0))
+            FencerSharedMemory.PostmasterIdentity(pid: postmaster.pid, startTicks: postmaster.startTicksSinceBoot ?? 0))
     }
 
     func setPostmaster(_ server: FencerSharedMemory.PostmasterIdentity) {
@@ -101,7 +101,7 @@ package final class Fencer: Sendable {
 
     /// Returns the reason why a fencer running as this user could not kill the postmaster, or nil if it could. For a
     /// fencer that is already running, ``canKillPostmaster`` gives the confirmed answer. This call blocks.
-    package static func accessProblem(for postmaster: ProcessHandle) -> String? {
+    package static func reasonCannotKill(_ postmaster: ProcessHandle) -> String? {
         if ProcessTable.entry(postmaster.pid) == nil {
             return "/proc hides PostgreSQL (pid \(postmaster.pid)) from this user"
         }
@@ -121,7 +121,7 @@ package final class Fencer: Sendable {
         _ = try? process.send(SIGKILL)
     }
 
-    private static func predecessors(_ directory: FilePath) -> [(process: ProcessHandle, page: FencerSharedMemory)] {
+    private static func runningFencers(guarding directory: FilePath) -> [(process: ProcessHandle, page: FencerSharedMemory)] {
         ProcessTable.all().filter { $0.name == "patroni-fencer" }.compactMap { entry in
             guard let process = ProcessHandle(pid: entry.pid), let page = cfencer_find(entry.pid, directory.string)
             else {
@@ -149,7 +149,7 @@ final class FencerSharedMemory: Sendable {
 
     /// The fencer's deadline, or nil if the fencer has already enforced it. An enforced deadline no longer applies,
     /// because any PostgreSQL server that is running now was started after the kill.
-    var pendingDeadline: Moment? {
+    var unenforcedDeadline: Moment? {
         var processes: Int32 = 0
         guard let deadline, cfencer_fenced_at(page, &processes) < deadline.nanoseconds else { return nil }
         return deadline
@@ -175,12 +175,12 @@ final class FencerSharedMemory: Sendable {
 
     func setDeadline(_ deadline: Moment?) { cfencer_set_deadline(page, deadline?.nanoseconds ?? .max) }
 
-    var suspensionTime: Moment? {
+    var expectedPostgresSuspensionTime: Moment? {
         let nanoseconds = cfencer_suspend_at(page)
         return nanoseconds == .max ? nil : Moment(nanoseconds: nanoseconds)
     }
 
-    func expectSuspension(from moment: Moment?) { cfencer_set_suspend_at(page, moment?.nanoseconds ?? .max) }
+    func expectPostgresSuspended(from moment: Moment?) { cfencer_set_suspend_at(page, moment?.nanoseconds ?? .max) }
 
     var lastKill: Fencer.KillRecord? {
         var processes: Int32 = 0

@@ -22,14 +22,14 @@ package struct FileOwnership: Sendable, Hashable {
     }
 
     /// Formats a mode in octal, such as `0750` or `2770`.
-    package static func text(mode: UInt32) -> String { mode.padded(4, radix: 8) }
+    package static func octalString(mode: UInt32) -> String { mode.zeroPadded(4, radix: 8) }
 }
 
 /// The capacity and free space of a file system.
 package struct FileSystemSpace: Sendable, Hashable {
-    package var size: UInt64
+    package var totalBytes: UInt64
     /// The number of bytes available to an unprivileged user.
-    package var available: UInt64
+    package var availableBytes: UInt64
     package var isReadOnly: Bool
 
     package static func at(_ path: FilePath) throws(FileError) -> FileSystemSpace {
@@ -37,7 +37,7 @@ package struct FileSystemSpace: Sendable, Hashable {
         guard statvfs(path.string, &info) == 0 else { throw FileError("look at the file system of", path, .last) }
         let block = UInt64(info.f_frsize)
         return FileSystemSpace(
-            size: UInt64(info.f_blocks) * block, available: UInt64(info.f_bavail) * block,
+            totalBytes: UInt64(info.f_blocks) * block, availableBytes: UInt64(info.f_bavail) * block,
             isReadOnly: info.f_flag & UInt(ST_RDONLY) != 0)
     }
 }

@@ -126,10 +126,10 @@ package enum FileReading {
     }
 
     /// Returns the target of a symbolic link, or nil if the path is not a link.
-    package static func linkTarget(_ path: FilePath) -> FilePath? { linkText(path).map { FilePath($0) } }
+    package static func linkTarget(_ path: FilePath) -> FilePath? { rawLinkTarget(path).map { FilePath($0) } }
 
     /// Returns the target of a symbolic link exactly as it is stored, including repeated and trailing separators.
-    package static func linkText(_ path: FilePath) -> String? {
+    package static func rawLinkTarget(_ path: FilePath) -> String? {
         var buffer = [CChar](repeating: 0, count: Int(PATH_MAX) + 1)
         return readlink(path.string, &buffer, buffer.count - 1) < 0 ? nil : String(cString: buffer)
     }
@@ -142,9 +142,9 @@ package enum FileReading {
     }
 
     /// Resolves the symbolic links in the part of the path that exists, and appends the rest unchanged.
-    package static func resolvedPath(_ path: FilePath) -> FilePath {
+    package static func resolvingLinksInExistingPart(of path: FilePath) -> FilePath {
         if let resolved = realPath(path) { return resolved }
-        return path.parent == path ? path : resolvedPath(path.parent).appending(path.fileName)
+        return path.parent == path ? path : resolvingLinksInExistingPart(of: path.parent).appending(path.fileName)
     }
 
     /// Returns the type of the entry, or nil if it does not exist. Symbolic links are followed unless `followsLinks` is
@@ -163,7 +163,7 @@ package enum FileReading {
     package static func exists(_ path: FilePath) -> Bool { access(path.string, F_OK) == 0 }
 
     /// Returns whether both paths refer to the same file or directory.
-    package static func areSame(_ one: FilePath, _ other: FilePath) -> Bool {
+    package static func areSameFile(_ one: FilePath, _ other: FilePath) -> Bool {
         guard let one = try? status(one, followsLinks: true), let other = try? status(other, followsLinks: true) else {
             return false
         }

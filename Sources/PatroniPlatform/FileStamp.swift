@@ -9,8 +9,8 @@ package struct FileStamp: Sendable, Hashable {
     private var device: UInt64
     private var inode: UInt64
     private var size: Int64
-    private var seconds: Int
-    private var nanoseconds: Int
+    private var modificationSeconds: Int
+    private var modificationNanoseconds: Int
 
     /// Returns nil if the file does not exist. This call blocks.
     package init?(_ path: FilePath) {
@@ -19,8 +19,8 @@ package struct FileStamp: Sendable, Hashable {
         device = UInt64(info.st_dev)
         inode = UInt64(info.st_ino)
         size = Int64(info.st_size)
-        seconds = info.st_mtim.tv_sec
-        nanoseconds = info.st_mtim.tv_nsec
+        modificationSeconds = info.st_mtim.tv_sec
+        modificationNanoseconds = info.st_mtim.tv_nsec
     }
 
     /// Returns whether files can be linked and renamed between the two directories, or nil if either is missing. This

@@ -6,19 +6,19 @@ import PatroniSupport
 package struct LogFields: Sendable, Equatable {
     package struct Field: Sendable, Equatable {
         /// The attribute name in Python's logging module.
-        package var name: String
+        package var pythonAttributeName: String
         /// The key in the JSON output.
         package var outputName: String
 
-        package init(_ name: String, as outputName: String? = nil) {
-            self.name = name
-            self.outputName = outputName ?? name
+        package init(_ pythonAttributeName: String, as outputName: String? = nil) {
+            self.pythonAttributeName = pythonAttributeName
+            self.outputName = outputName ?? pythonAttributeName
         }
     }
 
     package var fields: [Field]
     /// Fields that have the same value in every line.
-    package var constants = JSONObject()
+    package var constantFields = JSONObject()
 
     package init(_ fields: [Field]) { self.fields = fields }
 
@@ -34,14 +34,14 @@ package struct LogFields: Sendable, Equatable {
         var object = JSONObject()
         for field in fields {
             object[field.outputName] =
-                switch record.value(field.name, dateFormat: dateFormat) {
+                switch record.value(field.pythonAttributeName, dateFormat: dateFormat) {
                 case .text(let text): .string(text)
                 case .integer(let number): .int(Int64(number))
                 case .real(let number): .double(number)
                 case nil: .null
                 }
         }
-        for (key, value) in constants.pairs { object[key] = value }
-        return JSON.object(object).text(.spaced)
+        for (key, value) in constantFields.pairs { object[key] = value }
+        return JSON.object(object).text(.spaceAfterSeparators)
     }
 }

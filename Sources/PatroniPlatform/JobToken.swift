@@ -30,12 +30,12 @@ package final class JobToken: Sendable {
     package func cancel() { state.withLock { $0.isCancelled = true } }
 
     /// Sets the time until which a primary may run on this node. Nil removes the limit.
-    package func limitPrimary(until end: Moment?) { state.withLock { $0.leaseExpiry = end } }
+    package func allowRunningAsPrimary(until end: Moment?) { state.withLock { $0.leaseExpiry = end } }
 
     package var isCancelled: Bool { state.withLock { $0.isCancelled } }
 
     /// Whether a time limit is set for running PostgreSQL as a primary. The limit is the expiry of the leader lock.
-    package var isPrimaryLimited: Bool { state.withLock { $0.leaseExpiry != nil } }
+    package var hasLeaseDeadline: Bool { state.withLock { $0.leaseExpiry != nil } }
 
     /// Returns whether the lease that allows a primary to run has expired.
     package func isLeaseExpired(at now: Moment) -> Bool {
@@ -52,7 +52,7 @@ package final class JobToken: Sendable {
 
 /// Like ``offPool(_:)``, but throws instead of running `body` if the job was cancelled while the call was queued, for
 /// example behind a failed disk.
-package func changeOffPool<Value: Sendable>(
+package func changeFileUnlessJobCancelled<Value: Sendable>(
     _ path: FilePath, _ body: @escaping @Sendable () throws(FileError) -> Value
 ) async throws(FileError) -> Value {
     let token = JobToken.current

@@ -127,7 +127,7 @@ struct LogFormat: Sendable {
             if isLineStart, scalar != " ", scalar != "\t" { out += "\t" }
             isLineStart = scalar == "\n"
             if scalar.isTerminalControl, scalar != "\n", scalar != "\t" {
-                out += "\\u" + scalar.value.padded(4, radix: 16)
+                out += "\\u" + scalar.value.zeroPadded(4, radix: 16)
             } else {
                 out.unicodeScalars.append(scalar)
             }
@@ -144,7 +144,7 @@ struct LogFormat: Sendable {
             for _ in 0..<(precision ?? 6) { scale *= 10 }
             let whole = (number * scale).rounded(.toNearestOrEven)
             guard (precision ?? 6) > 0, abs(whole) < 9e18 else { return String(Int(clamping: Int64(number))) }
-            let digits = Int(abs(whole)).padded((precision ?? 6) + 1)
+            let digits = Int(abs(whole)).zeroPadded((precision ?? 6) + 1)
             return (whole < 0 ? "-" : "") + digits.dropLast(precision ?? 6) + "." + digits.suffix(precision ?? 6)
         }
     }
@@ -192,6 +192,6 @@ extension LogRecord {
         let text = String(decoding: buffer[..<length].map(UInt8.init(bitPattern:)), as: UTF8.self)
         if dateFormat != nil { return text }
         let milliseconds = (time.microseconds - time.secondsSince1970 * 1_000_000) / 1000
-        return text + "," + Int(milliseconds).padded(3)
+        return text + "," + Int(milliseconds).zeroPadded(3)
     }
 }

@@ -12,23 +12,23 @@ package struct LogOptions: Sendable, Equatable {
     /// The root level: DEBUG, INFO, WARNING, ERROR or CRITICAL.
     package var level = "DEBUG"
     /// The levels of individual loggers. The level of `a.b` also applies to `a.b.c`.
-    package var loggers: [String: String] = [:]
+    package var levelsByLogger: [String: String] = [:]
     package var format = "%(asctime)s %(levelname)s: %(message)s"
     package var dateFormat: String?
     /// The fields of JSON log lines, or nil to write plain text in `format`.
-    package var fields: LogFields?
+    package var jsonFields: LogFields?
     /// The directory of the log file, or nil to log to standard error.
     package var directory: FilePath?
-    package var fileSize = 25_000_000
-    package var fileCount = 4
-    package var mode: Int?
+    package var maximumFileSize = 25_000_000
+    package var rotatedFileCount = 4
+    package var fileMode: Int?
     package var maximumQueueSize = 1000
 
     package init() {}
 
     fileprivate var formatter: @Sendable (LogRecord) -> String {
-        guard let fields else { return LogFormat(format, dateFormat: dateFormat).line }
-        return { [dateFormat] in fields.line($0, dateFormat: dateFormat) }
+        guard let jsonFields else { return LogFormat(format, dateFormat: dateFormat).line }
+        return { [dateFormat] in jsonFields.line($0, dateFormat: dateFormat) }
     }
 }
 
@@ -57,8 +57,8 @@ package enum LogSystem {
 /// The state that all log handlers share.
 final class SharedLog: Sendable {
     struct State {
-        var root = Logger.Level.debug
-        var loggers: [String: Logger.Level] = [:]
+        var rootLevel = Logger.Level.debug
+        var levelsByLogger: [String: Logger.Level] = [:]
         var format: @Sendable (LogRecord) -> String = LogFormat(LogOptions().format).line
     }
 
@@ -67,13 +67,13 @@ final class SharedLog: Sendable {
 
     func configure(_ options: LogOptions) {
         var target = LogTarget(directory: options.directory)
-        target.fileSize = options.fileSize
-        target.fileCount = options.fileCount
-        target.mode = options.mode
+        target.maximumFileSize = options.maximumFileSize
+        target.rotatedFileCount = options.rotatedFileCount
+        target.fileMode = options.fileMode
         writer.configure(target: target, limit: max(1, options.maximumQueueSize))
         state.withLock { state in
-            state.root = Self.level(options.level) ?? .info
-            state.loggers = options.loggers.compactMapValues(Self.level)
+            state.rootLevel = Self.level(options.level) ?? .info
+            state.levelsByLogger = options.levelsByLogger.compactMapValues(Self.level)
             state.format = options.formatter
         }
     }
@@ -92,11 +92,11 @@ final class SharedLog: Sendable {
     /// Returns the level of the logger or of its nearest configured ancestor.
     func level(of label: String) -> Logger.Level {
         state.withLock { state in
-            if state.loggers.isEmpty { return state.root }
+            if state.levelsByLogger.isEmpty { return state.rootLevel }
             var name = Substring(label)
             while true {
-                if let level = state.loggers[String(name)] { return level }
-                guard let dot = name.lastIndex(of: ".") else { return state.root }
+                if let level = state.levelsByLogger[String(name)] { return level }
+                guard let dot = name.lastIndex(of: ".") else { return state.rootLevel }
                 name = name[..<dot]
             }
         }

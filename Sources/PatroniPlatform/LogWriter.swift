@@ -10,10 +10,10 @@ struct LogTarget: Sendable, Equatable {
     /// The directory of the log file, or nil for standard error.
     var directory: FilePath?
     /// The maximum size of the log file in bytes. The file is rotated before it would reach this size.
-    var fileSize = 25_000_000
+    var maximumFileSize = 25_000_000
     /// The number of rotated files to keep.
-    var fileCount = 4
-    var mode: Int?
+    var rotatedFileCount = 4
+    var fileMode: Int?
 
     var path: FilePath? { directory.map { $0.appending("patroni.log") } }
 }
@@ -36,8 +36,8 @@ final class LogWriter: Sendable {
         var lines: [String] = []
         var target = LogTarget()
         var isTargetNew = false
-        var limit = 1000
-        var lost = 0
+        var maximumQueuedLines = 1000
+        var droppedLineCount = 0
         /// Whether a thread is writing the queued lines.
         var isWriting = false
     }
@@ -48,7 +48,7 @@ final class LogWriter: Sendable {
 
     func configure(target: LogTarget, limit: Int) {
         state.withLock { state in
-            state.limit = limit
+            state.maximumQueuedLines = limit
             if state.target != target {
                 state.target = target
                 state.isTargetNew = true
@@ -57,13 +57,13 @@ final class LogWriter: Sendable {
     }
 
     var backlog: LogBacklog {
-        state.withLock { LogBacklog(queuedLineCount: $0.lines.count, droppedLineCount: $0.lost) }
+        state.withLock { LogBacklog(queuedLineCount: $0.lines.count, droppedLineCount: $0.droppedLineCount) }
     }
 
     /// Queues a line, or counts it as lost if the queue is full (CFG-059).
     func write(_ line: String) {
         let needsThread = state.withLock { state -> Bool in
-            if state.lines.count >= state.limit { state.lost += 1 } else { state.lines.append(line) }
+            if state.lines.count >= state.maximumQueuedLines { state.droppedLineCount += 1 } else { state.lines.append(line) }
             defer { state.isWriting = true }
             return !state.isWriting
         }
@@ -83,11 +83,11 @@ final class LogWriter: Sendable {
             let (lines, target, lost) = state.withLock { state -> ([String], LogTarget?, Int) in
                 defer {
                     state.lines = []
-                    state.lost = 0
+                    state.droppedLineCount = 0
                     state.isTargetNew = false
                 }
                 if state.lines.isEmpty { state.isWriting = false }
-                return (state.lines, state.isTargetNew ? state.target : nil, state.lost)
+                return (state.lines, state.isTargetNew ? state.target : nil, state.droppedLineCount)
             }
             sink.withLock { sink in
                 if let target { sink.open(target) }
@@ -120,10 +120,10 @@ private final class LogSink {
         guard let path = target.path else { return }
         let opened = Glibc.open(path.string, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o666)
         guard opened >= 0 else {
-            put("cannot open \(path): \(String(cString: strerror(errno))); logging to standard error\n")
+            writeToDescriptor("cannot open \(path): \(String(cString: strerror(errno))); logging to standard error\n")
             return
         }
-        if let mode = target.mode { fchmod(opened, mode_t(mode)) }
+        if let mode = target.fileMode { fchmod(opened, mode_t(mode)) }
         descriptor = opened
         var info = stat()
         size = fstat(opened, &info) == 0 ? Int(info.st_size) : 0
@@ -133,23 +133,23 @@ private final class LogSink {
         let text = line + "\n"
         if descriptor != STDERR_FILENO {
             let length = text.utf8.count
-            if size > 0, size + length >= target.fileSize { rotate() }
+            if size > 0, size + length >= target.maximumFileSize { rotate() }
             size += length
         }
-        put(text)
+        writeToDescriptor(text)
     }
 
     /// Renames `patroni.log` to `patroni.log.1`, and so on. The oldest file is removed.
     private func rotate() {
         guard let path = target.path else { return }
         close()
-        if target.fileCount == 0 {
+        if target.rotatedFileCount == 0 {
             unlink(path.string)
         } else {
             // Find the first unused file number, so that only existing files are renamed even if the configured file
             // count is large.
             var free = 1
-            while free < target.fileCount, access("\(path).\(free)", F_OK) == 0 { free += 1 }
+            while free < target.rotatedFileCount, access("\(path).\(free)", F_OK) == 0 { free += 1 }
             for number in stride(from: free - 1, to: 0, by: -1) {
                 rename("\(path).\(number)", "\(path).\(number + 1)")
             }
@@ -159,7 +159,7 @@ private final class LogSink {
     }
 
     /// Writes a line with a single system call, so that lines from several processes do not interleave.
-    private func put(_ text: String) {
+    private func writeToDescriptor(_ text: String) {
         var bytes = Array(text.utf8)[...]
         while !bytes.isEmpty {
             let count = bytes.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }

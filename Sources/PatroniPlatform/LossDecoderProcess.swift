@@ -9,9 +9,9 @@ import SystemPackage
 package final class LossDecoderProcess: Sendable {
     /// The command-line argument that makes this executable run as the WAL decoder. It is followed by the directory
     /// that contains the saved WAL.
-    package static let argument = "--decode-lost-wal"
+    package static let decoderModeArgument = "--decode-lost-wal"
     private static let concurrencyLimit = 4
-    private static let running = Atomic(0)
+    private static let runningDecoderCount = Atomic(0)
 
     private let process: ProcessHandle
     private let output: Pipe.End
@@ -19,12 +19,12 @@ package final class LossDecoderProcess: Sendable {
     /// Starts a decoder and returns its output. The output is read on demand, so a slow reader blocks the decoder.
     package static func stream(_ tail: DivergedWAL) -> AsyncStream<[UInt8]> {
         do throws(Failure) {
-            guard let directory = tail.directory else { throw Failure(reason: "the WAL was not kept") }
+            guard let directory = tail.preservedWALDirectory else { throw Failure(reason: "the WAL was not kept") }
             let decoder = try LossDecoderProcess(FilePath(directory))
             return AsyncStream(unfolding: { await offPool { decoder.read() } }, onCancel: { decoder.kill() })
         } catch {
             return AsyncStream { continuation in
-                for event in [LossEvent.gap(error.reason), .end] { continuation.yield(Array((event.line + "\n").utf8)) }
+                for event in [LostTransactionStreamEvent.missingChanges(error.reason), .end] { continuation.yield(Array((event.line + "\n").utf8)) }
                 continuation.finish()
             }
         }
@@ -33,7 +33,7 @@ package final class LossDecoderProcess: Sendable {
     private struct Failure: Error { var reason: String }
 
     private init(_ directory: FilePath) throws(Failure) {
-        guard Self.running.load(ordering: .relaxed) < Self.concurrencyLimit else {
+        guard Self.runningDecoderCount.load(ordering: .relaxed) < Self.concurrencyLimit else {
             throw Failure(reason: "could not start the decoder: \(Self.concurrencyLimit) decoders are already running")
         }
         guard let pipe = Pipe() else { throw Failure(reason: "could not start the decoder: \(Errno.last)") }
@@ -41,17 +41,17 @@ package final class LossDecoderProcess: Sendable {
         do throws(SpawnError) {
             // /proc/self/exe refers to the running version even after the package has been upgraded.
             process = try DetachedProcess.start(
-                "/proc/self/exe", [Self.argument, directory.string], environment: environment,
+                "/proc/self/exe", [Self.decoderModeArgument, directory.string], environment: environment,
                 output: pipe.writing.descriptor)
         } catch { throw Failure(reason: "\(error)") }
         pipe.writing.close()
         output = pipe.reading
-        Self.running.add(1, ordering: .relaxed)
+        Self.runningDecoderCount.add(1, ordering: .relaxed)
     }
 
     deinit {
         kill()
-        Self.running.subtract(1, ordering: .relaxed)
+        Self.runningDecoderCount.subtract(1, ordering: .relaxed)
     }
 
     private func kill() { _ = try? process.send(SIGKILL) }

@@ -5,18 +5,18 @@ import PatroniSupport
 /// The options of a program and its subcommands that take a value.
 package struct OptionNames: Sendable {
     /// The option names, including their leading dashes.
-    package let withValue: Set<String>
+    package let namesTakingValue: Set<String>
 
     /// `helpDump` is the result of ArgumentParser's `_dumpHelp()`.
     package init(helpDump: String) {
-        withValue = (try? JSON.parse(helpDump))?["command"].map(Self.names) ?? []
+        namesTakingValue = (try? JSON.parse(helpDump))?["command"].map(Self.names) ?? []
     }
 
     /// Replaces each `--option=` with `--option` followed by an empty argument. `helpDump` is evaluated only if some
     /// argument looks like `--option=`.
     package static func separatingEmptyValues(_ arguments: [String], helpDump: @autoclosure () -> String) -> [String] {
         guard arguments.contains(where: { emptyOption($0) != nil }) else { return arguments }
-        let options = OptionNames(helpDump: helpDump()).withValue
+        let options = OptionNames(helpDump: helpDump()).namesTakingValue
         var result: [String] = []
         var isValue = false
         for (index, argument) in arguments.enumerated() {

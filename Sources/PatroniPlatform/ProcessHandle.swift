@@ -11,7 +11,7 @@ import Synchronization
 package final class ProcessHandle: Sendable {
     package let pid: Int32
     /// The start time, which distinguishes this process from a later one with the same PID.
-    package let startTicks: UInt64?
+    package let startTicksSinceBoot: UInt64?
     private let descriptor: Descriptor?
     private let isOurChild: Bool
     private let state = Mutex(State())
@@ -19,7 +19,7 @@ package final class ProcessHandle: Sendable {
     private struct State {
         var hasExited = false
         var exitStatus: Int32?
-        var nextWaiter = 0
+        var lastWaiterID = 0
         var waiters: [Int: CheckedContinuation<Void, Never>] = [:]
         /// The ID of the registration with ``DescriptorMonitor``.
         var monitorID: UInt64?
@@ -38,7 +38,7 @@ package final class ProcessHandle: Sendable {
         self.pid = pid
         self.isOurChild = isOurChild
         let entry = ProcessTable.entry(pid)
-        startTicks = entry?.startTicks
+        startTicksSinceBoot = entry?.startTicksSinceBoot
         if !isOurChild, entry?.isAlive != true { return nil }
     }
 
@@ -49,7 +49,7 @@ package final class ProcessHandle: Sendable {
         descriptor = fd < 0 ? nil : Descriptor(fd)
         self.pid = pid
         isOurChild = false
-        startTicks = ProcessTable.entry(pid)?.startTicks
+        startTicksSinceBoot = ProcessTable.entry(pid)?.startTicksSinceBoot
         state.withLock { $0.hasExited = isReaped }
     }
 
@@ -60,7 +60,7 @@ package final class ProcessHandle: Sendable {
     /// Whether the process has exited, even if it is still a zombie.
     package var hasExited: Bool {
         if state.withLock({ $0.hasExited }) { return true }
-        guard isGone else { return false }
+        guard kernelReportsExit else { return false }
         recordExit()
         return true
     }
@@ -68,21 +68,21 @@ package final class ProcessHandle: Sendable {
     /// The wait status from waitpid(2). It is available only for child processes that have exited.
     package var exitStatus: Int32? { hasExited ? state.withLock { $0.exitStatus } : nil }
 
-    private var isGone: Bool {
+    private var kernelReportsExit: Bool {
         if let descriptor {
             var poll = pollfd(fd: descriptor.fd, events: Int16(POLLIN), revents: 0)
             return Glibc.poll(&poll, 1, 0) > 0
         }
         guard let entry = ProcessTable.entry(pid), entry.isAlive else { return true }
-        return startTicks.map { $0 != entry.startTicks } ?? false
+        return startTicksSinceBoot.map { $0 != entry.startTicksSinceBoot } ?? false
     }
 
     /// Returns when the process has exited, or early when the task is cancelled.
     package func waitForExit() async {
         guard descriptor != nil else { return await pollForExit() }
         let waiter = state.withLock { state in
-            state.nextWaiter += 1
-            return state.nextWaiter
+            state.lastWaiterID += 1
+            return state.lastWaiterID
         }
         await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in

@@ -11,10 +11,10 @@ package struct ProcessEntry: Sendable, Hashable {
     package var name: String
     /// The state code, such as R, S, D, T or Z.
     package var state: Character
-    package var parent: Int32
-    package var session: Int32
+    package var parentPID: Int32
+    package var sessionID: Int32
     /// The start time in clock ticks since boot. Together with the PID, it is unique until the next boot.
-    package var startTicks: UInt64
+    package var startTicksSinceBoot: UInt64
     /// The CPU time used so far, in user and kernel mode.
     package var cpuTime: Duration
 
@@ -40,9 +40,9 @@ package enum ProcessTable {
         return names.compactMap { Int32($0) }.compactMap(entry).filter(\.isAlive)
     }
 
-    package static func children(of pid: Int32) -> [ProcessEntry] { all().filter { $0.parent == pid } }
+    package static func children(of pid: Int32) -> [ProcessEntry] { all().filter { $0.parentPID == pid } }
 
-    package static func session(_ session: Int32) -> [ProcessEntry] { all().filter { $0.session == session } }
+    package static func processes(inSession session: Int32) -> [ProcessEntry] { all().filter { $0.sessionID == session } }
 
     /// Returns the children of a process recursively.
     package static func descendants(of pid: Int32) -> [ProcessEntry] {
@@ -50,7 +50,7 @@ package enum ProcessTable {
         var found: [ProcessEntry] = []
         var parents: Set<Int32> = [pid]
         while !parents.isEmpty {
-            let next = everything.filter { parents.contains($0.parent) }
+            let next = everything.filter { parents.contains($0.parentPID) }
             found += next
             parents = Set(next.map(\.pid))
         }
@@ -64,7 +64,7 @@ package enum ProcessTable {
 
     /// Returns the path of the executable, or nil if the process has exited or belongs to another user.
     package static func executable(of pid: Int32) -> FilePath? {
-        guard let path = FileReading.linkText(FilePath("/proc/\(pid)/exe")) else { return nil }
+        guard let path = FileReading.rawLinkTarget(FilePath("/proc/\(pid)/exe")) else { return nil }
         // The kernel appends this suffix if the executable was replaced, for example by a package upgrade.
         let mark = " (deleted)"
         return FilePath(path.hasSuffix(mark) ? String(path.dropLast(mark.count)) : path)
@@ -81,8 +81,8 @@ package enum ProcessTable {
         guard let boot = bootTime else { return nil }
         let ticks = UInt64(max(1, sysconf(Int32(_SC_CLK_TCK))))
         return WallTime(
-            microseconds: boot * 1_000_000 + Int64(clamping: entry.startTicks / ticks * 1_000_000)
-                + Int64(clamping: entry.startTicks % ticks * 1_000_000 / ticks))
+            microseconds: boot * 1_000_000 + Int64(clamping: entry.startTicksSinceBoot / ticks * 1_000_000)
+                + Int64(clamping: entry.startTicksSinceBoot % ticks * 1_000_000 / ticks))
     }
 
     /// The boot time in seconds since 1970, as the kernel currently computes it.
@@ -113,7 +113,7 @@ package enum ProcessTable {
         let cpuTicks = fields[11...12].compactMap { number($0) as Int64? }.reduce(0, +)
         return ProcessEntry(
             pid: pid, name: String(decoding: stat[(open + 1)..<close], as: UTF8.self),
-            state: Character(Unicode.Scalar(state)), parent: parent, session: session, startTicks: ticks,
+            state: Character(Unicode.Scalar(state)), parentPID: parent, sessionID: session, startTicksSinceBoot: ticks,
             cpuTime: .milliseconds(cpuTicks * 10))
     }
 }

@@ -8,13 +8,13 @@ final class ProgramPipes: Sendable {
     private let output: Pipe?
     private let errors: Pipe?
     private let maximumCapturedBytes: Int
-    private let isRelayed: Bool
-    private let stop: WakeUp
+    private let copiesOutputToAgentStreams: Bool
+    private let cancellationEvent: PollWakeUpEvent
 
     /// Returns nil and sets errno if no file descriptors are available.
     init?(input: String?, output: ProgramOutput) {
-        guard let stop = WakeUp() else { return nil }
-        self.stop = stop
+        guard let stop = PollWakeUpEvent() else { return nil }
+        self.cancellationEvent = stop
         if let input {
             guard let pipe = Pipe() else { return nil }
             self.input = (pipe.writing, pipe.reading, Array(input.utf8))
@@ -22,10 +22,10 @@ final class ProgramPipes: Sendable {
             self.input = nil
         }
         switch output {
-        case .captured(let limit): (self.maximumCapturedBytes, isRelayed) = (limit, false)
-        case .relayed(let limit): (self.maximumCapturedBytes, isRelayed) = (limit, true)
+        case .captured(let limit): (self.maximumCapturedBytes, copiesOutputToAgentStreams) = (limit, false)
+        case .capturedAndForwarded(let limit): (self.maximumCapturedBytes, copiesOutputToAgentStreams) = (limit, true)
         case .inherited:
-            (self.output, errors, maximumCapturedBytes, isRelayed) = (nil, nil, 0, false)
+            (self.output, errors, maximumCapturedBytes, copiesOutputToAgentStreams) = (nil, nil, 0, false)
             return
         }
         guard let output = Pipe(), let errors = Pipe() else { return nil }
@@ -44,14 +44,14 @@ final class ProgramPipes: Sendable {
     }
 
     /// Stops the transfer and discards the remaining output.
-    func cancel() { stop.signal() }
+    func cancel() { cancellationEvent.signal() }
 
     /// Transfers data until the subprocess and all processes that inherited its output have closed it.
     func communicate() async -> (output: String, errors: String) {
-        let texts = await offPool { self.communicateBlocking(input: self.input?.ours, until: self.stop.descriptor) }
+        let texts = await offPool { self.communicateBlocking(input: self.input?.ours, until: self.cancellationEvent.descriptor) }
         // The pipes are drained in the background, because processes that a script left running would otherwise get
         // SIGPIPE.
-        if isRelayed { Task { await offPool { _ = self.communicateBlocking(input: nil, until: -1) } } }
+        if copiesOutputToAgentStreams { Task { await offPool { _ = self.communicateBlocking(input: nil, until: -1) } } }
         return texts
     }
 
@@ -77,7 +77,7 @@ final class ProgramPipes: Sendable {
                     if !write(&rest, to: waits[2].fd) { open[2] = nil }
                 } else if let bytes = read(from: waits[index].fd, &buffer) {
                     kept[index] += bytes.prefix(maximumCapturedBytes - kept[index].count)
-                    if isRelayed { relay(bytes, to: index == 0 ? STDOUT_FILENO : STDERR_FILENO, until: stop) }
+                    if copiesOutputToAgentStreams { relay(bytes, to: index == 0 ? STDOUT_FILENO : STDERR_FILENO, until: stop) }
                 } else {
                     open[index] = nil
                 }

@@ -64,8 +64,8 @@ package enum ProgramOutput: Sendable, Hashable {
     /// The process writes to the agent's standard output and error, as long-running tools and callbacks do in Patroni.
     case inherited
     /// The output is captured and also copied to the agent's standard output and error while the process runs.
-    case relayed(limit: Int)
+    case capturedAndForwarded(limit: Int)
 
     package static let captured = ProgramOutput.captured(limit: 256 * 1024)
-    package static let relayed = ProgramOutput.relayed(limit: 256 * 1024)
+    package static let capturedAndForwarded = ProgramOutput.capturedAndForwarded(limit: 256 * 1024)
 }

@@ -26,7 +26,7 @@ extension ProgramRun {
         if let pipe { posix_spawn_file_actions_adddup2(&actions, pipe.reading.descriptor, STDIN_FILENO) }
         var child = pid_t()
         let code = DetachedProcess.withCStrings([executable.string] + arguments) { arguments in
-            DetachedProcess.withCStrings(DetachedProcess.assignments(environment)) {
+            DetachedProcess.withCStrings(DetachedProcess.environmentStrings(environment)) {
                 posix_spawnp(&child, executable.string, &actions, nil, arguments, $0)
             }
         }

@@ -6,7 +6,7 @@ import SystemPackage
 
 package struct ProgramRun: Sendable {
     /// The time between SIGTERM and SIGKILL (HA-164).
-    static let gracePeriod = Duration.seconds(10)
+    static let sigtermGracePeriod = Duration.seconds(10)
 
     /// The wait status for exit code 255. An unknown exit status is treated as a failure.
     private static let unknownWaitStatus: Int32 = 0xff00
@@ -82,7 +82,7 @@ package struct ProgramRun: Sendable {
     private func terminate(_ process: ProcessHandle) async {
         if !process.hasExited {
             kill(-process.pid, SIGTERM)
-            _ = await process.waitForExit(by: SystemTime().now + Self.gracePeriod)
+            _ = await process.waitForExit(by: SystemTime().now + Self.sigtermGracePeriod)
         }
         await killSession(process.pid)
     }
@@ -91,7 +91,7 @@ package struct ProgramRun: Sendable {
     /// files.
     private func killSession(_ session: Int32) async {
         let members = await offPool { () -> [ProcessHandle] in
-            ProcessTable.session(session).compactMap { ProcessHandle(pid: $0.pid) }
+            ProcessTable.processes(inSession: session).compactMap { ProcessHandle(pid: $0.pid) }
         }
         for member in members { _ = try? member.send(SIGKILL) }
         let end = SystemTime().now + .seconds(5)

@@ -11,19 +11,19 @@ package final class RotatingLineFile: Sendable {
     /// The path and the maximum size of one file.
     package struct Destination: Sendable, Hashable {
         package var path: FilePath
-        package var size: Int
+        package var maximumFileSize: Int
 
-        package init(path: FilePath, size: Int) {
+        package init(path: FilePath, maximumFileSize: Int) {
             self.path = path
-            self.size = size
+            self.maximumFileSize = maximumFileSize
         }
     }
 
     /// A closure that produces a line on the writer thread, or nil to write nothing.
-    package typealias Line = @Sendable () -> String?
+    package typealias LineProducer = @Sendable () -> String?
 
     private struct State {
-        var lines: [Line] = []
+        var lines: [LineProducer] = []
         var destination: Destination?
         var droppedCount = 0
         /// Whether a thread is writing the queued lines.
@@ -48,7 +48,7 @@ package final class RotatingLineFile: Sendable {
     package func setDestination(_ place: Destination?) { state.withLock { $0.destination = place } }
 
     /// Queues a line. The line is dropped if the queue is full or there is no destination.
-    package func write(_ line: @escaping Line) {
+    package func write(_ line: @escaping LineProducer) {
         let needsThread = state.withLock { state in
             guard state.destination != nil else { return false }
             guard state.lines.count < maximumQueuedLines else {
@@ -71,7 +71,7 @@ package final class RotatingLineFile: Sendable {
     }
 
     private func drain() {
-        while let (lines, place, lost) = next() {
+        while let (lines, place, lost) = takeQueuedLines() {
             // The lines are produced outside the lock, because that takes time and can write to this file again.
             let texts = lines.compactMap { $0() }
             let problem = file.withLock { file in
@@ -87,7 +87,7 @@ package final class RotatingLineFile: Sendable {
         }
     }
 
-    private func next() -> ([Line], Destination, Int)? {
+    private func takeQueuedLines() -> ([LineProducer], Destination, Int)? {
         state.withLock { state in
             guard let place = state.destination, !state.lines.isEmpty else {
                 state.lines = []
@@ -118,7 +118,7 @@ private final class OpenLineFile {
         self.destination = place
         if descriptor < 0 { try open(place.path) }
         let bytes = Array(((endsWithPartialLine ? "\n" : "") + line + "\n").utf8)
-        if size > 0, size + bytes.count > place.size {
+        if size > 0, size + bytes.count > place.maximumFileSize {
             try rotate(place.path)
         }
         try write(bytes, place.path)

@@ -4,13 +4,13 @@ import Glibc
 import Synchronization
 
 /// systemd, or another service manager that sets `NOTIFY_SOCKET` (CFG-515).
-package final class ServiceManager: Sendable {
-    private let path: [UInt8]
+package final class SystemdNotifier: Sendable {
+    private let socketPathBytes: [UInt8]
     /// The time without a message after which the service manager kills this process, or nil if its watchdog is
     /// disabled.
     package let watchdogTimeout: Duration?
     /// The messages that are queued because the service manager was not reading.
-    private let unsent = Mutex<[String]>([])
+    private let unsentMessages = Mutex<[String]>([])
 
     /// Returns nil if `NOTIFY_SOCKET` is not set to a socket address.
     package convenience init?(environment: [String: String] = EnvironmentVariables.current) {
@@ -28,13 +28,13 @@ package final class ServiceManager: Sendable {
         var bytes = Array(socket.utf8)
         guard bytes.count < MemoryLayout.size(ofValue: sockaddr_un().sun_path) else { return nil }
         if bytes.first == UInt8(ascii: "@") { bytes[0] = 0 }
-        path = bytes
+        socketPathBytes = bytes
         self.watchdogTimeout = watchdogTimeout
     }
 
     /// Sends a message without blocking. Undelivered messages are retried in order with the next one.
     package func notify(_ message: String) {
-        unsent.withLock { queue in
+        unsentMessages.withLock { queue in
             queue.append(message)
             while let next = queue.first {
                 if send(next) == EAGAIN { break }
@@ -58,9 +58,9 @@ package final class ServiceManager: Sendable {
         defer { close(descriptor) }
         var address = sockaddr_un()
         address.sun_family = sa_family_t(AF_UNIX)
-        withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: path) }
+        withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: socketPathBytes) }
         // The length must be exact, because an abstract name can contain NUL bytes and has no terminator.
-        let size = MemoryLayout<sa_family_t>.size + path.count + (path.first == 0 ? 0 : 1)
+        let size = MemoryLayout<sa_family_t>.size + socketPathBytes.count + (socketPathBytes.first == 0 ? 0 : 1)
         let bytes = Array(message.utf8)
         let sent = withUnsafePointer(to: &address) { pointer in
             pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { generic in

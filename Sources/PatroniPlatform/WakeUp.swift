@@ -4,7 +4,7 @@ import CPlatform
 import Glibc
 
 /// An eventfd that any thread can make readable.
-package final class WakeUp: Sendable {
+package final class PollWakeUpEvent: Sendable {
     package let descriptor: Int32
 
     package init?() {

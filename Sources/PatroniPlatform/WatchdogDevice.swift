@@ -11,7 +11,7 @@ package struct WatchdogDevice: Sendable {
     package enum Driver: Sendable, Hashable {
         case linux
         /// A named pipe that a test reads. Each kernel request is replaced by a line of text (HA-373).
-        case testing
+        case testPipe
     }
 
     package let path: FilePath
@@ -20,12 +20,12 @@ package struct WatchdogDevice: Sendable {
     /// Whether the driver claims that the device can be disabled. ``disarm()`` shows whether that is true.
     package internal(set) var canBeStopped: Bool
     /// The number of seconds that the device waits for the next ``keepAlive()``.
-    package private(set) var timeout: Int
+    package private(set) var timeoutSeconds: Int
     private let driver: Driver
     private let descriptor: Int32
 
     /// Returns the reason why `path` cannot be opened, as far as that can be determined without arming the device.
-    package static func problem(with path: FilePath) -> String? {
+    package static func reasonCannotOpen(_ path: FilePath) -> String? {
         if !FileReading.exists(path) { return "\(path) is not there" }
         return SystemInfo.isWritable(path) ? nil : "this user may not write to \(path)"
     }
@@ -35,9 +35,9 @@ package struct WatchdogDevice: Sendable {
         let descriptor = open(path.string, O_WRONLY | O_CLOEXEC | O_NONBLOCK)
         guard descriptor >= 0 else { throw FileError("open", path, .last) }
         do throws(FileError) {
-            let found = try Self.describe(descriptor, path, driver)
+            let found = try Self.queryNameAndCapabilities(descriptor, path, driver)
             (name, supportsSettingTimeout, canBeStopped) = (found.name, found.takesTimeout, found.canBeStopped)
-            timeout = try driver == .testing ? 60 : Self.timeout(descriptor, path)
+            timeoutSeconds = try driver == .testPipe ? 60 : Self.timeout(descriptor, path)
         } catch {
             // If the file is not a watchdog device, close it without writing to it. Otherwise stop the countdown that
             // opening the device has started.
@@ -54,10 +54,10 @@ package struct WatchdogDevice: Sendable {
             guard cplatform_watchdog_set_timeout(descriptor, Int32(clamping: seconds)) == 0 else {
                 throw FileError("set the timeout of", path, .last)
             }
-            timeout = try Self.timeout(descriptor, path)
-        case .testing:
+            timeoutSeconds = try Self.timeout(descriptor, path)
+        case .testPipe:
             try Self.write("Ctimeout=\(seconds)\n", descriptor, path)
-            timeout = seconds
+            timeoutSeconds = seconds
         }
     }
 
@@ -68,7 +68,7 @@ package struct WatchdogDevice: Sendable {
     /// `nowayout`. Closing such a device resets the host.
     package func disarm() -> Bool {
         switch driver {
-        case .testing: return canBeStopped
+        case .testPipe: return canBeStopped
         case .linux:
             // The constants are WDIOC_SETOPTIONS and WDIOS_DISABLECARD from linux/watchdog.h.
             var options: Int32 = 1
@@ -105,10 +105,10 @@ package struct WatchdogDevice: Sendable {
         return Int(seconds)
     }
 
-    private static func describe(
+    private static func queryNameAndCapabilities(
         _ descriptor: Int32, _ path: FilePath, _ driver: Driver
     ) throws(FileError) -> (name: String, takesTimeout: Bool, canBeStopped: Bool) {
-        if driver == .testing { return ("Watchdog test harness", true, true) }
+        if driver == .testPipe { return ("Watchdog test harness", true, true) }
         var found = cplatform_watchdog()
         guard cplatform_watchdog_describe(descriptor, &found) == 0 else {
             throw FileError("find out about", path, .last)

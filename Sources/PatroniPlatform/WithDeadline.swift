@@ -55,11 +55,11 @@ package final class PendingValue<Value: Sendable>: Sendable {
                 return (state.value, state.lastWaiterID)
             }
             if let value { return continuation.resume(returning: value) }
-            alarm = time.alarm(at: deadline) { [self] in timeOut(number) }
+            alarm = time.alarm(at: deadline) { [self] in timeOutWaiter(id: number) }
         }
     }
 
-    private func timeOut(_ number: Int) {
+    private func timeOutWaiter(id number: Int) {
         let waiter = state.withLock { state in
             state.waiters.firstIndex { $0.number == number }.map { state.waiters.remove(at: $0) }
         }

@@ -9,7 +9,7 @@ import PatroniSupport
 /// The agent's interface for the REST API. No call is allowed to block beyond its own deadline.
 package protocol APIBackend: Sendable {
     /// Queries the status of PostgreSQL within two seconds, independently of the HA loop.
-    func readServer() async -> ServerReading
+    func readPostgresStatus() async -> ServerStatusQueryResult
     /// Probes whether a new client can write. Returns nil if this member is not a primary.
     func probeWrite(_ kind: WriteProbeKind) async -> WriteReport?
     /// Returns this member's recent flight record entries.
@@ -21,7 +21,7 @@ package protocol APIBackend: Sendable {
     /// Returns the records of diverged WAL that this member has discarded, newest first.
     func divergedWALRecords() async -> [DivergedWAL]
     /// Returns the records of discarded diverged WAL, each with its decoded transactions.
-    func lostChanges() async -> [LostChanges]
+    func lostTransactions() async -> [LostChanges]
 
     // MARK: DCS
 
@@ -36,7 +36,7 @@ package protocol APIBackend: Sendable {
     /// Starts an HA cycle immediately.
     func wakeLoop()
     /// Reads the configuration file again, as SIGHUP does.
-    func reload()
+    func reloadConfiguration()
     /// Queries the status of the members directly, within two seconds.
     func peerStatus(of members: [Member]) async -> [PeerStatus]
     /// Fetches a JSON endpoint, such as `why`, from another member's REST API. Returns nil if there is no response.
@@ -62,7 +62,7 @@ package protocol APIBackend: Sendable {
 
     /// Simulates a primary failure for a drill, until another member is the leader. Returns nil on success, or
     /// otherwise the reason for refusing.
-    func simulateFailure() async -> String?
+    func startFailoverDrill() async -> String?
 
     /// Handles a primary's request to continue without the DCS.
     func handleFailsafe(_ notice: FailsafeRequest) async -> FailsafeConsent

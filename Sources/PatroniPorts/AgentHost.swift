@@ -26,12 +26,12 @@ package protocol AgentHost: Sendable {
     func loadLease(of member: MemberName, in directory: FilePath) async -> PersistedLease?
     /// Records on disk, next to the data, that the cluster has had other members. Returns an error message if that
     /// fails.
-    func recordOtherMembers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> String?
+    func recordClusterHasHadOtherMembers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> String?
     func hasHadOtherMembers(in directory: FilePath) async -> Bool
     func configureLog(_ options: LogOptions)
     var logBacklog: LogBacklog { get }
     /// Notifies the service manager of the new phase, without blocking.
-    func enter(_ phase: ServicePhase)
+    func notifyServiceManager(of phase: ServicePhase)
     /// Updates the credentials for the DCS and the other members from the configuration, without blocking.
     func updateCredentials(_ configuration: AgentConfiguration)
 }

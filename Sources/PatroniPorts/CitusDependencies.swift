@@ -8,14 +8,14 @@ import PatroniSupport
 /// elects its own primary.
 package struct CitusDependencies: Sendable {
     package let group: Int
-    package let groups: any CitusGroupReader
+    package let groupReader: any CitusGroupReader
     /// The coordinator's node table, or nil on a worker.
-    package let nodes: (any CitusNodeTable)?
+    package let nodeTable: (any CitusNodeTable)?
 
-    package init(group: Int, groups: any CitusGroupReader, nodes: (any CitusNodeTable)?) {
+    package init(group: Int, groupReader: any CitusGroupReader, nodeTable: (any CitusNodeTable)?) {
         self.group = group
-        self.groups = groups
-        self.nodes = nodes
+        self.groupReader = groupReader
+        self.nodeTable = nodeTable
     }
 }
 
@@ -23,10 +23,10 @@ package struct CitusDependencies: Sendable {
 package protocol CitusNodeTable: Sendable {
     /// Starts to update `pg_dist_node` to the topology that was read from the DCS at the time `seen`. The method
     /// returns without waiting for the update.
-    func reconcile(_ desired: [CitusTopology], seen: Moment) async
+    func reconcile(_ desired: [CitusTopology], observedAt seen: Moment) async
     /// Handles a notification from a worker's primary, given the current topology of that worker's group. If the
     /// worker's primary is about to stop, the method returns once client statements are paused.
-    func handle(_ notice: CitusWorkerNotification, _ desired: CitusTopology) async
+    func handle(_ notice: CitusWorkerNotification, topology desired: CitusTopology) async
     /// Discards all state, because this member is no longer a primary.
     func reset() async
 }

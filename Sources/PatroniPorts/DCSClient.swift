@@ -125,16 +125,16 @@ package struct DCSCapabilities: OptionSet, Sendable, Hashable {
 package enum DCSChange: Sendable, Hashable {
     /// The leader lock was acquired, transferred or removed.
     case leader(MemberName?)
-    case configuration
-    case failover
+    case configurationKey
+    case failoverKey
     /// `/sync` or `successors` changed.
-    case sync
+    case syncOrSuccessorsKey
     /// The leader's LSN in the `status` key changed. This event starts an HA cycle on the replicas.
-    case status
+    case statusKey
     case member(MemberName)
-    case initialize
+    case initializeKey
     /// The plan of a major upgrade changed.
-    case upgrade
+    case upgradePlan
     /// The stream was interrupted, so any key might have changed.
     case eventsMissed
 }

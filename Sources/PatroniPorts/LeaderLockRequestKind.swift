@@ -4,15 +4,15 @@
 package enum LeaderLockRequestKind: Sendable, Hashable {
     /// Acquire the leader lock if it is free. This member has already compared itself with the other members in the
     /// leader race.
-    case race
+    case acquisitionIfFree
     /// Renew the lock. A free lock is not acquired, because another member might have been the leader since.
     case renewal
     /// Take the lock from any holder, because `/sync` names this member as the leader.
-    case takeover
+    case takeoverFromAnyHolder
     /// Take the lock from this holder, or if it is free, because `successors` names this member as the leader.
-    case succession(of: String)
+    case takeoverAsSuccessor(of: String)
 
-    package func replaces(_ holder: String?) -> Bool {
-        self == .takeover || holder.map { self == .succession(of: $0) } == true
+    package func canTakeLock(from holder: String?) -> Bool {
+        self == .takeoverFromAnyHolder || holder.map { self == .takeoverAsSuccessor(of: $0) } == true
     }
 }

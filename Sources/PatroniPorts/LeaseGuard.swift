@@ -26,7 +26,7 @@ package protocol LeaseGuard: Sendable {
     /// Returns the fencing event since the last call, or nil if there was none.
     func takeFencingEvent() -> FencingEvent?
     /// A short status for operators, or nil if there is nothing to report.
-    var summary: String? { get }
+    var statusSummary: String? { get }
     func apply(_ watchdog: WatchdogSettings, _ settings: ClusterSettings)
 }
 
@@ -34,7 +34,7 @@ package enum Fencing {
     /// How long before the lease expires the fencer terminates PostgreSQL. The margin allows for delays on a busy host
     /// and for clock drift, because another member can be promoted as soon as the lease expires. By then the agent has
     /// already had time to stop PostgreSQL itself.
-    package static let margin: Duration = .milliseconds(500)
+    package static let marginBeforeLeaseExpiry: Duration = .milliseconds(500)
 }
 
 /// Records that the fencer terminated PostgreSQL.
@@ -58,6 +58,6 @@ package struct NoLeaseGuard: LeaseGuard {
     package func setSuspensionDeadline(_ moment: Moment?) {}
     package var hasFencer: Bool { false }
     package var stepDownReason: String? { nil }
-    package var summary: String? { nil }
+    package var statusSummary: String? { nil }
     package func apply(_ watchdog: WatchdogSettings, _ settings: ClusterSettings) {}
 }

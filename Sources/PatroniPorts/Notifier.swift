@@ -5,13 +5,13 @@ import PatroniDiagnostics
 
 /// Sends notifications. Sending never blocks and never fails.
 package protocol Notifier: Sendable {
-    func send(_ notice: Notice)
+    func send(_ notice: OperatorNotification)
     func apply(_ settings: NotificationSettings)
 }
 
 /// Discards all notifications.
 package struct NoNotifier: Notifier {
     package init() {}
-    package func send(_ notice: Notice) {}
+    package func send(_ notice: OperatorNotification) {}
     package func apply(_ settings: NotificationSettings) {}
 }

@@ -32,6 +32,6 @@ package protocol PeerClient: Sendable {
 /// The HTTP encoding of a heartbeat response.
 extension HeartbeatResponse {
     /// The header with the number of milliseconds for which the member promises not to take over.
-    package static let promiseHeader = "promise"
-    package static let sealedText = "Sealed"
+    package static let promiseDurationHeaderName = "promise"
+    package static let sealedResponseBody = "Sealed"
 }

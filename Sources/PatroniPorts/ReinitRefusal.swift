@@ -5,7 +5,7 @@ import PatroniDiagnostics
 /// The response body is Patroni's plain text, so the typed cause is sent in a header.
 package struct ReinitRefusal: Sendable, Hashable {
     package static let headerName = "X-Patroni-Refusal"
-    private static let jobInProgress = "job_in_progress"
+    private static let jobInProgressHeaderValue = "job_in_progress"
 
     package let message: String
     /// Whether another job is running, which a forced request would cancel.
@@ -19,8 +19,8 @@ package struct ReinitRefusal: Sendable, Hashable {
     /// Reads a response. Patroni and earlier releases send no header.
     package init(body: String, headerValue: String?) {
         self.init(
-            body, isJobInProgress: headerValue.map { $0 == Self.jobInProgress } ?? LegacyPhrases.isJobInProgress(body))
+            body, isJobInProgress: headerValue.map { $0 == Self.jobInProgressHeaderValue } ?? LegacyPhrases.isJobInProgress(body))
     }
 
-    package var headerValue: String { isJobInProgress ? Self.jobInProgress : "other" }
+    package var headerValue: String { isJobInProgress ? Self.jobInProgressHeaderValue : "other" }
 }

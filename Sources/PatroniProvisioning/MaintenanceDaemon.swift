@@ -9,7 +9,7 @@ import SystemPackage
 /// The maintenance service of a node. It is a separate process from the agent, because it requires root and because a
 /// witness has no agent. The cluster keeps running if this service is down.
 struct MaintenanceDaemon {
-    private static let interval = Duration.seconds(5)
+    private static let pollInterval = Duration.seconds(5)
 
     private enum Job: Hashable { case certificates, witnessCertificates, etcd }
 
@@ -17,20 +17,20 @@ struct MaintenanceDaemon {
     private let node: NodeRecord
     private let certificates: NodeCertificates
     private let log = Logger(label: "patroni.care")
-    private var renewal: WitnessRenewal
-    private var signer: WitnessSigner
+    private var witnessRenewal: WitnessCertificateRenewal
+    private var witnessSigner: WitnessCertificateSigner
     private var retryTimes: [Job: Moment] = [:]
     /// The most recent error of each job, until the job succeeds.
-    private var failures: [Job: String] = [:]
+    private var lastErrorByJob: [Job: String] = [:]
     private var loggedProblems: [String] = []
-    private var etcdProcess: Int32?
+    private var etcdPID: Int32?
 
     init(_ host: Host, _ node: NodeRecord) {
         self.host = host
         self.node = node
         certificates = NodeCertificates(host: host, node: node)
-        renewal = WitnessRenewal(certificates)
-        signer = WitnessSigner(host)
+        witnessRenewal = WitnessCertificateRenewal(certificates)
+        witnessSigner = WitnessCertificateSigner(host)
     }
 
     mutating func run() async {
@@ -43,7 +43,7 @@ struct MaintenanceDaemon {
                 if admin == nil || known != seeds { (admin, seeds) = (try? EtcdAdmin(host, node), known) }
             }
             if let admin { await maintainEtcd(admin) } else { publishMetrics(nil) }
-            await host.time.sleep(until: host.time.now + Self.interval)
+            await host.time.sleep(until: host.time.now + Self.pollInterval)
         }
     }
 
@@ -55,10 +55,10 @@ struct MaintenanceDaemon {
         defer { lock.release() }
         do throws(NodeError) {
             try await work(&self)
-            failures[job] = nil
+            lastErrorByJob[job] = nil
         } catch {
             log.error("\(error)")
-            failures[job] = "A patroni-care job on \(node.name) failed, and is retried every minute: \(error)"
+            lastErrorByJob[job] = "A patroni-care job on \(node.name) failed, and is retried every minute: \(error)"
             retryTimes[job] = host.time.now + .seconds(60)
         }
     }
@@ -68,7 +68,7 @@ struct MaintenanceDaemon {
         // marker file records the pending reload, so that it is not lost if this process fails.
         let marker = FilePath(EtcdReport.path(scope: node.scope)).parent.appending("reload-pending")
         if try certificates.isRenewalDue() {
-            if node.role != .witness || CertificateAuthority(host: host).hasKey {
+            if node.role != .witness || CertificateAuthority(host: host).hasPrivateKey {
                 try OwnedFile.write(marker, "", for: .owner)
                 try await certificates.renew()
                 log.info("renewed this machine's certificates")
@@ -83,13 +83,13 @@ struct MaintenanceDaemon {
         try OwnedFile.remove(marker)
     }
 
-    private mutating func exchangeCertificates(_ keys: MaintenanceKeys, _ etcdStatus: EtcdClusterStatus)
+    private mutating func requestOrSignWitnessCertificates(_ keys: MaintenanceKeys, _ etcdStatus: EtcdClusterStatus)
         async throws(NodeError)
     {
         if node.role == .witness {
-            if try await renewal.advance(keys) { log.info("installed a certificate signed by a database node") }
+            if try await witnessRenewal.performNextStep(using: keys) { log.info("installed a certificate signed by a database node") }
         } else {
-            for name in try await signer.signRequests(keys, etcdStatus) {
+            for name in try await witnessSigner.signRequests(keys, etcdStatus) {
                 log.info("signed a certificate for \"\(name)\"")
             }
         }
@@ -103,27 +103,27 @@ struct MaintenanceDaemon {
             publish(report)
             return publishMetrics(nil)
         }
-        let keys = (try? admin.healthyVoterURL(in: etcdStatus)).map { MaintenanceKeys(admin: admin, url: $0) }
+        let keys = (try? admin.healthyVoterURL(in: etcdStatus)).map { MaintenanceKeys(admin: admin, etcdURL: $0) }
         var statuses = [node.name: NodeStatus(certificates)]
         if let keys {
-            statuses = await NodeStatus(certificates).exchange(as: node.name, among: etcdStatus, keys)
-            report.departedNodes = (try? await admin.departedNodes(keys.url)) ?? []
+            statuses = await NodeStatus(certificates).publishAndFetchAll(as: node.name, among: etcdStatus, using: keys)
+            report.departedNodes = (try? await admin.departedNodeNames(etcdURL: keys.etcdURL)) ?? []
         }
         let health = EtcdHealth(
-            clusterStatus: etcdStatus, address: node.address, quota: EtcdSettings(layout: host.layout).quota,
-            installedVersion: await replacementVersion(), availableSpace: statuses.mapValues(\.availableSpace))
+            clusterStatus: etcdStatus, localAddress: node.address, quota: EtcdSettings(layout: host.layout).backendQuotaBytes,
+            newlyInstalledBinaryVersion: await installedVersionIfEtcdBinaryReplaced(), freeDiskBytesByMember: statuses.mapValues(\.etcdFreeDiskBytes))
         (report.summary, report.problems) = (health.summary, health.problems)
         publish(report)
         publishMetrics(etcdStatus, statuses)
         await attempt(.etcd) { daemon throws(NodeError) in try await daemon.performMaintenance(health, admin) }
         guard let keys else { return }
         await attempt(.witnessCertificates) { daemon throws(NodeError) in
-            try await daemon.exchangeCertificates(keys, etcdStatus)
+            try await daemon.requestOrSignWitnessCertificates(keys, etcdStatus)
         }
     }
 
     private func performMaintenance(_ health: EtcdHealth, _ admin: EtcdAdmin) async throws(NodeError) {
-        try health.upgradePath?.record(host.layout, isComplete: health.clusterStatus.isFullyHealthy)
+        try health.upgradePath?.save(in: host.layout, allMembersReported: health.clusterStatus.isFullyHealthy)
         // If the list of etcd endpoints has changed, reload the agent so that it queries etcd's members immediately.
         if try EtcdEndpointsFile(layout: host.layout).update(health.clusterStatus) {
             try await host.services.reloadIfRunning(Services.agent)
@@ -133,12 +133,12 @@ struct MaintenanceDaemon {
     }
 
     /// Returns the installed etcd version if a package has replaced the binary of the running process.
-    private mutating func replacementVersion() async -> String? {
-        if etcdProcess.flatMap({ ProcessTable.entry($0) })?.name != "etcd" {
-            etcdProcess = try? await host.services.mainProcess(of: Services.etcd)
+    private mutating func installedVersionIfEtcdBinaryReplaced() async -> String? {
+        if etcdPID.flatMap({ ProcessTable.entry($0) })?.name != "etcd" {
+            etcdPID = try? await host.services.mainProcess(of: Services.etcd)
         }
-        guard let etcdProcess,
-            FileReading.linkText(FilePath("/proc/\(etcdProcess)/exe"))?.hasSuffix(" (deleted)") == true
+        guard let etcdPID,
+            FileReading.rawLinkTarget(FilePath("/proc/\(etcdPID)/exe"))?.hasSuffix(" (deleted)") == true
         else {
             return nil
         }
@@ -147,7 +147,7 @@ struct MaintenanceDaemon {
 
     private mutating func publish(_ seen: EtcdReport) {
         var report = seen
-        report.problems += failures.values.sorted()
+        report.problems += lastErrorByJob.values.sorted()
         for problem in seen.problems where !loggedProblems.contains(problem) { log.warning("\(problem)") }
         loggedProblems = seen.problems
         write(report.json.text() + "\n", to: FilePath(EtcdReport.path(scope: node.scope)))
@@ -156,14 +156,14 @@ struct MaintenanceDaemon {
     /// Writes the metrics file. The etcd status is nil if no member responds.
     private func publishMetrics(_ etcdStatus: EtcdClusterStatus?, _ statuses: [String: NodeStatus] = [:]) {
         var metrics = MaintenanceMetrics(
-            node: node, at: host.time.wallTime, failingJobs: failures.count,
-            certificateExpiry: statuses.mapValues(\.certificateExpiry))
-        metrics.certificateExpiry[node.name] = certificates.earliestExpiry
+            node: node, updatedAt: host.time.wallTime, failingJobCount: lastErrorByJob.count,
+            certificateExpiryByNode: statuses.mapValues(\.certificateExpiry))
+        metrics.certificateExpiryByNode[node.name] = certificates.earliestExpiry
         if node.runsEtcd {
             let total = etcdStatus?.voters.count ?? EtcdEndpointsFile(layout: host.layout).urls.count
-            metrics.voters = (total, etcdStatus?.voters.count(where: \.isHealthy) ?? 0)
+            metrics.etcdVoterCounts = (total, etcdStatus?.voters.count(where: \.isHealthy) ?? 0)
         }
-        write(metrics.text, to: FilePath(EtcdReport.metricsPath(scope: node.scope)))
+        write(metrics.prometheusText, to: FilePath(EtcdReport.metricsPath(scope: node.scope)))
     }
 
     private func write(_ text: String, to path: FilePath) {

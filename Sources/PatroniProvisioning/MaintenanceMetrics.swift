@@ -6,30 +6,30 @@ import PatroniSupport
 /// names.
 struct MaintenanceMetrics: Sendable {
     let node: NodeRecord
-    var at: WallTime
-    var failingJobs = 0
+    var updatedAt: WallTime
+    var failingJobCount = 0
     /// The certificate expiry of each node, keyed by name. A witness has no agent, so the other nodes report its
     /// expiry.
-    var certificateExpiry: [String: WallTime] = [:]
+    var certificateExpiryByNode: [String: WallTime] = [:]
     /// The number of etcd voters, or nil with an external DCS.
-    var voters: (total: Int, healthy: Int)?
+    var etcdVoterCounts: (total: Int, healthy: Int)?
 
-    var text: String {
+    var prometheusText: String {
         var text = gauge(
             "maintenance_last_run_timestamp_seconds", "When patroni-care last updated these metrics.",
-            [("", at.secondsSince1970)])
-        text += gauge("maintenance_failing_jobs", "Number of failing patroni-care jobs.", [("", Int64(failingJobs))])
+            [("", updatedAt.secondsSince1970)])
+        text += gauge("maintenance_failing_jobs", "Number of failing patroni-care jobs.", [("", Int64(failingJobCount))])
         text += gauge(
             "certificate_expiry_timestamp_seconds", "When the first of a node's certificates expires.",
-            certificateExpiry.sorted { $0.key < $1.key }.map { (",node=\"\($0.key)\"", $0.value.secondsSince1970) })
-        guard let voters else { return text }
-        text += gauge("etcd_voters", "Number of voting etcd members.", [("", Int64(voters.total))])
+            certificateExpiryByNode.sorted { $0.key < $1.key }.map { (",node=\"\($0.key)\"", $0.value.secondsSince1970) })
+        guard let etcdVoterCounts else { return text }
+        text += gauge("etcd_voters", "Number of voting etcd members.", [("", Int64(etcdVoterCounts.total))])
         text += gauge(
             "etcd_healthy_voters", "Number of voting etcd members that respond and have a leader.",
-            [("", Int64(voters.healthy))])
+            [("", Int64(etcdVoterCounts.healthy))])
         text += gauge(
             "etcd_has_quorum", "Value is 1 if a majority of the etcd voters is healthy, 0 otherwise.",
-            [("", voters.healthy > voters.total / 2 ? 1 : 0)])
+            [("", etcdVoterCounts.healthy > etcdVoterCounts.total / 2 ? 1 : 0)])
         return text
     }
 

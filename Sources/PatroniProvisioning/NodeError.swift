@@ -7,11 +7,11 @@ import PatroniSupport
 struct NodeError: Error, Sendable, Equatable, CustomStringConvertible {
     var description: String
     /// Whether a retry would fail in the same way.
-    var isFinal: Bool
+    var isPermanent: Bool
 
-    init(_ description: String, isFinal: Bool = false) {
+    init(_ description: String, isPermanent: Bool = false) {
         self.description = description
-        self.isFinal = isFinal
+        self.isPermanent = isPermanent
     }
 
     /// Runs `body` and converts any error to this type, keeping its description.
@@ -28,7 +28,7 @@ func retrying<Value>(
     let deadline = time.now + limit
     while true {
         do throws(NodeError) { return try await attempt() } catch {
-            if error.isFinal || time.now >= deadline || Task.isCancelled { throw error }
+            if error.isPermanent || time.now >= deadline || Task.isCancelled { throw error }
         }
         await time.sleep(until: time.now + .milliseconds(300))
     }

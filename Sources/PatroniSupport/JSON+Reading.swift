@@ -19,7 +19,7 @@ extension JSON {
 
     package static func parse(_ bytes: [UInt8]) throws(JSONError) -> JSON {
         var reader = JSONReader(bytes: bytes)
-        let value = try reader.value(depth: 0)
+        let value = try reader.readValue(depth: 0)
         reader.skipSpace()
         if reader.position < bytes.count { throw reader.error("unexpected text behind the value") }
         return value
@@ -34,13 +34,13 @@ private struct JSONReader {
 
     func error(_ problem: String) -> JSONError { JSONError(offset: position, problem: problem) }
 
-    var current: UInt8? { position < bytes.count ? bytes[position] : nil }
+    var currentByte: UInt8? { position < bytes.count ? bytes[position] : nil }
 
     mutating func skipSpace() {
-        while let byte = current, byte == 0x20 || byte == 0x0A || byte == 0x0D || byte == 0x09 { position += 1 }
+        while let byte = currentByte, byte == 0x20 || byte == 0x0A || byte == 0x0D || byte == 0x09 { position += 1 }
     }
 
-    mutating func expect(_ literal: StaticString, _ value: JSON) throws(JSONError) -> JSON {
+    mutating func readLiteral(_ literal: StaticString, as value: JSON) throws(JSONError) -> JSON {
         let desired = literal.withUTF8Buffer { Array($0) }
         guard bytes.count - position >= desired.count,
             bytes[position..<position + desired.count].elementsEqual(desired)
@@ -49,69 +49,69 @@ private struct JSONReader {
         return value
     }
 
-    mutating func value(depth: Int) throws(JSONError) -> JSON {
+    mutating func readValue(depth: Int) throws(JSONError) -> JSON {
         if depth > JSON.maximumDepth { throw error("nested deeper than \(JSON.maximumDepth) levels") }
         skipSpace()
-        switch current {
+        switch currentByte {
         case nil: throw error("unexpected end")
-        case UInt8(ascii: "{"): return try object(depth: depth)
-        case UInt8(ascii: "["): return try array(depth: depth)
-        case UInt8(ascii: "\""): return .string(try string())
-        case UInt8(ascii: "t"): return try expect("true", .bool(true))
-        case UInt8(ascii: "f"): return try expect("false", .bool(false))
-        case UInt8(ascii: "n"): return try expect("null", .null)
-        default: return try number()
+        case UInt8(ascii: "{"): return try readObject(depth: depth)
+        case UInt8(ascii: "["): return try readArray(depth: depth)
+        case UInt8(ascii: "\""): return .string(try readString())
+        case UInt8(ascii: "t"): return try readLiteral("true", as: .bool(true))
+        case UInt8(ascii: "f"): return try readLiteral("false", as: .bool(false))
+        case UInt8(ascii: "n"): return try readLiteral("null", as: .null)
+        default: return try readNumber()
         }
     }
 
-    mutating func object(depth: Int) throws(JSONError) -> JSON {
+    mutating func readObject(depth: Int) throws(JSONError) -> JSON {
         var result = JSONObject()
         position += 1
         skipSpace()
-        if current == UInt8(ascii: "}") {
+        if currentByte == UInt8(ascii: "}") {
             position += 1
             return .object(result)
         }
         while true {
             skipSpace()
-            guard current == UInt8(ascii: "\"") else { throw error("expected a key in quotes") }
-            let key = try string()
+            guard currentByte == UInt8(ascii: "\"") else { throw error("expected a key in quotes") }
+            let key = try readString()
             skipSpace()
-            guard current == UInt8(ascii: ":") else { throw error("expected a colon") }
+            guard currentByte == UInt8(ascii: ":") else { throw error("expected a colon") }
             position += 1
-            result[key] = try value(depth: depth + 1)
+            result[key] = try readValue(depth: depth + 1)
             skipSpace()
-            if current == UInt8(ascii: "}") { break }
-            guard current == UInt8(ascii: ",") else { throw error("expected a comma or a closing brace") }
+            if currentByte == UInt8(ascii: "}") { break }
+            guard currentByte == UInt8(ascii: ",") else { throw error("expected a comma or a closing brace") }
             position += 1
         }
         position += 1
         return .object(result)
     }
 
-    mutating func array(depth: Int) throws(JSONError) -> JSON {
+    mutating func readArray(depth: Int) throws(JSONError) -> JSON {
         var result: [JSON] = []
         position += 1
         skipSpace()
-        if current == UInt8(ascii: "]") {
+        if currentByte == UInt8(ascii: "]") {
             position += 1
             return .array(result)
         }
         while true {
-            result.append(try value(depth: depth + 1))
+            result.append(try readValue(depth: depth + 1))
             skipSpace()
-            if current == UInt8(ascii: "]") { break }
-            guard current == UInt8(ascii: ",") else { throw error("expected a comma or a closing bracket") }
+            if currentByte == UInt8(ascii: "]") { break }
+            guard currentByte == UInt8(ascii: ",") else { throw error("expected a comma or a closing bracket") }
             position += 1
         }
         position += 1
         return .array(result)
     }
 
-    mutating func number() throws(JSONError) -> JSON {
+    mutating func readNumber() throws(JSONError) -> JSON {
         let start = position
-        if let plain = plainNumber() { return .int(plain) }
-        while let byte = current, "+-.0123456789eE".utf8.contains(byte) { position += 1 }
+        if let plain = readShortNonNegativeInteger() { return .int(plain) }
+        while let byte = currentByte, "+-.0123456789eE".utf8.contains(byte) { position += 1 }
         let text = String(decoding: bytes[start..<position], as: UTF8.self)
         if let value = Int64(text), !text.hasPrefix("+") { return .int(value) }
         if let first = text.first, first == "-" || first.isNumber, let value = Double(text), value.isFinite {
@@ -123,15 +123,15 @@ private struct JSONReader {
 
     /// Parses a short non-negative integer as a fast path. For any other number, it resets the read position and
     /// returns nil.
-    private mutating func plainNumber() -> Int64? {
+    private mutating func readShortNonNegativeInteger() -> Int64? {
         let start = position
         var value: Int64 = 0
-        while let byte = current, (0x30...0x39).contains(byte) {
+        while let byte = currentByte, (0x30...0x39).contains(byte) {
             value = value &* 10 &+ Int64(byte - 0x30)
             position += 1
         }
         let hasEnded =
-            switch current {
+            switch currentByte {
             case UInt8(ascii: "."), UInt8(ascii: "e"), UInt8(ascii: "E"), UInt8(ascii: "+"), UInt8(ascii: "-"): false
             default: true
             }
@@ -140,19 +140,19 @@ private struct JSONReader {
         return nil
     }
 
-    mutating func string() throws(JSONError) -> String {
+    mutating func readString() throws(JSONError) -> String {
         position += 1
         let start = position
         // Take the fast path for the part of the string that has no escapes.
-        while let byte = current, byte >= 0x20, byte != UInt8(ascii: "\\"), byte != UInt8(ascii: "\"") { position += 1 }
+        while let byte = currentByte, byte >= 0x20, byte != UInt8(ascii: "\\"), byte != UInt8(ascii: "\"") { position += 1 }
         var out = Array(bytes[start..<position])
-        while let byte = current {
+        while let byte = currentByte {
             position += 1
             switch byte {
             case UInt8(ascii: "\""):
                 guard let text = String(validating: out, as: UTF8.self) else { throw error("text is not UTF-8") }
                 return text
-            case UInt8(ascii: "\\"): try escape(into: &out)
+            case UInt8(ascii: "\\"): try readEscapeSequence(into: &out)
             case 0..<0x20: throw error("control character in a text")
             default: out.append(byte)
             }
@@ -160,8 +160,8 @@ private struct JSONReader {
         throw error("text without a closing quote")
     }
 
-    mutating func escape(into out: inout [UInt8]) throws(JSONError) {
-        guard let byte = current else { throw error("unexpected end") }
+    mutating func readEscapeSequence(into out: inout [UInt8]) throws(JSONError) {
+        guard let byte = currentByte else { throw error("unexpected end") }
         position += 1
         switch byte {
         case UInt8(ascii: "\""), UInt8(ascii: "\\"), UInt8(ascii: "/"): out.append(byte)
@@ -170,20 +170,20 @@ private struct JSONReader {
         case UInt8(ascii: "n"): out.append(0x0A)
         case UInt8(ascii: "r"): out.append(0x0D)
         case UInt8(ascii: "t"): out.append(0x09)
-        case UInt8(ascii: "u"): out.append(contentsOf: try unicode())
+        case UInt8(ascii: "u"): out.append(contentsOf: try readUnicodeEscape())
         default: throw error("unknown escape")
         }
     }
 
-    mutating func unicode() throws(JSONError) -> [UInt8] {
-        let first = try hex4()
+    mutating func readUnicodeEscape() throws(JSONError) -> [UInt8] {
+        let first = try readFourHexDigits()
         var code = UInt32(first)
         if (0xD800..<0xDC00).contains(first) {
-            guard current == UInt8(ascii: "\\") else { throw error("half of a surrogate pair") }
+            guard currentByte == UInt8(ascii: "\\") else { throw error("half of a surrogate pair") }
             position += 1
-            guard current == UInt8(ascii: "u") else { throw error("half of a surrogate pair") }
+            guard currentByte == UInt8(ascii: "u") else { throw error("half of a surrogate pair") }
             position += 1
-            let second = try hex4()
+            let second = try readFourHexDigits()
             guard (0xDC00..<0xE000).contains(second) else { throw error("half of a surrogate pair") }
             code = 0x10000 + ((UInt32(first) - 0xD800) << 10) + (UInt32(second) - 0xDC00)
         }
@@ -191,7 +191,7 @@ private struct JSONReader {
         return Array(String(Character(scalar)).utf8)
     }
 
-    mutating func hex4() throws(JSONError) -> UInt16 {
+    mutating func readFourHexDigits() throws(JSONError) -> UInt16 {
         guard position + 4 <= bytes.count,
             let value = UInt16(String(decoding: bytes[position..<position + 4], as: UTF8.self), radix: 16),
             bytes[position] != UInt8(ascii: "+")

@@ -5,7 +5,7 @@ extension JSON {
         /// No whitespace, as stored in the DCS.
         case compact
         /// A space after every comma and colon, as returned by the REST API (API-018).
-        case spaced
+        case spaceAfterSeparators
     }
 
     /// Serializes the value. All non-ASCII characters are escaped.
@@ -45,7 +45,7 @@ extension JSON {
             case 0x0D: out += "\\r"
             case 0x09: out += "\\t"
             case 0x20..<0x7F: out.unicodeScalars.append(Unicode.Scalar(UInt8(unit)))
-            default: out += "\\u" + unit.padded(4, radix: 16)
+            default: out += "\\u" + unit.zeroPadded(4, radix: 16)
             }
         }
         out += "\""

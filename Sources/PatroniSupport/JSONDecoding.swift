@@ -7,19 +7,19 @@ package protocol HasDefaults: Codable {
 
 extension JSON {
     /// Decodes the value that this JSON was encoded from.
-    package func decoded<T: Decodable>(_ type: T.Type) throws(RecordError) -> T {
+    package func decoded<T: Decodable>(_ type: T.Type) throws(RecordDecodingError) -> T {
         do {
-            return try TreeDecoder(json: self, codingPath: []).value(type)
+            return try TreeDecoder(json: self, codingPath: []).decodeValue(type)
         } catch let error as DecodingError {
-            throw RecordError(error.shortText)
+            throw RecordDecodingError(error.shortText)
         } catch {
-            throw RecordError("\(error)")
+            throw RecordDecodingError("\(error)")
         }
     }
 }
 
 /// The reason why a stored JSON record cannot be decoded.
-package struct RecordError: Error, Sendable, Hashable, CustomStringConvertible {
+package struct RecordDecodingError: Error, Sendable, Hashable, CustomStringConvertible {
     package var description: String
     package init(_ description: String) { self.description = description }
 }
@@ -54,11 +54,11 @@ private struct TreeDecoder: Decoder {
     let codingPath: [any CodingKey]
     var userInfo: [CodingUserInfoKey: Any] { [:] }
 
-    func mismatch(_ desired: String) -> DecodingError {
+    func mismatchError(expected desired: String) -> DecodingError {
         .dataCorrupted(.init(codingPath: codingPath, debugDescription: "expected \(desired)"))
     }
 
-    func value<T: Decodable>(_ type: T.Type) throws -> T {
+    func decodeValue<T: Decodable>(_ type: T.Type) throws -> T {
         if let found = decodeSpecialType(type) { return found }
         do {
             return try T(from: self)
@@ -88,12 +88,12 @@ private struct TreeDecoder: Decoder {
     }
 
     func container<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> {
-        guard let object = json.object else { throw mismatch("an object") }
+        guard let object = json.object else { throw mismatchError(expected: "an object") }
         return KeyedDecodingContainer(KeyedReader<Key>(decoder: self, object: object))
     }
 
     func unkeyedContainer() throws -> any UnkeyedDecodingContainer {
-        guard let values = json.array else { throw mismatch("a list") }
+        guard let values = json.array else { throw mismatchError(expected: "a list") }
         return ListReader(decoder: self, values: values)
     }
 
@@ -104,29 +104,29 @@ private struct TreeDecoder: Decoder {
 extension TreeDecoder: SingleValueDecodingContainer {
     func decodeNil() -> Bool { json.isNull }
     func decode(_ type: Bool.Type) throws -> Bool {
-        guard let value = json.bool else { throw mismatch("true or false") }
+        guard let value = json.bool else { throw mismatchError(expected: "true or false") }
         return value
     }
     func decode(_ type: String.Type) throws -> String {
-        guard let value = json.string else { throw mismatch("a text") }
+        guard let value = json.string else { throw mismatchError(expected: "a text") }
         return value
     }
     func decode(_ type: Double.Type) throws -> Double {
         switch json {
         case .double(let value): return value
         case .int(let value): return Double(value)
-        default: throw mismatch("a number")
+        default: throw mismatchError(expected: "a number")
         }
     }
     func decode(_ type: Float.Type) throws -> Float { Float(try decode(Double.self)) }
     func decode<Number: FixedWidthInteger & Decodable>(_ type: Number.Type) throws -> Number {
         // A number that does not fit into an `Int64` is stored as a string.
         guard let number = json.int.flatMap(Number.init(exactly:)) ?? json.string.flatMap({ Number($0) }) else {
-            throw mismatch("a whole number")
+            throw mismatchError(expected: "a whole number")
         }
         return number
     }
-    func decode<T: Decodable>(_ type: T.Type) throws -> T { try value(type) }
+    func decode<T: Decodable>(_ type: T.Type) throws -> T { try decodeValue(type) }
 }
 
 private struct KeyedReader<Key: CodingKey>: KeyedDecodingContainerProtocol {
@@ -137,24 +137,24 @@ private struct KeyedReader<Key: CodingKey>: KeyedDecodingContainerProtocol {
 
     func contains(_ key: Key) -> Bool { object[key.stringValue] != nil }
 
-    private func at(_ key: Key) throws -> TreeDecoder {
+    private func valueDecoder(for key: Key) throws -> TreeDecoder {
         guard let json = object[key.stringValue] else {
             throw DecodingError.keyNotFound(key, .init(codingPath: codingPath, debugDescription: "missing"))
         }
         return TreeDecoder(json: json, codingPath: codingPath + [key])
     }
 
-    func decodeNil(forKey key: Key) throws -> Bool { try at(key).decodeNil() }
-    func decode<T: Decodable>(_ type: T.Type, forKey key: Key) throws -> T { try at(key).value(type) }
+    func decodeNil(forKey key: Key) throws -> Bool { try valueDecoder(for: key).decodeNil() }
+    func decode<T: Decodable>(_ type: T.Type, forKey key: Key) throws -> T { try valueDecoder(for: key).decodeValue(type) }
 
     func nestedContainer<Nested: CodingKey>(
         keyedBy type: Nested.Type, forKey key: Key
-    ) throws -> KeyedDecodingContainer<Nested> { try at(key).container(keyedBy: type) }
+    ) throws -> KeyedDecodingContainer<Nested> { try valueDecoder(for: key).container(keyedBy: type) }
     func nestedUnkeyedContainer(forKey key: Key) throws -> any UnkeyedDecodingContainer {
-        try at(key).unkeyedContainer()
+        try valueDecoder(for: key).unkeyedContainer()
     }
     func superDecoder() -> any Decoder { TreeDecoder(json: object["super"] ?? .null, codingPath: codingPath) }
-    func superDecoder(forKey key: Key) throws -> any Decoder { try at(key) }
+    func superDecoder(forKey key: Key) throws -> any Decoder { try valueDecoder(for: key) }
 }
 
 private struct ListReader: UnkeyedDecodingContainer {
@@ -166,8 +166,8 @@ private struct ListReader: UnkeyedDecodingContainer {
     var count: Int? { values.count }
     var isAtEnd: Bool { currentIndex >= values.count }
 
-    private mutating func next() throws -> TreeDecoder {
-        guard !isAtEnd else { throw decoder.mismatch("a longer list") }
+    private mutating func nextElementDecoder() throws -> TreeDecoder {
+        guard !isAtEnd else { throw decoder.mismatchError(expected: "a longer list") }
         defer { currentIndex += 1 }
         return TreeDecoder(json: values[currentIndex], codingPath: codingPath + [PathKey(intValue: currentIndex)])
     }
@@ -177,11 +177,11 @@ private struct ListReader: UnkeyedDecodingContainer {
         currentIndex += 1
         return true
     }
-    mutating func decode<T: Decodable>(_ type: T.Type) throws -> T { try next().value(type) }
+    mutating func decode<T: Decodable>(_ type: T.Type) throws -> T { try nextElementDecoder().decodeValue(type) }
 
     mutating func nestedContainer<Nested: CodingKey>(
         keyedBy type: Nested.Type
-    ) throws -> KeyedDecodingContainer<Nested> { try next().container(keyedBy: type) }
-    mutating func nestedUnkeyedContainer() throws -> any UnkeyedDecodingContainer { try next().unkeyedContainer() }
-    mutating func superDecoder() throws -> any Decoder { try next() }
+    ) throws -> KeyedDecodingContainer<Nested> { try nextElementDecoder().container(keyedBy: type) }
+    mutating func nestedUnkeyedContainer() throws -> any UnkeyedDecodingContainer { try nextElementDecoder().unkeyedContainer() }
+    mutating func superDecoder() throws -> any Decoder { try nextElementDecoder() }
 }

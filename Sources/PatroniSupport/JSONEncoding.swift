@@ -8,7 +8,7 @@ extension JSON {
         self = node.json
     }
 
-    private static let year10000: Int64 = 253_402_300_800_000_000
+    private static let startOfYear10000InMicroseconds: Int64 = 253_402_300_800_000_000
 
     /// Returns the special encoding of time and JSON values, or nil for types that use their `Codable` encoding.
     /// ``JSON/decoded(_:)`` accepts the special encoding as well as the `Codable` one.
@@ -17,7 +17,7 @@ extension JSON {
         case let json as JSON: json
         case let object as JSONObject: .object(object)
         case let moment as Moment: .int(moment.nanoseconds)
-        case let time as WallTime where (0..<Self.year10000).contains(time.microseconds): .string(time.iso8601())
+        case let time as WallTime where (0..<Self.startOfYear10000InMicroseconds).contains(time.microseconds): .string(time.iso8601())
         case let duration as Duration where .nanoseconds(duration.inNanoseconds) == duration:
             .int(duration.inNanoseconds)
         default: nil
@@ -26,14 +26,14 @@ extension JSON {
 }
 
 /// A collection whose element order can differ between equal values.
-private protocol Unordered {
+private protocol UnorderedCollection {
     /// The number of JSON array items that one element of the collection occupies. It is two for a dictionary with
     /// non-string keys, which is encoded as alternating keys and values.
-    var itemsPerElement: Int { get }
+    var jsonItemsPerElement: Int { get }
 }
 
-extension Dictionary: Unordered { fileprivate var itemsPerElement: Int { 2 } }
-extension Set: Unordered { fileprivate var itemsPerElement: Int { 1 } }
+extension Dictionary: UnorderedCollection { fileprivate var jsonItemsPerElement: Int { 2 } }
+extension Set: UnorderedCollection { fileprivate var jsonItemsPerElement: Int { 1 } }
 
 /// A node of the tree that is being encoded. All containers for one value share the same node.
 private final class EncodingNode {
@@ -60,12 +60,12 @@ private final class EncodingNode {
             content = .value(json)
         } else {
             try value.encode(to: TreeEncoder(node: self))
-            if let unordered = value as? any Unordered { sort(by: unordered.itemsPerElement) }
+            if let unordered = value as? any UnorderedCollection { sortElements(itemsPerElement: unordered.jsonItemsPerElement) }
         }
     }
 
     /// Sorts the elements, so that equal values always have the same encoding.
-    private func sort(by stride: Int) {
+    private func sortElements(itemsPerElement stride: Int) {
         switch content {
         case .nothing, .value: break
         case .object(let pairs): content = .object(pairs.sorted { $0.0 < $1.0 })
@@ -84,13 +84,13 @@ private final class EncodingNode {
 
     var count: Int { if case .array(let nodes) = content { nodes.count } else { 0 } }
 
-    func child(_ key: String) -> EncodingNode {
+    func addChild(forKey key: String) -> EncodingNode {
         let node = EncodingNode()
         if case .object(let pairs) = content { content = .object(pairs + [(key, node)]) }
         return node
     }
 
-    func next() -> EncodingNode {
+    func appendArrayElement() -> EncodingNode {
         let node = EncodingNode()
         if case .array(let nodes) = content { content = .array(nodes + [node]) }
         return node
@@ -119,18 +119,18 @@ private struct KeyedWriter<Key: CodingKey>: KeyedEncodingContainerProtocol {
     let node: EncodingNode
     let codingPath: [any CodingKey] = []
 
-    private func at(_ key: Key) -> EncodingNode { node.child(key.stringValue) }
-    func encodeNil(forKey key: Key) { at(key).set(.null) }
-    func encode<T: Encodable>(_ value: T, forKey key: Key) throws { try at(key).write(value) }
+    private func addNode(for key: Key) -> EncodingNode { node.addChild(forKey: key.stringValue) }
+    func encodeNil(forKey key: Key) { addNode(for: key).set(.null) }
+    func encode<T: Encodable>(_ value: T, forKey key: Key) throws { try addNode(for: key).write(value) }
 
     func nestedContainer<Nested: CodingKey>(
         keyedBy type: Nested.Type, forKey key: Key
-    ) -> KeyedEncodingContainer<Nested> { TreeEncoder(node: at(key)).container(keyedBy: type) }
+    ) -> KeyedEncodingContainer<Nested> { TreeEncoder(node: addNode(for: key)).container(keyedBy: type) }
     func nestedUnkeyedContainer(forKey key: Key) -> any UnkeyedEncodingContainer {
-        TreeEncoder(node: at(key)).unkeyedContainer()
+        TreeEncoder(node: addNode(for: key)).unkeyedContainer()
     }
-    func superEncoder() -> any Encoder { TreeEncoder(node: node.child("super")) }
-    func superEncoder(forKey key: Key) -> any Encoder { TreeEncoder(node: at(key)) }
+    func superEncoder() -> any Encoder { TreeEncoder(node: node.addChild(forKey: "super")) }
+    func superEncoder(forKey key: Key) -> any Encoder { TreeEncoder(node: addNode(for: key)) }
 }
 
 private struct ListWriter: UnkeyedEncodingContainer {
@@ -138,14 +138,14 @@ private struct ListWriter: UnkeyedEncodingContainer {
     let codingPath: [any CodingKey] = []
     var count: Int { node.count }
 
-    func encodeNil() { node.next().set(.null) }
-    func encode<T: Encodable>(_ value: T) throws { try node.next().write(value) }
+    func encodeNil() { node.appendArrayElement().set(.null) }
+    func encode<T: Encodable>(_ value: T) throws { try node.appendArrayElement().write(value) }
 
     func nestedContainer<Nested: CodingKey>(keyedBy type: Nested.Type) -> KeyedEncodingContainer<Nested> {
-        TreeEncoder(node: node.next()).container(keyedBy: type)
+        TreeEncoder(node: node.appendArrayElement()).container(keyedBy: type)
     }
-    func nestedUnkeyedContainer() -> any UnkeyedEncodingContainer { TreeEncoder(node: node.next()).unkeyedContainer() }
-    func superEncoder() -> any Encoder { TreeEncoder(node: node.next()) }
+    func nestedUnkeyedContainer() -> any UnkeyedEncodingContainer { TreeEncoder(node: node.appendArrayElement()).unkeyedContainer() }
+    func superEncoder() -> any Encoder { TreeEncoder(node: node.appendArrayElement()) }
 }
 
 /// All booleans, strings and numbers are encoded here, because they always use a single value container.

@@ -11,18 +11,18 @@ package struct ParsedDateTime: Sendable, Hashable {
     /// Parses `text`. A time without a date refers to `today`. If `today` is nil, a date is required.
     package init?(_ text: String, today: CalendarParts? = nil) {
         var reader = DateTimeParser(text)
-        guard reader.readAll(), let date = reader.date(today) else { return nil }
-        let clock = reader.clock ?? DateTimeParser.Clock()
+        guard reader.readAll(), let date = reader.validatedDate(today: today) else { return nil }
+        let clock = reader.timeOfDay ?? DateTimeParser.TimeOfDay()
         parts = CalendarParts(
             year: date.year, month: date.month, day: date.day, hour: clock.hour, minute: clock.minute,
-            second: clock.second, microsecond: clock.microsecond, utcOffsetSeconds: reader.offset ?? 0)
-        hasZone = reader.offset != nil
+            second: clock.second, microsecond: clock.microsecond, utcOffsetSeconds: reader.utcOffsetSeconds ?? 0)
+        hasZone = reader.utcOffsetSeconds != nil
     }
 }
 
 /// A single-pass parser over the tokens of the text.
 private struct DateTimeParser {
-    struct Clock { var hour = 0, minute = 0, second = 0, microsecond = 0 }
+    struct TimeOfDay { var hour = 0, minute = 0, second = 0, microsecond = 0 }
 
     private static let months = [
         "january", "february", "march", "april", "may", "june", "july", "august", "september", "october", "november",
@@ -32,12 +32,12 @@ private struct DateTimeParser {
     private static let weekdays = ["thursday", "friday", "saturday", "sunday", "monday", "tuesday", "wednesday"]
 
     private var tokens: ArraySlice<Token>
-    private var last = Token.blank
+    private var previousToken = Token.blank
     private var year, month, day, weekday: Int?
-    private(set) var clock: Clock?
-    private(set) var offset: Int?
+    private(set) var timeOfDay: TimeOfDay?
+    private(set) var utcOffsetSeconds: Int?
 
-    init(_ text: String) { tokens = Token.all(in: text)[...] }
+    init(_ text: String) { tokens = Token.tokenize(text)[...] }
 
     /// Parses all tokens. Returns false if a token is unknown or misplaced.
     mutating func readAll() -> Bool {
@@ -45,23 +45,23 @@ private struct DateTimeParser {
             let isUnderstood =
                 switch token {
                 case .blank: true
-                case .number(let value, let digits): readNumber(value, digits)
+                case .number(let value, let digits): readNumber(value, digitCount: digits)
                 case .word(let word): readWord(word)
                 case .punctuation(let mark): readPunctuation(mark)
                 }
             guard isUnderstood else { return false }
-            last = token
+            previousToken = token
         }
         return true
     }
 
-    func date(_ today: CalendarParts?) -> (year: Int, month: Int, day: Int)? {
+    func validatedDate(today: CalendarParts?) -> (year: Int, month: Int, day: Int)? {
         if year == nil, month == nil, day == nil, weekday == nil {
-            return clock == nil ? nil : today.map { ($0.year, $0.month, $0.day) }
+            return timeOfDay == nil ? nil : today.map { ($0.year, $0.month, $0.day) }
         }
         guard let year, let month, let day, (1...12).contains(month), (1...31).contains(day) else { return nil }
-        let days = WallTime.days(year: year, month: month, day: day)
-        guard WallTime.civil(fromDays: days).day == day else { return nil }
+        let days = WallTime.daysSince1970(year: year, month: month, day: day)
+        guard WallTime.calendarDate(daysSince1970: days).day == day else { return nil }
         // If the weekday does not match the date, the intended day is ambiguous.
         if let weekday, days.flooredDivision(by: 7).remainder != Int64(weekday) { return nil }
         return (year, month, day)
@@ -69,7 +69,7 @@ private struct DateTimeParser {
 
     private var hasDate: Bool { year != nil && month != nil && day != nil }
 
-    private mutating func take(_ mark: UInt8) -> Bool {
+    private mutating func consumePunctuation(_ mark: UInt8) -> Bool {
         guard tokens.first == .punctuation(mark) else { return false }
         tokens.removeFirst()
         return true
@@ -83,12 +83,12 @@ private struct DateTimeParser {
 
     // MARK: Numbers
 
-    private mutating func readNumber(_ value: Int, _ digits: Int) -> Bool {
-        if clock == nil, digits <= 2, take(UInt8(ascii: ":")) { return readClock(hour: value) }
-        if clock == nil, hasDate { return readPlainClock(value, digits) }
+    private mutating func readNumber(_ value: Int, digitCount digits: Int) -> Bool {
+        if timeOfDay == nil, digits <= 2, consumePunctuation(UInt8(ascii: ":")) { return readTimeOfDay(hour: value) }
+        if timeOfDay == nil, hasDate { return readTimeWithoutSeparators(value, digitCount: digits) }
         if year == nil, month == nil, day == nil {
-            if let found = readThreeNumbers(value, digits) { return found }
-            if digits >= 8 { return readPlainDate(value, digits) }
+            if let found = readSeparatedDate(firstNumber: value, digitCount: digits) { return found }
+            if digits >= 8 { return readDateWithoutSeparators(value, digitCount: digits) }
         }
         switch digits {
         case 4 where year == nil: year = value
@@ -100,7 +100,7 @@ private struct DateTimeParser {
 
     /// Reads a date such as `2033-05-18`. If the year comes last, the day and month must be equal or one must be
     /// greater than 12. Returns nil if the tokens are not three separated numbers.
-    private mutating func readThreeNumbers(_ one: Int, _ digits: Int) -> Bool? {
+    private mutating func readSeparatedDate(firstNumber one: Int, digitCount digits: Int) -> Bool? {
         let ahead = Array(tokens.prefix(4))
         guard ahead.count == 4, ahead[0] == ahead[2], case .punctuation(let separator) = ahead[0],
             [UInt8(ascii: "-"), UInt8(ascii: "/"), UInt8(ascii: ".")].contains(separator),
@@ -117,37 +117,37 @@ private struct DateTimeParser {
     }
 
     /// Reads a date without separators, such as `20330518`, `203305181000` or `20330518100030`.
-    private mutating func readPlainDate(_ value: Int, _ digits: Int) -> Bool {
+    private mutating func readDateWithoutSeparators(_ value: Int, digitCount digits: Int) -> Bool {
         let scale = [8: 1, 12: 10_000, 14: 1_000_000]
         guard let scale = scale[digits] else { return false }
         let date = value / scale
         (year, month, day) = (date / 10_000, date / 100 % 100, date % 100)
-        return digits == 8 || readPlainClock(value % scale, digits - 8)
+        return digits == 8 || readTimeWithoutSeparators(value % scale, digitCount: digits - 8)
     }
 
     // MARK: Time of day
 
-    private mutating func readClock(hour: Int) -> Bool {
+    private mutating func readTimeOfDay(hour: Int) -> Bool {
         guard let minute = takeTwoDigits() else { return false }
-        guard take(UInt8(ascii: ":")) else { return set(hour, minute) }
+        guard consumePunctuation(UInt8(ascii: ":")) else { return setTimeOfDay(hour: hour, minute: minute) }
         guard let second = takeTwoDigits() else { return false }
-        return set(hour, minute, second)
+        return setTimeOfDay(hour: hour, minute: minute, second: second)
     }
 
     /// Reads a time without separators, such as `10`, `1000` or `100030`.
-    private mutating func readPlainClock(_ value: Int, _ digits: Int) -> Bool {
+    private mutating func readTimeWithoutSeparators(_ value: Int, digitCount digits: Int) -> Bool {
         switch digits {
-        case 2: set(value, 0)
-        case 4: set(value / 100, value % 100)
-        case 6: set(value / 10_000, value / 100 % 100, value % 100)
+        case 2: setTimeOfDay(hour: value, minute: 0)
+        case 4: setTimeOfDay(hour: value / 100, minute: value % 100)
+        case 6: setTimeOfDay(hour: value / 10_000, minute: value / 100 % 100, second: value % 100)
         default: false
         }
     }
 
     /// Sets the time of day, and reads a fraction if one follows the seconds.
-    private mutating func set(_ hour: Int, _ minute: Int, _ second: Int? = nil) -> Bool {
+    private mutating func setTimeOfDay(hour: Int, minute: Int, second: Int? = nil) -> Bool {
         guard hour < 24, minute < 60, second ?? 0 < 60 else { return false }
-        var found = Clock(hour: hour, minute: minute, second: second ?? 0)
+        var found = TimeOfDay(hour: hour, minute: minute, second: second ?? 0)
         let isFraction =
             tokens.first == .punctuation(UInt8(ascii: ".")) || tokens.first == .punctuation(UInt8(ascii: ","))
         if second != nil, isFraction, case .number(var value, var digits)? = tokens.dropFirst().first {
@@ -156,14 +156,14 @@ private struct DateTimeParser {
             while digits < 6 { (value, digits) = (value * 10, digits + 1) }
             found.microsecond = value
         }
-        clock = found
+        timeOfDay = found
         return true
     }
 
     /// Applies an `AM` or `PM` suffix.
     private mutating func applyMeridiem(isPM: Bool) -> Bool {
-        guard let hour = clock?.hour, (1...12).contains(hour) else { return false }
-        clock?.hour = hour % 12 + (isPM ? 12 : 0)
+        guard let hour = timeOfDay?.hour, (1...12).contains(hour) else { return false }
+        timeOfDay?.hour = hour % 12 + (isPM ? 12 : 0)
         return true
     }
 
@@ -171,17 +171,17 @@ private struct DateTimeParser {
 
     private mutating func readWord(_ word: String) -> Bool {
         switch word {
-        case "t": return hasDate && clock == nil && tokens.first?.isNumber == true
+        case "t": return hasDate && timeOfDay == nil && tokens.first?.isNumber == true
         case "am", "pm": return applyMeridiem(isPM: word == "pm")
         case "z", "utc", "gmt":
             // `UTC+3` is rejected, because conventions disagree on whether it is ahead of UTC or behind it.
             let isSigned =
                 tokens.first == .punctuation(UInt8(ascii: "+")) || tokens.first == .punctuation(UInt8(ascii: "-"))
-            guard clock != nil, offset == nil, !isSigned else { return false }
-            offset = 0
+            guard timeOfDay != nil, utcOffsetSeconds == nil, !isSigned else { return false }
+            utcOffsetSeconds = 0
             return true
         case "at", "on", "of": return true
-        case "st", "nd", "rd", "th": return last.isNumber
+        case "st", "nd", "rd", "th": return previousToken.isNumber
         default: break
         }
         if month == nil, let found = Self.index(of: word, in: Self.months) {
@@ -202,15 +202,15 @@ private struct DateTimeParser {
         switch mark {
         case UInt8(ascii: ","): return true
         case UInt8(ascii: "+"),
-            UInt8(ascii: "-") where clock != nil:
-            return readZone(isWest: mark == UInt8(ascii: "-"))
+            UInt8(ascii: "-") where timeOfDay != nil:
+            return readUTCOffset(isNegative: mark == UInt8(ascii: "-"))
         // A hyphen or slash separates the parts of a date that contains a month name.
-        case UInt8(ascii: "-"), UInt8(ascii: "/"): return !hasDate && clock == nil
+        case UInt8(ascii: "-"), UInt8(ascii: "/"): return !hasDate && timeOfDay == nil
         case UInt8(ascii: "."):
-            if case .word = last { return true }
-            return !hasDate && clock == nil
+            if case .word = previousToken { return true }
+            return !hasDate && timeOfDay == nil
         // Skip a comment after the offset, as in the email format `+0000 (UTC)`.
-        case UInt8(ascii: "(") where offset != nil:
+        case UInt8(ascii: "(") where utcOffsetSeconds != nil:
             while let token = tokens.popFirst() { if token == .punctuation(UInt8(ascii: ")")) { return true } }
             return false
         default: return false
@@ -218,13 +218,13 @@ private struct DateTimeParser {
     }
 
     /// Reads a UTC offset such as `+02`, `+0200` or `+02:00`.
-    private mutating func readZone(isWest: Bool) -> Bool {
-        guard clock != nil, offset == nil, case .number(let value, let digits)? = tokens.popFirst() else {
+    private mutating func readUTCOffset(isNegative: Bool) -> Bool {
+        guard timeOfDay != nil, utcOffsetSeconds == nil, case .number(let value, let digits)? = tokens.popFirst() else {
             return false
         }
         var (hours, minutes) = (value, 0)
         switch digits {
-        case 2 where take(UInt8(ascii: ":")):
+        case 2 where consumePunctuation(UInt8(ascii: ":")):
             guard let found = takeTwoDigits() else { return false }
             minutes = found
         case 2: break
@@ -232,7 +232,7 @@ private struct DateTimeParser {
         default: return false
         }
         guard hours < 24, minutes < 60 else { return false }
-        offset = (isWest ? -1 : 1) * (hours * 3600 + minutes * 60)
+        utcOffsetSeconds = (isNegative ? -1 : 1) * (hours * 3600 + minutes * 60)
         return true
     }
 }
@@ -246,7 +246,7 @@ private enum Token: Equatable {
 
     var isNumber: Bool { if case .number = self { true } else { false } }
 
-    static func all(in text: String) -> [Token] {
+    static func tokenize(_ text: String) -> [Token] {
         var tokens: [Token] = []
         for byte in text.utf8 {
             let isLetter = (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte | 0x20)

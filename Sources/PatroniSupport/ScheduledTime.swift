@@ -19,7 +19,7 @@ package struct ScheduledTime: Sendable, Hashable {
     }
 
     /// The time in ISO 8601 format, such as `2026-11-21T10:00:00+01:00`.
-    package var iso: String { time.iso8601(offset: utcOffsetSeconds) }
+    package var iso8601Text: String { time.iso8601(offset: utcOffsetSeconds) }
     /// The ISO format with a space as separator, as shown in restart prompts.
     package var displayText: String { time.iso8601(offset: utcOffsetSeconds, separator: " ") }
 }
@@ -36,6 +36,6 @@ extension ScheduledTime: Codable {
 
     package func encode(to encoder: any Encoder) throws {
         var container = encoder.singleValueContainer()
-        try container.encode(iso)
+        try container.encode(iso8601Text)
     }
 }

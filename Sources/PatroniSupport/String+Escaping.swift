@@ -47,7 +47,7 @@ extension String {
         guard unicodeScalars.contains(where: \.isControlOrInvisible) else { return self }
         return unicodeScalars.reduce(into: "") { result, scalar in
             if !scalar.isControlOrInvisible { return result.unicodeScalars.append(scalar) }
-            result += (scalar.isASCII ? "\\x" : "\\u") + scalar.value.padded(scalar.isASCII ? 2 : 4, radix: 16)
+            result += (scalar.isASCII ? "\\x" : "\\u") + scalar.value.zeroPadded(scalar.isASCII ? 2 : 4, radix: 16)
         }
     }
 }

@@ -2,7 +2,7 @@
 
 extension BinaryInteger {
     /// The number with leading zeros up to `width` digits.
-    package func padded(_ width: Int, radix: Int = 10, uppercase: Bool = false) -> String {
+    package func zeroPadded(_ width: Int, radix: Int = 10, uppercase: Bool = false) -> String {
         let text = String(self, radix: radix, uppercase: uppercase)
         return String(repeating: "0", count: Swift.max(0, width - text.count)) + text
     }
@@ -23,7 +23,7 @@ extension String {
             switch byte {
             case 0x30...0x39, 0x41...0x5A, 0x61...0x7A, 0x2D, 0x2E, 0x5F, 0x7E: out.unicodeScalars.append(.init(byte))
             case UInt8(ascii: "/") where keepingSlashes: out += "/"
-            default: out += "%" + byte.padded(2, radix: 16, uppercase: true)
+            default: out += "%" + byte.zeroPadded(2, radix: 16, uppercase: true)
             }
         }
         return out

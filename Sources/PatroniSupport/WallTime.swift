@@ -36,18 +36,18 @@ package struct CalendarParts: Sendable, Hashable {
 
 extension WallTime {
     /// The date and time of day at `offset` seconds east of UTC.
-    package func parts(offset: Int = 0) -> CalendarParts {
+    package func calendarParts(offset: Int = 0) -> CalendarParts {
         let local = microseconds + Int64(offset) * 1_000_000
         let (seconds, micro) = local.flooredDivision(by: 1_000_000)
         let (days, rest) = seconds.flooredDivision(by: 86400)
-        let (year, month, day) = Self.civil(fromDays: days)
+        let (year, month, day) = Self.calendarDate(daysSince1970: days)
         return CalendarParts(
             year: year, month: month, day: day, hour: Int(rest / 3600), minute: Int(rest % 3600 / 60),
             second: Int(rest % 60), microsecond: Int(micro), utcOffsetSeconds: offset)
     }
 
     package init(_ parts: CalendarParts) {
-        let days = Self.days(year: parts.year, month: parts.month, day: parts.day)
+        let days = Self.daysSince1970(year: parts.year, month: parts.month, day: parts.day)
         let seconds =
             days * 86400 + Int64(parts.hour * 3600 + parts.minute * 60 + parts.second - parts.utcOffsetSeconds)
         self.init(microseconds: seconds * 1_000_000 + Int64(parts.microsecond))
@@ -56,18 +56,18 @@ extension WallTime {
     /// Formats the time in ISO 8601 as Python does, such as `2026-11-21T05:00:00.123456+00:00`. A zero fraction is
     /// omitted.
     package func iso8601(offset: Int = 0, separator: Character = "T") -> String {
-        let parts = parts(offset: offset)
-        var text = "\(parts.year.padded(4))-\(parts.month.padded(2))-\(parts.day.padded(2))"
+        let parts = calendarParts(offset: offset)
+        var text = "\(parts.year.zeroPadded(4))-\(parts.month.zeroPadded(2))-\(parts.day.zeroPadded(2))"
         text.append(separator)
-        text += "\(parts.hour.padded(2)):\(parts.minute.padded(2)):\(parts.second.padded(2))"
-        if parts.microsecond != 0 { text += "." + parts.microsecond.padded(6) }
+        text += "\(parts.hour.zeroPadded(2)):\(parts.minute.zeroPadded(2)):\(parts.second.zeroPadded(2))"
+        if parts.microsecond != 0 { text += "." + parts.microsecond.zeroPadded(6) }
         let zone = abs(offset)
-        return text + (offset < 0 ? "-" : "+") + (zone / 3600).padded(2) + ":" + (zone % 3600 / 60).padded(2)
+        return text + (offset < 0 ? "-" : "+") + (zone / 3600).zeroPadded(2) + ":" + (zone % 3600 / 60).zeroPadded(2)
     }
 
     // Returns the number of days since 1970-01-01. This function and its inverse use Howard Hinnant's civil date
     // algorithms, which are exact for the whole Gregorian calendar.
-    static func days(year: Int, month: Int, day: Int) -> Int64 {
+    static func daysSince1970(year: Int, month: Int, day: Int) -> Int64 {
         let y = Int64(month <= 2 ? year - 1 : year)
         let era = y.flooredDivision(by: 400).quotient
         let yearOfEra = y - era * 400
@@ -76,7 +76,7 @@ extension WallTime {
         return era * 146097 + dayOfEra - 719468
     }
 
-    static func civil(fromDays days: Int64) -> (year: Int, month: Int, day: Int) {
+    static func calendarDate(daysSince1970 days: Int64) -> (year: Int, month: Int, day: Int) {
         let shifted = days + 719468
         let era = shifted.flooredDivision(by: 146097).quotient
         let dayOfEra = shifted - era * 146097
@@ -93,14 +93,14 @@ extension WallTime {
 package enum ParsedTime: Sendable, Hashable {
     case absolute(WallTime)
     /// No time zone was given, so the offset in the components is meaningless.
-    case local(CalendarParts)
+    case withoutTimeZone(CalendarParts)
 }
 
 extension WallTime {
     /// Parses any format that ``ParsedDateTime`` supports. Returns nil if the text is not a date.
     package static func parse(_ text: String) -> ParsedTime? {
         guard let found = ParsedDateTime(text) else { return nil }
-        return found.hasZone ? .absolute(WallTime(found.parts)) : .local(found.parts)
+        return found.hasZone ? .absolute(WallTime(found.parts)) : .withoutTimeZone(found.parts)
     }
 
     /// Returns nil if the text is not a time or has no time zone.

@@ -6,10 +6,10 @@ import PatroniClusterModel
 /// always retained in full. The only other record that can exceed ``retainedLimit`` is a logical decoding message,
 /// whose excess bytes are checksummed but not retained.
 struct RecordBuffer {
-    private static let retainedLimit = 4 << 20
+    private static let maximumRetainedBytes = 4 << 20
     /// PostgreSQL's `XLogRecordMaxSize`.
     private static let maximumLength = 1020 << 20
-    private static let managerOffset = 17
+    private static let resourceManagerOffset = 17
     private static let checksumOffset = 20
 
     private let length: Int
@@ -30,18 +30,18 @@ struct RecordBuffer {
         missingByteCount -= part.count
         if bytes.isEmpty {
             bytes = part
-        } else if bytes.count < Self.retainedLimit
-            || bytes[Self.managerOffset] == WALRecord.ResourceManagerID.transaction
+        } else if bytes.count < Self.maximumRetainedBytes
+            || bytes[Self.resourceManagerOffset] == WALRecord.ResourceManagerID.transaction
         {
             bytes += part
         }
     }
 
     /// Returns nil if the checksum is wrong. All parts must have been appended.
-    func record(at start: LSN) -> WALRecord? {
+    func verifiedRecord(startingAt start: LSN) -> WALRecord? {
         var sum = checksum
         sum.add(bytes, 0..<Self.checksumOffset)
         var stored = ByteCursor(bytes, Self.checksumOffset..<WALRecord.headerSize)
-        return stored.next(UInt32.self) == sum.value ? WALRecord(start: start, bytes: bytes) : nil
+        return stored.next(UInt32.self) == sum.value ? WALRecord(startLSN: start, bytes: bytes) : nil
     }
 }

@@ -13,7 +13,7 @@ package struct WALChecksum {
     }
 
     /// The slicing-by-8 lookup tables, with 256 entries for each of eight byte positions.
-    private static let table: [UInt32] = {
+    private static let crcLookupTable: [UInt32] = {
         var table = (0..<256).map { (index: UInt32) -> UInt32 in
             (0..<8).reduce(index) { (value: UInt32, _) -> UInt32 in
                 value & 1 == 1 ? value >> 1 ^ 0x82F6_3B78 : value >> 1
@@ -29,7 +29,7 @@ package struct WALChecksum {
     mutating func add(_ bytes: [UInt8], _ range: Range<Int>) {
         var state = state
         bytes[range].withUnsafeBufferPointer { bytes in
-            Self.table.withUnsafeBufferPointer { table in
+            Self.crcLookupTable.withUnsafeBufferPointer { table in
                 guard let table = table.baseAddress, var next = bytes.baseAddress else { return }
                 var remaining = bytes.count
                 while remaining >= 8 {

@@ -5,25 +5,25 @@ import PatroniClusterModel
 /// The format of one major version's WAL.
 package struct WALFormat: Sendable, Hashable {
     /// The major version.
-    package let version: Int
+    package let majorVersion: Int
 
     /// The major version for each `XLOG_PAGE_MAGIC`, the number at the start of every page.
-    private static let versions: [UInt16: Int] = [
+    private static let majorVersionByPageMagic: [UInt16: Int] = [
         0xD106: 13, 0xD10D: 14, 0xD110: 15, 0xD113: 16, 0xD116: 17, 0xD118: 18, 0xD122: 19,
     ]
 
     package init?(pageMagic: UInt16) {
-        guard let version = Self.versions[pageMagic] else { return nil }
-        self.version = version
+        guard let version = Self.majorVersionByPageMagic[pageMagic] else { return nil }
+        self.majorVersion = version
     }
 
-    var pageMagic: UInt16 { Self.versions.first { $0.value == version }?.key ?? 0 }
+    var pageMagic: UInt16 { Self.majorVersionByPageMagic.first { $0.value == majorVersion }?.key ?? 0 }
 
     /// Returns whether a page image with this flag byte is compressed.
-    func isCompressed(_ imageFlags: UInt8) -> Bool { imageFlags & (version < 15 ? 0x02 : 0x1C) != 0 }
+    func isCompressed(_ imageFlags: UInt8) -> Bool { imageFlags & (majorVersion < 15 ? 0x02 : 0x1C) != 0 }
 
     /// The size in bytes of one entry in the list of dropped statistics objects in a commit record.
-    package var droppedStatisticsSize: Int { version < 18 ? 12 : 16 }
+    package var droppedStatisticsEntrySize: Int { majorVersion < 18 ? 12 : 16 }
 }
 
 /// The long page header at the start of each WAL segment.
@@ -31,7 +31,7 @@ package struct WALFileHeader: Sendable, Hashable {
     package var format: WALFormat
     package var timeline: Timeline
     /// The LSN at which the file begins.
-    package var address: LSN
+    package var startLSN: LSN
     package var systemIdentifier: UInt64
     package var segmentSize: UInt64
     package var pageSize: UInt64
@@ -42,11 +42,11 @@ package struct WALFileHeader: Sendable, Hashable {
     package init(_ bytes: [UInt8]) throws(WALReadError) {
         var cursor = ByteCursor(bytes)
         let magic = cursor.next(UInt16.self)
-        guard let format = WALFormat(pageMagic: magic) else { throw magic == 0 ? .noWAL : .unknownFormat(magic) }
+        guard let format = WALFormat(pageMagic: magic) else { throw magic == 0 ? .invalidSegmentHeader : .unknownFormat(magic) }
         self.format = format
         let flags = cursor.next(UInt16.self)
         timeline = Timeline(cursor.next(UInt32.self))
-        address = LSN(cursor.next(UInt64.self))
+        startLSN = LSN(cursor.next(UInt64.self))
         cursor.skip(8)
         systemIdentifier = cursor.next(UInt64.self)
         segmentSize = UInt64(cursor.next(UInt32.self))
@@ -54,7 +54,7 @@ package struct WALFileHeader: Sendable, Hashable {
         let isValid =
             flags & 0x0002 != 0 && !cursor.hasOverrun && pageSize >= 1024 && pageSize.nonzeroBitCount == 1
             && segmentSize >= pageSize && segmentSize.nonzeroBitCount == 1
-        guard isValid else { throw .noWAL }
+        guard isValid else { throw .invalidSegmentHeader }
     }
 }
 
@@ -63,15 +63,15 @@ package enum WALReadError: Error, Sendable, Hashable, CustomStringConvertible {
     /// The WAL is from an unsupported version or a modified PostgreSQL.
     case unknownFormat(UInt16)
     /// The file is empty, encrypted or damaged.
-    case noWAL
-    case missing(LSN)
+    case invalidSegmentHeader
+    case segmentMissing(LSN)
 
     package var description: String {
         switch self {
         case .unknownFormat(let magic):
             "its format is not known here (0x\(String(magic, radix: 16, uppercase: true))): it is from another major version"
-        case .noWAL: "it does not begin as WAL does: it is encrypted or damaged"
-        case .missing(let position): "there is none from \(position) on: PostgreSQL has recycled or removed it"
+        case .invalidSegmentHeader: "it does not begin as WAL does: it is encrypted or damaged"
+        case .segmentMissing(let position): "there is none from \(position) on: PostgreSQL has recycled or removed it"
         }
     }
 }

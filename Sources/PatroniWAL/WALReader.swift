@@ -17,10 +17,10 @@ package struct WALReader {
     private let segmentSize: UInt64
     private let source: any WALSource
     private var readBuffer: [UInt8] = []
-    private var windowStart: UInt64 = 0
+    private var readBufferStartLSN: UInt64 = 0
     private var previousRecordStart: UInt64?
 
-    private static let windowSize = 1 << 20
+    private static let readBufferSize = 1 << 20
     /// An upper bound that keeps LSN arithmetic from overflowing. No server writes this much WAL.
     private static let maximumPosition = UInt64.max - (1 << 33)
 
@@ -40,7 +40,7 @@ package struct WALReader {
         guard lsn.rawValue < Self.maximumPosition else { return nil }
         let end = (lsn.rawValue / segmentSize + 1) * segmentSize
         for address in stride(from: lsn.rawValue, to: end, by: Int(pageSize)) {
-            guard let page = page(at: address) else { return nil }
+            guard let page = readPageHeader(at: address) else { return nil }
             guard let offset = firstRecordOffset(in: page) else { continue }
             position = LSN(address + offset)
             return
@@ -53,12 +53,12 @@ package struct WALReader {
     package mutating func next() -> WALRecord? {
         var lsn = position.rawValue
         while true {
-            switch assemble(at: &lsn) {
+            switch assembleRecord(at: &lsn) {
             case .invalid: return nil
-            case .abandoned: continue
+            case .abortedContinuationRecord: continue
             case .record(let record):
                 guard previousRecordStart.map({ $0 == record.previousRecordStart }) ?? true else { return nil }
-                previousRecordStart = record.start.rawValue
+                previousRecordStart = record.startLSN.rawValue
                 lsn = Self.aligned(lsn)
                 // After a segment switch, the rest of the file is unused.
                 if record.isSegmentSwitch { lsn = (lsn + segmentSize - 1) / segmentSize * segmentSize }
@@ -74,9 +74,9 @@ package struct WALReader {
         guard position.rawValue < Self.maximumPosition else { return false }
         let first = (position.rawValue / pageSize + 1) * pageSize
         for address in stride(from: first, to: limit.rawValue, by: Int(pageSize)) {
-            guard let page = page(at: address), let offset = firstRecordOffset(in: page) else { continue }
+            guard let page = readPageHeader(at: address), let offset = firstRecordOffset(in: page) else { continue }
             var lsn = address + offset
-            guard case .record = assemble(at: &lsn) else { continue }
+            guard case .record = assembleRecord(at: &lsn) else { continue }
             (position, previousRecordStart) = (LSN(address + offset), nil)
             return true
         }
@@ -87,15 +87,15 @@ package struct WALReader {
         case record(WALRecord)
         /// A crash left the record incomplete, and PostgreSQL wrote new WAL starting at the first page that was missing
         /// from the record.
-        case abandoned
+        case abortedContinuationRecord
         case invalid
     }
 
     /// Reads the record at the given LSN, skipping the page headers inside it, and advances the LSN to where reading
     /// continues.
-    private mutating func assemble(at lsn: inout UInt64) -> AssemblyResult {
+    private mutating func assembleRecord(at lsn: inout UInt64) -> AssemblyResult {
         if lsn % pageSize == 0 {
-            guard let page = page(at: lsn), !page.isContinued else { return .invalid }
+            guard let page = readPageHeader(at: lsn), !page.startsWithContinuation else { return .invalid }
             lsn += page.length
         }
         guard let first = read(lsn, 4) else { return .invalid }
@@ -107,10 +107,10 @@ package struct WALReader {
             guard let part = read(lsn, count) else { return .invalid }
             buffer.append(part)
             lsn += UInt64(count)
-            if buffer.missingByteCount == 0 { return buffer.record(at: start).map(AssemblyResult.record) ?? .invalid }
-            guard let page = page(at: lsn) else { return .invalid }
-            if page.overwritesContinuation { return .abandoned }
-            guard page.isContinued, Int(page.remainingLength) == buffer.missingByteCount else { return .invalid }
+            if buffer.missingByteCount == 0 { return buffer.verifiedRecord(startingAt: start).map(AssemblyResult.record) ?? .invalid }
+            guard let page = readPageHeader(at: lsn) else { return .invalid }
+            if page.overwritesContinuation { return .abortedContinuationRecord }
+            guard page.startsWithContinuation, Int(page.remainingLength) == buffer.missingByteCount else { return .invalid }
             lsn += page.length
         }
     }
@@ -118,14 +118,14 @@ package struct WALReader {
     /// Returns the offset of the first record that starts on the page, or nil if the remainder of an earlier record
     /// fills it.
     private func firstRecordOffset(in page: PageHeader) -> UInt64? {
-        let used = page.length + UInt64(page.isContinued ? page.remainingLength : 0)
+        let used = page.length + UInt64(page.startsWithContinuation ? page.remainingLength : 0)
         return Self.aligned(used) < pageSize ? Self.aligned(used) : nil
     }
 
     private struct PageHeader {
         var length: UInt64
         /// Whether the page begins with the continuation of a record.
-        var isContinued: Bool
+        var startsWithContinuation: Bool
         /// The number of bytes that remain of the record that continues from the previous page.
         var remainingLength: UInt32
         /// `XLP_FIRST_IS_OVERWRITE_CONTRECORD`: the record that should have continued on this page was never completed.
@@ -134,7 +134,7 @@ package struct WALReader {
 
     /// Reads the page header at `lsn`. Returns nil if the header contains a different address, which happens because a
     /// recycled segment still has its old pages.
-    private mutating func page(at lsn: UInt64) -> PageHeader? {
+    private mutating func readPageHeader(at lsn: UInt64) -> PageHeader? {
         guard let bytes = read(lsn, 24) else { return nil }
         var cursor = ByteCursor(bytes)
         guard cursor.next(UInt16.self) == format.pageMagic else { return nil }
@@ -143,18 +143,18 @@ package struct WALReader {
         guard cursor.next(UInt64.self) == lsn else { return nil }
         let rest = cursor.next(UInt32.self)
         return PageHeader(
-            length: flags & 0x0002 != 0 ? 40 : 24, isContinued: flags & 0x0001 != 0, remainingLength: rest,
+            length: flags & 0x0002 != 0 ? 40 : 24, startsWithContinuation: flags & 0x0001 != 0, remainingLength: rest,
             overwritesContinuation: flags & 0x0008 != 0)
     }
 
     /// Reads `count` bytes, or returns nil if fewer are available. The range never crosses a page boundary.
     private mutating func read(_ lsn: UInt64, _ count: Int) -> [UInt8]? {
         guard lsn < Self.maximumPosition else { return nil }
-        if lsn < windowStart || lsn + UInt64(count) > windowStart + UInt64(readBuffer.count) {
-            windowStart = lsn / pageSize * pageSize
-            readBuffer = source.bytes(from: LSN(windowStart), count: Self.windowSize)
+        if lsn < readBufferStartLSN || lsn + UInt64(count) > readBufferStartLSN + UInt64(readBuffer.count) {
+            readBufferStartLSN = lsn / pageSize * pageSize
+            readBuffer = source.bytes(from: LSN(readBufferStartLSN), count: Self.readBufferSize)
         }
-        let offset = Int(lsn - windowStart)
+        let offset = Int(lsn - readBufferStartLSN)
         return offset + count <= readBuffer.count ? Array(readBuffer[offset..<offset + count]) : nil
     }
 

@@ -20,8 +20,8 @@ package struct RelationFile: Sendable, Hashable, Comparable {
 
     /// Whether initdb created the file, which makes it a system catalog. `pg_largeobject` is excluded, because it
     /// contains user data.
-    package var isInitialCatalog: Bool { fileNumber < 16384 && fileNumber != Self.largeObjects }
-    private static let largeObjects: UInt32 = 2613
+    package var isCatalogCreatedByInitdb: Bool { fileNumber < 16384 && fileNumber != Self.pgLargeObjectFileNumber }
+    private static let pgLargeObjectFileNumber: UInt32 = 2613
 
     package static func < (left: Self, right: Self) -> Bool {
         (left.database, left.fileNumber, left.tablespace) < (right.database, right.fileNumber, right.tablespace)
@@ -31,7 +31,7 @@ package struct RelationFile: Sendable, Hashable, Comparable {
 package struct WALRecord {
     package static let headerSize = 24
 
-    package let start: LSN
+    package let startLSN: LSN
     package let bytes: [UInt8]
     package let xid: UInt32
     let previousRecordStart: UInt64
@@ -39,8 +39,8 @@ package struct WALRecord {
     package let resourceManager: UInt8
 
     /// Parses the header. `bytes` must contain at least ``headerSize`` bytes.
-    init(start: LSN, bytes: [UInt8]) {
-        self.start = start
+    init(startLSN: LSN, bytes: [UInt8]) {
+        self.startLSN = startLSN
         self.bytes = bytes
         var cursor = ByteCursor(bytes)
         cursor.skip(4)
@@ -72,15 +72,15 @@ package struct WALRecord {
         package var id: UInt8 = 0
         package var relation: RelationFile
         /// The fork number. Zero is the main fork.
-        package var fork: UInt8
+        package var forkNumber: UInt8
         package var number: UInt32
-        package var image: Image?
+        package var image: FullPageImage?
         /// The byte range of this block's data, excluding its image.
-        package var data = 0..<0
+        package var dataRange = 0..<0
     }
 
     /// A full-page image of the page after the change.
-    package struct Image {
+    package struct FullPageImage {
         var range = 0..<0
         var holeOffset: Int
         var holeLength: Int
@@ -92,18 +92,18 @@ package struct WALRecord {
 
         init?(imageFlags flags: UInt8, _ format: WALFormat) {
             guard format.isCompressed(flags) else { return nil }
-            self = format.version < 15 || flags & 0x04 != 0 ? .pglz : flags & 0x08 != 0 ? .lz4 : .unsupported
+            self = format.majorVersion < 15 || flags & 0x04 != 0 ? .pglz : flags & 0x08 != 0 ? .lz4 : .unsupported
         }
     }
 
-    package struct Parts {
+    package struct BlocksAndMainData {
         package var blocks: [Block] = []
         package var mainData = 0..<0
     }
 
     /// Splits the record into its blocks and main data. Returns nil if it is malformed for this version.
-    package func parts(_ format: WALFormat) -> Parts? {
-        var parts = Parts()
+    package func parts(_ format: WALFormat) -> BlocksAndMainData? {
+        var parts = BlocksAndMainData()
         var sizes: [(image: Int, data: Int)] = []
         var mainSize = 0
         var total = 0
@@ -118,7 +118,7 @@ package struct WALRecord {
             case 253: cursor.skip(2)
             case 252: cursor.skip(4)
             case 0...32:
-                var (block, size) = Self.block(&cursor, format, parts.blocks.last)
+                var (block, size) = Self.parseBlockHeader(&cursor, format, previous: parts.blocks.last)
                 block.id = number
                 parts.blocks.append(block)
                 sizes.append(size)
@@ -128,7 +128,7 @@ package struct WALRecord {
         }
         for (index, size) in sizes.enumerated() {
             parts.blocks[index].image?.range = cursor.take(size.image)
-            parts.blocks[index].data = cursor.take(size.data)
+            parts.blocks[index].dataRange = cursor.take(size.data)
         }
         // Allow the main data to be incomplete, because the WAL reader retains only the beginning of a very large
         // record.
@@ -138,13 +138,13 @@ package struct WALRecord {
         return cursor.hasOverrun ? nil : parts
     }
 
-    private static func block(
-        _ cursor: inout ByteCursor, _ format: WALFormat, _ last: Block?
+    private static func parseBlockHeader(
+        _ cursor: inout ByteCursor, _ format: WALFormat, previous last: Block?
     ) -> (Block, (image: Int, data: Int)) {
         let flags = cursor.next(UInt8.self)
         let dataSize = Int(cursor.next(UInt16.self))
         var imageSize = 0
-        var image: Image?
+        var image: FullPageImage?
         if flags & 0x10 != 0 {
             imageSize = Int(cursor.next(UInt16.self))
             let hole = Int(cursor.next(UInt16.self))
@@ -154,11 +154,11 @@ package struct WALRecord {
             if imageFlags & 0x01 != 0 {
                 holeLength = compression == nil ? pageSize - imageSize : Int(cursor.next(UInt16.self))
             }
-            image = Image(holeOffset: hole, holeLength: holeLength, compression: compression)
+            image = FullPageImage(holeOffset: hole, holeLength: holeLength, compression: compression)
         }
         let none = RelationFile(tablespace: 0, database: 0, fileNumber: 0)
         let relation = flags & 0x80 != 0 ? last?.relation ?? none : RelationFile(&cursor)
-        let block = Block(relation: relation, fork: flags & 0x0F, number: cursor.next(UInt32.self), image: image)
+        let block = Block(relation: relation, forkNumber: flags & 0x0F, number: cursor.next(UInt32.self), image: image)
         return (block, (imageSize, dataSize))
     }
 

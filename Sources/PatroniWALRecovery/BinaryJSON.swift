@@ -5,13 +5,13 @@ import PatroniWAL
 
 /// A converter from the binary jsonb format to JSON text. In that format, an object or array is a list of four-byte
 /// entries followed by their data. Each entry has a type and either a length or an end offset.
-struct BinaryJSON {
+struct JSONBTextConverter {
     private let bytes: [UInt8]
     private var output: [UInt8] = []
 
     /// Returns the text in the database encoding, or nil if the value is malformed, too deeply nested or too long.
     static func text(_ bytes: [UInt8]) -> [UInt8]? {
-        var writer = BinaryJSON(bytes: bytes)
+        var writer = JSONBTextConverter(bytes: bytes)
         return writer.appendContainer(0..<bytes.count, depth: 0) ? writer.output : nil
     }
 
@@ -61,7 +61,7 @@ struct BinaryJSON {
         case 0: appendString(bytes[entry.range])
         case 1:
             let number = bytes[aligned].dropFirst((bytes[aligned].first ?? 0) & 1 == 1 ? 1 : 4)
-            guard let text = NumericText.text(Array(number)) else { return false }
+            guard let text = NumericTextFormatter.text(Array(number)) else { return false }
             output += text.utf8
         case 2: output += "false".utf8
         case 3: output += "true".utf8
@@ -69,7 +69,7 @@ struct BinaryJSON {
         case 5: return appendContainer(aligned, depth: depth + 1)
         default: return false
         }
-        return output.count <= ValueText.lengthLimit
+        return output.count <= ValueTextFormatter.lengthLimit
     }
 
     private mutating func appendString(_ string: ArraySlice<UInt8>) {
@@ -78,7 +78,7 @@ struct BinaryJSON {
             switch byte {
             case 0x22, 0x5C: output += [0x5C, byte]
             case 0x0A: output += "\\n".utf8
-            case 0..<0x20: output += ("\\u" + byte.padded(4, radix: 16)).utf8
+            case 0..<0x20: output += ("\\u" + byte.zeroPadded(4, radix: 16)).utf8
             default: output.append(byte)
             }
         }

@@ -9,16 +9,16 @@ package struct CatalogSnapshot: Sendable, Hashable, Codable {
         package var encoding: String
         /// For a single-byte encoding, the character for each byte from 128 to 255. The string is empty if a byte has
         /// no character.
-        package var characters: [String]?
+        package var nonASCIICharacters: [String]?
         /// The file of `pg_class` that ``Relation/block`` and ``Relation/offset`` refer to.
-        package var classFile: UInt32 = 0
+        package var pgClassFileNumber: UInt32 = 0
         /// The name of one unlogged table in the database, as an example for a warning, or nil if there is none.
-        package var unloggedTable: String?
+        package var exampleUnloggedTable: String?
         package var relations: [Relation] = []
         package var types: [DataType] = []
 
         private enum CodingKeys: String, CodingKey {
-            case oid, name, encoding, characters, classFile, unloggedTable, relations, types
+            case oid, name, encoding, nonASCIICharacters = "characters", pgClassFileNumber = "classFile", exampleUnloggedTable = "unloggedTable", relations, types
         }
 
         package init(oid: UInt32, name: String, encoding: String) {
@@ -30,40 +30,40 @@ package struct CatalogSnapshot: Sendable, Hashable, Codable {
         package var oid: UInt32
         package var name: String
         /// The value of `pg_class.relkind`.
-        package var kind = "r"
+        package var relkind = "r"
         package var tablespace: UInt32
-        package var file: UInt32
+        package var fileNumber: UInt32
         /// The block number of the relation's row in `pg_class`. `offset` is the row's line pointer number in that
         /// block.
-        package var block: UInt32 = 0
-        package var offset = 0
+        package var pgClassRowBlock: UInt32 = 0
+        package var pgClassRowOffset = 0
         /// Whether the relation's definition is the same as when the timelines diverged, because none of its catalog
         /// rows was written since then.
-        package var isUnchanged = false
+        package var isUnchangedSinceDivergence = false
         package var isHeap = true
         /// The OID of the root of the relation's partition tree, or the relation's own OID if it is not a partition.
-        package var root: UInt32
+        package var partitionRootOID: UInt32
         /// The OIDs of the tables that a foreign key connects with this table, in either direction. A partition is
         /// represented by the root of its partition tree.
-        package var linkedRoots: [UInt32] = []
+        package var foreignKeyLinkedTableOIDs: [UInt32] = []
         /// Whether a foreign key refers to the table or to its partition tree.
-        package var isReferenced = false
+        package var isReferencedByForeignKey = false
         package var hasChildren = false
         /// Whether a trigger or rule fires even if `session_replication_role` is `replica`.
-        package var firesOnReplica = false
+        package var hasReplicaTriggerOrRule = false
         /// Whether the key columns are those of the replica identity index.
-        package var keyIsIdentity = false
+        package var keyIsReplicaIdentity = false
         /// Whether the relation is a sequence with a negative increment.
-        package var isDescending = false
+        package var isDescendingSequence = false
         package var columns: [Column] = []
 
         private enum CodingKeys: String, CodingKey {
-            case oid, name, kind, tablespace, file, block, offset, isUnchanged, isHeap, root, linkedRoots, isReferenced
-            case hasChildren, firesOnReplica, keyIsIdentity, isDescending, columns
+            case oid, name, relkind = "kind", tablespace, fileNumber = "file", pgClassRowBlock = "block", pgClassRowOffset = "offset", isUnchangedSinceDivergence = "isUnchanged", isHeap, partitionRootOID = "root", foreignKeyLinkedTableOIDs = "linkedRoots", isReferencedByForeignKey = "isReferenced"
+            case hasChildren, hasReplicaTriggerOrRule = "firesOnReplica", keyIsReplicaIdentity = "keyIsIdentity", isDescendingSequence = "isDescending", columns
         }
 
-        package init(oid: UInt32, name: String, tablespace: UInt32, file: UInt32) {
-            (self.oid, self.root, self.name, self.tablespace, self.file) = (oid, oid, name, tablespace, file)
+        package init(oid: UInt32, name: String, tablespace: UInt32, fileNumber: UInt32) {
+            (self.oid, self.partitionRootOID, self.name, self.tablespace, self.fileNumber) = (oid, oid, name, tablespace, fileNumber)
         }
 
         /// Whether the relation is a system catalog. initdb assigns the OIDs below `FirstNormalObjectId`.
@@ -72,7 +72,7 @@ package struct CatalogSnapshot: Sendable, Hashable, Codable {
 
     package struct Column: Sendable, Hashable, Codable {
         package var name: String
-        package var type: UInt32
+        package var typeOID: UInt32
         /// The length in bytes, or -1 for a variable-length type.
         package var length: Int
         package var alignment: Int
@@ -86,11 +86,11 @@ package struct CatalogSnapshot: Sendable, Hashable, Codable {
         package var missingValue: String?
 
         private enum CodingKeys: String, CodingKey {
-            case name, type, length, alignment, isDropped, isGenerated, isIdentityAlways, isKey, missingValue
+            case name, typeOID = "type", length, alignment, isDropped, isGenerated, isIdentityAlways, isKey, missingValue
         }
 
-        package init(name: String, type: UInt32, length: Int, alignment: Int) {
-            (self.name, self.type, self.length, self.alignment) = (name, type, length, alignment)
+        package init(name: String, typeOID: UInt32, length: Int, alignment: Int) {
+            (self.name, self.typeOID, self.length, self.alignment) = (name, typeOID, length, alignment)
         }
     }
 
@@ -101,7 +101,7 @@ package struct CatalogSnapshot: Sendable, Hashable, Codable {
             case base, text, domain, enumeration, array, range, multirange
         }
 
-        package struct Label: Sendable, Hashable, Codable {
+        package struct EnumLabel: Sendable, Hashable, Codable {
             package var oid: UInt32
             package var text: String
 
@@ -116,15 +116,15 @@ package struct CatalogSnapshot: Sendable, Hashable, Codable {
         package var length: Int
         package var alignment: Int
         /// The base type of a domain, the element type of an array, or the subtype of a range or multirange.
-        package var inner: UInt32 = 0
+        package var underlyingTypeOID: UInt32 = 0
         /// The OID of the corresponding array type, or zero.
-        package var array: UInt32 = 0
-        package var labels: [Label] = []
+        package var arrayTypeOID: UInt32 = 0
+        package var enumLabels: [EnumLabel] = []
         /// Whether an enum label was added or renamed after the timelines diverged.
-        package var hasNewLabels: Bool?
+        package var hasEnumLabelChangesSinceDivergence: Bool?
 
         private enum CodingKeys: String, CodingKey {
-            case oid, name, kind, length, alignment, inner, array, labels, hasNewLabels
+            case oid, name, kind, length, alignment, underlyingTypeOID = "inner", arrayTypeOID = "array", enumLabels = "labels", hasEnumLabelChangesSinceDivergence = "hasNewLabels"
         }
 
         package init(oid: UInt32, name: String, length: Int, alignment: Int) {
@@ -133,50 +133,50 @@ package struct CatalogSnapshot: Sendable, Hashable, Codable {
     }
 
     /// The lowest transaction ID that the new primary can have assigned after its promotion, or nil if it is unknown.
-    package var forkXID: UInt32?
+    package var firstXIDAfterDivergence: UInt32?
     package var databases: [Database] = []
 
-    private enum CodingKeys: String, CodingKey { case forkXID, databases }
+    private enum CodingKeys: String, CodingKey { case firstXIDAfterDivergence = "forkXID", databases }
 
     package init() {}
 }
 
 extension CatalogSnapshot.Database {
     /// Returns the type with its domains resolved, or nil if the snapshot does not contain it.
-    package func valueType(_ oid: UInt32, depth: Int = 0) -> ValueType? {
+    package func valueType(_ oid: UInt32, depth: Int = 0) -> ResolvedColumnType? {
         guard depth < 32, let type = types.first(where: { $0.oid == oid }) else { return nil }
-        let inner = valueType(type.inner, depth: depth + 1)
-        let layout: ValueType.Layout? =
+        let inner = valueType(type.underlyingTypeOID, depth: depth + 1)
+        let layout: ResolvedColumnType.Layout? =
             switch type.kind {
             case .base, .domain: .base
             case .text: .text
-            case .enumeration: .enumeration(Dictionary(type.labels.map { ($0.oid, $0.text) }) { first, _ in first })
+            case .enumeration: .enumeration(Dictionary(type.enumLabels.map { ($0.oid, $0.text) }) { first, _ in first })
             case .array: inner.map { .array($0) }
             case .range: inner.map { .range($0) }
             case .multirange: inner.map { .multirange($0) }
             }
-        return type.kind == .domain ? inner : layout.map { ValueType(definition: type, layout: $0) }
+        return type.kind == .domain ? inner : layout.map { ResolvedColumnType(definition: type, layout: $0) }
     }
 }
 
 /// The data type of a column value, with any domain resolved to its base type.
-package struct ValueType: Sendable {
+package struct ResolvedColumnType: Sendable {
     indirect enum Layout: Sendable {
         case base, text
         case enumeration([UInt32: String])
-        case array(ValueType), range(ValueType), multirange(ValueType)
+        case array(ResolvedColumnType), range(ResolvedColumnType), multirange(ResolvedColumnType)
     }
 
     package var definition: CatalogSnapshot.DataType
     var layout: Layout
 
-    var name: String { ReplayText.identifier(definition.name) }
+    var name: String { ReplayScriptEscaping.escapedIdentifier(definition.name) }
     /// The enum type of the value or of its elements, if any.
-    var enumeration: CatalogSnapshot.DataType? {
+    var underlyingEnumType: CatalogSnapshot.DataType? {
         switch layout {
         case .base, .text: nil
         case .enumeration: definition
-        case .array(let inner), .range(let inner), .multirange(let inner): inner.enumeration
+        case .array(let inner), .range(let inner), .multirange(let inner): inner.underlyingEnumType
         }
     }
 

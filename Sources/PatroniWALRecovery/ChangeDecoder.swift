@@ -14,68 +14,68 @@ package struct ChangeDecoder {
     private let catalog: CatalogSnapshot
     private let format: WALFormat
     private let forkLSN: LSN
-    private let emit: (LossEvent) -> Void
+    private let emit: (LostTransactionStreamEvent) -> Void
     private var recorder: ChangeRecorder
-    private var horizon = TransactionHorizon()
-    private var ledger = ReplayLedger()
+    private var xidTracker = XIDAssignmentTracker()
+    private var skippedTransactions = SkippedTransactionTracker()
     /// The IDs of the transactions that were prepared after the timelines diverged and are neither committed nor rolled
     /// back.
     private var preparedXIDs: Set<UInt32> = []
-    private var changedDatabases: Set<UInt32> = []
-    private var lastCommit = WallTime(microseconds: 0)
+    private var changedDatabaseOIDs: Set<UInt32> = []
+    private var lastCommitTime = WallTime(microseconds: 0)
     /// The first problem found in the WAL or the catalog, or nil if there was none. Because of it, no later transaction
     /// can be replayed exactly.
-    private var defect: String?
+    private var firstDecodingProblem: String?
 
     package init(
         _ catalog: CatalogSnapshot, _ format: WALFormat, forkLSN: LSN, storage: any SpoolStorage,
-        emit: @escaping (LossEvent) -> Void
+        emit: @escaping (LostTransactionStreamEvent) -> Void
     ) {
         (self.catalog, self.format, self.forkLSN, self.emit) = (catalog, format, forkLSN, emit)
-        recorder = ChangeRecorder(catalog, format, fork: forkLSN, storage: storage)
-        if let xid = catalog.forkXID {
-            emit(.setup(ReplaySession.setup(forkXID: xid)))
+        recorder = ChangeRecorder(catalog, format, divergenceLSN: forkLSN, storage: storage)
+        if let xid = catalog.firstXIDAfterDivergence {
+            emit(.sessionSetup(ReplaySessionSQL.setupStatements(forkXID: xid)))
         } else {
-            defect = "could not verify that the table definitions are the same as at the fork"
+            firstDecodingProblem = "could not verify that the table definitions are the same as at the fork"
         }
     }
 
     /// Reports WAL that is missing or not understood. No transaction that commits after this point can be replayed
     /// exactly.
-    package mutating func reportDefect(_ reason: String) {
-        emit(.gap(reason))
-        defect = defect ?? reason
+    package mutating func reportMissingOrUnsupportedWAL(_ reason: String) {
+        emit(.missingChanges(reason))
+        firstDecodingProblem = firstDecodingProblem ?? reason
     }
 
     package mutating func process(_ record: WALRecord) throws(SpoolError) {
-        horizon.observe(record, format, fork: forkLSN)
-        let kind = RecordKind(record, format)
-        if kind == .transactionEnd, let end = TransactionEnd(record, format) {
-            return try finish(end, isLost: record.start >= forkLSN)
+        xidTracker.observe(record, format, fork: forkLSN)
+        let kind = WALRecordKind(record, format)
+        if kind == .transactionEnd, let end = TransactionEndRecord(record, format) {
+            return try finish(end, isLost: record.startLSN >= forkLSN)
         }
-        let isUnderstood = try recorder.record(record, kind: kind) && kind != .transactionEnd
-        if !isUnderstood, defect == nil { reportDefect("the WAL record at \(record.start) is not supported") }
+        let isUnderstood = try recorder.spoolChanges(of: record, kind: kind) && kind != .transactionEnd
+        if !isUnderstood, firstDecodingProblem == nil { reportMissingOrUnsupportedWAL("the WAL record at \(record.startLSN) is not supported") }
     }
 
     /// Emits the remaining sequence updates, and the warnings about unlogged tables and prepared transactions. Call
     /// this after the last WAL record.
     package mutating func finish() {
         for database in catalog.databases {
-            let statements = recorder.takeSequences(in: database.oid)
+            let statements = recorder.takeSetvalStatements(in: database.oid)
             if !statements.isEmpty {
-                var transaction = LostTransaction(transactionID: 0, committedAt: lastCommit)
-                (transaction.database, transaction.reasonsNotToExecute) = (database.name, defect.map { [$0] } ?? [])
-                for event in [.begin(transaction)] + statements.map(LossEvent.statement) + [.commit] { emit(event) }
+                var transaction = LostTransaction(transactionID: 0, committedAt: lastCommitTime)
+                (transaction.database, transaction.reasonsNotToExecute) = (database.name, firstDecodingProblem.map { [$0] } ?? [])
+                for event in [.begin(transaction)] + statements.map(LostTransactionStreamEvent.statement) + [.commit] { emit(event) }
             }
-            guard changedDatabases.contains(database.oid), let table = database.unloggedTable else { continue }
-            emit(.gap("database \"\(database.name)\" has unlogged tables, such as \(table), which are not in the WAL"))
+            guard changedDatabaseOIDs.contains(database.oid), let table = database.exampleUnloggedTable else { continue }
+            emit(.missingChanges("database \"\(database.name)\" has unlogged tables, such as \(table), which are not in the WAL"))
         }
         for xid in preparedXIDs.sorted() {
-            emit(.gap("transaction \(xid) was prepared but not committed, and the cluster does not have it"))
+            emit(.missingChanges("transaction \(xid) was prepared but not committed, and the cluster does not have it"))
         }
     }
 
-    private mutating func finish(_ end: TransactionEnd, isLost: Bool) throws(SpoolError) {
+    private mutating func finish(_ end: TransactionEndRecord, isLost: Bool) throws(SpoolError) {
         if end.kind == .prepared {
             if isLost { preparedXIDs.insert(end.xid) }
             return
@@ -84,46 +84,46 @@ package struct ChangeDecoder {
         let wasPreparedBeforeFork = preparedXIDs.remove(end.xid) == nil && end.wasPrepared
         guard end.kind == .committed, isLost else { return }
         let emit = emit
-        var summary = TransactionSummary()
-        try recorder.spool.scan(end, readsText: false, progress: { emit(.progress) }) { entry, _ in summary.add(entry) }
-        let isPartial = !horizon.covers(end.xid)
+        var summary = TransactionChangeSummary()
+        try recorder.spool.forEachEntry(of: end, readsText: false, progress: { emit(.keepAlive) }) { entry, _ in summary.add(entry) }
+        let isPartial = !xidTracker.hasObservedAllRecords(of: end.xid)
         if summary.isEmpty, !isPartial { return }
 
         var transaction = LostTransaction(transactionID: end.xid, committedAt: end.time)
         let database = catalog.databases.first { $0.oid == summary.database }
         transaction.database = database?.name ?? ""
-        transaction.reasonsNotToExecute = reasons(summary)
+        transaction.reasonsNotToExecute = reasonsNotToReplay(summary)
         if isPartial { transaction.reasonsNotToExecute.append("it might have begun before the first kept WAL record") }
         if wasPreparedBeforeFork {
             transaction.reasonsNotToExecute.append(
                 "it was prepared before the fork, so it requires COMMIT PREPARED on the leader")
         }
-        if !transaction.isExact { ledger.skip(summary, xid: end.xid, isPartial: isPartial, recorder.relationMap) }
-        if transaction.isExact {
-            let tables = summary.relations.sorted().compactMap { recorder.relationMap.writer($0, in: summary.database) }
-            transaction.schemaChecks = [ReplaySession.beginTransaction] + tables.map(\.definitionCheck)
+        if !transaction.isDecodedExactly { skippedTransactions.recordSkipped(summary, xid: end.xid, isPartial: isPartial, recorder.relationMap) }
+        if transaction.isDecodedExactly {
+            let tables = summary.changedRelationOIDs.sorted().compactMap { recorder.relationMap.sqlGenerator(forRelation: $0, in: summary.database) }
+            transaction.schemaChecks = [ReplaySessionSQL.beginTransaction] + tables.map(\.definitionCheckSQL)
         }
-        lastCommit = end.time
-        changedDatabases.insert(summary.database)
+        lastCommitTime = end.time
+        changedDatabaseOIDs.insert(summary.database)
 
         emit(.begin(transaction))
-        if transaction.isExact {
-            for statement in recorder.takeSequences(in: summary.database) { emit(.statement(statement)) }
+        if transaction.isDecodedExactly {
+            for statement in recorder.takeSetvalStatements(in: summary.database) { emit(.statement(statement)) }
         }
-        try recorder.spool.scan(end, readsText: true, progress: { emit(.progress) }) { _, text in
+        try recorder.spool.forEachEntry(of: end, readsText: true, progress: { emit(.keepAlive) }) { _, text in
             if !text.isEmpty { emit(.statement(String(decoding: text, as: UTF8.self))) }
         }
         emit(.commit)
     }
 
-    private func reasons(_ summary: TransactionSummary) -> [String] {
+    private func reasonsNotToReplay(_ summary: TransactionChangeSummary) -> [String] {
         var reasons = summary.problems.map { problem in
             problem.kind.message(
-                table: recorder.relationMap.writer(problem.relation, in: summary.database)?.name ?? "a table")
+                table: recorder.relationMap.sqlGenerator(forRelation: problem.relation, in: summary.database)?.name ?? "a table")
         }
-        if let xid = ledger.dependency(of: summary, recorder.relationMap) {
+        if let xid = skippedTransactions.skippedXID(blocking: summary, recorder.relationMap) {
             reasons.append("it might depend on transaction \(xid), which is not exact")
         }
-        return reasons + (defect.map { [$0] } ?? [])
+        return reasons + (firstDecodingProblem.map { [$0] } ?? [])
     }
 }

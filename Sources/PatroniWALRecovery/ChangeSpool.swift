@@ -19,16 +19,16 @@ struct SpoolEntry {
     enum Effect: UInt8 {
         /// The change affects rows of the relation. If `relation` is zero, no later transaction can depend on the
         /// change.
-        case rows
+        case changesRows
         /// The change affects the definition of the relation, or another catalog object if `relation` is zero.
-        case definition
+        case changesDefinition
         /// The change can affect anything in the database.
         case unknown
     }
 
     var database: UInt32
     var relation: UInt32 = 0
-    var effect = Effect.rows
+    var effect = Effect.changesRows
     var problem: ReplayObstacle?
 }
 
@@ -38,14 +38,14 @@ struct SpoolEntry {
 struct ChangeSpool {
     private static let headerSize = 18
     private static let bufferLimit = 4 << 20
-    private static let windowSize = 256 << 10
-    private static let markLimit = 1 << 16
+    private static let readCacheSize = 256 << 10
+    private static let maximumScanIndexEntries = 1 << 16
 
     private let storage: any SpoolStorage
     private var storedSize = 0
     /// The most recent entries, which have not been written to `storage` yet. They start at the offset `storedSize`.
     private var buffer: [UInt8] = []
-    private var window: (start: Int, bytes: [UInt8]) = (0, [])
+    private var readCache: (start: Int, bytes: [UInt8]) = (0, [])
     /// An index that tells a scan where to start. No entry before `offset` has a transaction ID above `highestXID`.
     /// Removing an element is safe and only makes scans longer.
     private var scanIndex: [(highestXID: UInt32, offset: Int)] = []
@@ -56,9 +56,9 @@ struct ChangeSpool {
     private var size: Int { storedSize + buffer.count }
 
     mutating func append(_ entry: SpoolEntry, text: String = "", by xid: UInt32) throws(SpoolError) {
-        if highestXID.map({ RunningTransactions.isBefore($0, xid) }) ?? true {
+        if highestXID.map({ RunningTransactions.isXID($0, before: xid) }) ?? true {
             if let highestXID { scanIndex.append((highestXID, size)) }
-            if scanIndex.count > Self.markLimit {
+            if scanIndex.count > Self.maximumScanIndexEntries {
                 scanIndex = stride(from: 0, to: scanIndex.count, by: 2).map { scanIndex[$0] }
             }
             highestXID = xid
@@ -76,13 +76,13 @@ struct ChangeSpool {
     /// Visits the entries of a transaction and its committed subtransactions in WAL order.
     ///
     /// - Parameter progress: Called regularly during a long scan.
-    mutating func scan(
-        _ end: TransactionEnd, readsText: Bool, progress: () -> Void, _ visit: (SpoolEntry, [UInt8]) -> Void
+    mutating func forEachEntry(
+        of end: TransactionEndRecord, readsText: Bool, progress: () -> Void, _ visit: (SpoolEntry, [UInt8]) -> Void
     ) throws(SpoolError) {
         let top = end.xid
-        guard let highestXID, !RunningTransactions.isBefore(highestXID, top) else { return }
+        guard let highestXID, !RunningTransactions.isXID(highestXID, before: top) else { return }
         let members = ([0] + end.subtransactions.map { $0 &- top }).sorted()
-        let next = Self.firstIndex(scanIndex.count) { !RunningTransactions.isBefore(scanIndex[$0].highestXID, top) }
+        let next = Self.firstIndex(scanIndex.count) { !RunningTransactions.isXID(scanIndex[$0].highestXID, before: top) }
         var offset = next == 0 ? 0 : scanIndex[next - 1].offset
         var count = 0
         while offset < size {
@@ -104,11 +104,11 @@ struct ChangeSpool {
     /// Reads spooled bytes. An entry is always entirely in the storage or entirely in the buffer.
     private mutating func read(from offset: Int, count: Int) throws(SpoolError) -> [UInt8] {
         if offset >= storedSize { return Array(buffer[offset - storedSize..<offset - storedSize + count]) }
-        if count > Self.windowSize { return try storage.read(from: offset, count: count) }
-        if offset < window.start || offset + count > window.start + window.bytes.count {
-            window = (offset, try storage.read(from: offset, count: min(Self.windowSize, storedSize - offset)))
+        if count > Self.readCacheSize { return try storage.read(from: offset, count: count) }
+        if offset < readCache.start || offset + count > readCache.start + readCache.bytes.count {
+            readCache = (offset, try storage.read(from: offset, count: min(Self.readCacheSize, storedSize - offset)))
         }
-        return Array(window.bytes[offset - window.start..<offset - window.start + count])
+        return Array(readCache.bytes[offset - readCache.start..<offset - readCache.start + count])
     }
 
     /// Returns the first index at which a monotonic predicate holds, or `count` if there is none. It uses binary

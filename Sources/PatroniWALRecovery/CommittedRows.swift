@@ -5,38 +5,38 @@ import PatroniSupport
 import PatroniWAL
 
 /// A summary of what this server committed after its history diverged from another server's.
-package struct CommittedRows: Sendable, Hashable {
+package struct CommittedChangesSummary: Sendable, Hashable {
     /// The number of transactions that changed table rows or removed tables.
-    package var transactions = 0
+    package var transactionCount = 0
     /// The number of transactions that changed only the system catalogs, such as definitions, privileges or statistics.
-    package var catalogChanges = 0
+    package var catalogOnlyTransactionCount = 0
     /// The number of transactions that were prepared (PREPARE TRANSACTION) but neither committed nor rolled back.
-    package var prepared = 0
+    package var preparedTransactionCount = 0
     /// The earliest commit time of the transactions that changed tables, or nil if there are none.
     package var firstCommit: WallTime?
     package var lastCommit: WallTime?
-    package var rows: [RelationFile: RowCounts] = [:]
+    package var rowCountsByFile: [RelationFile: RowCounts] = [:]
     /// The relation files that were created after the timelines diverged, for new or rewritten tables.
     package var newFiles: Set<RelationFile> = []
     /// The relation files removed by DROP, TRUNCATE or a table rewrite.
     package var removedFiles: Set<RelationFile> = []
     /// The removed files whose transaction created no new file, which means that their tables were dropped.
-    package var droppedFiles: Set<RelationFile> = []
+    package var droppedTableFiles: Set<RelationFile> = []
     /// The new pg_class rows, for new or rewritten tables.
-    package var classRows: Set<PgClassRow> = []
+    package var newPgClassRows: Set<PgClassRow> = []
     /// The tables that TRUNCATE emptied, if the WAL identifies them.
-    package var truncated: Set<Table> = []
+    package var truncatedTables: Set<TableID> = []
     package var endOfWAL = LSN.zero
     /// The files of sequences, and the files that extensions wrote with generic WAL records.
-    package var otherFiles: Set<RelationFile> = []
+    package var sequenceAndExtensionFiles: Set<RelationFile> = []
     /// Whether a counted transaction might have begun before the first WAL record that was read, so that some of its
     /// changes are not counted.
-    package var mightBeginEarlier = false
+    package var mightMissEarlierChanges = false
     /// The lowest transaction ID that the new primary can have assigned after its promotion, or nil if it is unknown.
-    package var forkXID: UInt32?
+    package var firstXIDAfterDivergence: UInt32?
 
     /// A table, identified by database OID and table OID.
-    package struct Table: Sendable, Hashable {
+    package struct TableID: Sendable, Hashable {
         package var database: UInt32
         package var oid: UInt32
 
@@ -45,7 +45,7 @@ package struct CommittedRows: Sendable, Hashable {
 
     package init() {}
 
-    package var isEmpty: Bool { transactions == 0 && catalogChanges == 0 && prepared == 0 }
+    package var isEmpty: Bool { transactionCount == 0 && catalogOnlyTransactionCount == 0 && preparedTransactionCount == 0 }
 }
 
 /// Builds a ``CommittedRows`` from consecutive WAL records.
@@ -54,40 +54,40 @@ package struct CommitCounter {
     private struct PendingChanges {
         var hasUnknownRecords = false
         var newFiles: Set<RelationFile> = []
-        var entries: Set<PgClassRow> = []
-        var truncated: Set<CommittedRows.Table> = []
+        var newPgClassRows: Set<PgClassRow> = []
+        var truncatedTables: Set<CommittedChangesSummary.TableID> = []
     }
 
     private let format: WALFormat
-    private let fork: LSN
+    private let divergenceLSN: LSN
     /// The files of system catalogs that were rewritten after initdb.
-    private let catalogFiles: Set<RelationFile>
+    private let rewrittenCatalogFiles: Set<RelationFile>
     private var openTransactions: [UInt32: PendingChanges] = [:]
-    private var rows = PendingRowCounts()
-    private var classRows = TupleCache()
-    private var horizon = TransactionHorizon()
-    private var prepared: Set<UInt32> = []
-    private var totals = CommittedRows()
+    private var pendingRowCounts = PendingRowCounts()
+    private var pgClassTupleCache = TupleCache()
+    private var xidTracker = XIDAssignmentTracker()
+    private var preparedXIDs: Set<UInt32> = []
+    private var totals = CommittedChangesSummary()
 
     /// Creates a counter that ignores commits before the given LSN.
-    package init(_ format: WALFormat, from fork: LSN, catalogFiles: Set<RelationFile> = []) {
+    package init(_ format: WALFormat, from divergenceLSN: LSN, rewrittenCatalogFiles: Set<RelationFile> = []) {
         self.format = format
-        self.fork = fork
-        self.catalogFiles = catalogFiles
+        self.divergenceLSN = divergenceLSN
+        self.rewrittenCatalogFiles = rewrittenCatalogFiles
     }
 
     package mutating func process(_ record: WALRecord) {
-        horizon.observe(record, format, fork: fork)
+        xidTracker.observe(record, format, fork: divergenceLSN)
         if let change = HeapChange(record, format) {
             switch change {
             case .rows(let relation, let counts):
-                rows.add(counts, in: relation, by: record.xid)
+                pendingRowCounts.add(counts, in: relation, by: record.xid)
                 if relation.fileNumber == PgClassRow.pgClassFileNumber {
-                    let entries = PgClassRow.all(in: record, format, cache: &classRows)
-                    openTransactions[record.xid, default: PendingChanges()].entries.formUnion(entries)
+                    let entries = PgClassRow.all(in: record, format, cache: &pgClassTupleCache)
+                    openTransactions[record.xid, default: PendingChanges()].newPgClassRows.formUnion(entries)
                 }
             case .truncated(let tables):
-                openTransactions[record.xid, default: PendingChanges()].truncated.formUnion(tables)
+                openTransactions[record.xid, default: PendingChanges()].truncatedTables.formUnion(tables)
             }
         } else if record.resourceManager == WALRecord.ResourceManagerID.storage, record.info & 0xF0 == 0x10 {
             guard let main = record.parts(format)?.mainData else { return }
@@ -97,71 +97,71 @@ package struct CommitCounter {
             if cursor.next(UInt32.self) == 0 {
                 openTransactions[record.xid, default: PendingChanges()].newFiles.insert(file)
             }
-        } else if let end = TransactionEnd(record, format) {
-            finish(end, isAfterFork: record.start >= fork)
+        } else if let end = TransactionEndRecord(record, format) {
+            finish(end, isAfterFork: record.startLSN >= divergenceLSN)
         } else if record.resourceManager == WALRecord.ResourceManagerID.xlog {
             // Cache full-page images of `pg_class` from XLOG records too. The first change to a page after a checkpoint
             // is often a hint bit, which writes the image in such a record.
             for block in record.parts(format)?.blocks ?? []
-            where block.relation.fileNumber == PgClassRow.pgClassFileNumber && block.fork == 0 {
-                classRows.store(image: record.pageImage(block), of: block)
+            where block.relation.fileNumber == PgClassRow.pgClassFileNumber && block.forkNumber == 0 {
+                pgClassTupleCache.store(image: record.pageImage(block), of: block)
             }
         } else {
-            switch RecordKind(record, format) {
-            case .sequence, .generic: totals.otherFiles.formUnion(record.parts(format)?.blocks.map(\.relation) ?? [])
-            case .unknown, .logicalMessage, .rows:
+            switch WALRecordKind(record, format) {
+            case .sequenceUpdate, .genericExtensionRecord: totals.sequenceAndExtensionFiles.formUnion(record.parts(format)?.blocks.map(\.relation) ?? [])
+            case .unknown, .logicalMessage, .rowChanges:
                 openTransactions[record.xid, default: PendingChanges()].hasUnknownRecords = true
             default: break
             }
         }
     }
 
-    private mutating func finish(_ end: TransactionEnd, isAfterFork: Bool) {
+    private mutating func finish(_ end: TransactionEndRecord, isAfterFork: Bool) {
         if end.kind == .prepared {
-            if isAfterFork { prepared.insert(end.xid) }
+            if isAfterFork { preparedXIDs.insert(end.xid) }
             return
         }
         let members = [end.xid] + end.subtransactions
         let parts = members.compactMap { openTransactions.removeValue(forKey: $0) }
-        let counts = rows.remove(members).filter { $0.value.total != 0 }
-        prepared.remove(end.xid)
+        let counts = pendingRowCounts.remove(members).filter { $0.value.total != 0 }
+        preparedXIDs.remove(end.xid)
         guard end.kind == .committed, isAfterFork else { return }
         var total = PendingChanges()
         for part in parts {
             total.newFiles.formUnion(part.newFiles)
-            total.entries.formUnion(part.entries)
-            total.truncated.formUnion(part.truncated)
+            total.newPgClassRows.formUnion(part.newPgClassRows)
+            total.truncatedTables.formUnion(part.truncatedTables)
         }
-        let mightBeginEarlier = !horizon.covers(end.xid)
+        let mightBeginEarlier = !xidTracker.hasObservedAllRecords(of: end.xid)
         let hasUnseenChanges = mightBeginEarlier || parts.contains(where: \.hasUnknownRecords)
-        if mightBeginEarlier { totals.mightBeginEarlier = true }
+        if mightBeginEarlier { totals.mightMissEarlierChanges = true }
         let removed = end.removedFiles.filter { !isSystemCatalog($0) }
-        if counts.isEmpty, removed.isEmpty, total.truncated.isEmpty, !hasUnseenChanges { return }
-        for (relation, counts) in counts { totals.rows[relation, default: .init()] += counts }
+        if counts.isEmpty, removed.isEmpty, total.truncatedTables.isEmpty, !hasUnseenChanges { return }
+        for (relation, counts) in counts { totals.rowCountsByFile[relation, default: .init()] += counts }
         totals.newFiles.formUnion(total.newFiles)
-        totals.classRows.formUnion(total.entries)
+        totals.newPgClassRows.formUnion(total.newPgClassRows)
         totals.removedFiles.formUnion(removed)
-        if total.newFiles.isEmpty { totals.droppedFiles.formUnion(removed) }
-        totals.truncated.formUnion(total.truncated)
-        if removed.isEmpty, total.truncated.isEmpty, counts.keys.allSatisfy(isSystemCatalog), !hasUnseenChanges {
-            totals.catalogChanges += 1
+        if total.newFiles.isEmpty { totals.droppedTableFiles.formUnion(removed) }
+        totals.truncatedTables.formUnion(total.truncatedTables)
+        if removed.isEmpty, total.truncatedTables.isEmpty, counts.keys.allSatisfy(isSystemCatalog), !hasUnseenChanges {
+            totals.catalogOnlyTransactionCount += 1
             return
         }
-        totals.transactions += 1
+        totals.transactionCount += 1
         totals.firstCommit = min(totals.firstCommit ?? end.time, end.time)
         totals.lastCommit = max(totals.lastCommit ?? end.time, end.time)
     }
 
     private func isSystemCatalog(_ relation: RelationFile) -> Bool {
-        relation.isInitialCatalog || catalogFiles.contains(relation)
+        relation.isCatalogCreatedByInitdb || rewrittenCatalogFiles.contains(relation)
     }
 
     /// Returns the totals of the committed transactions and their row changes. `end` is the LSN at which the WAL ends.
-    package func result(end: LSN) -> CommittedRows {
+    package func result(end: LSN) -> CommittedChangesSummary {
         var found = totals
-        found.prepared = prepared.count
+        found.preparedTransactionCount = preparedXIDs.count
         found.endOfWAL = end
-        found.forkXID = horizon.forkXID
+        found.firstXIDAfterDivergence = xidTracker.firstXIDAfterDivergence
         return found
     }
 }

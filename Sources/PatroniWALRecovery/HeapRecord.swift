@@ -24,7 +24,7 @@ package struct RowCounts: Sendable, Hashable {
 enum HeapChange {
     case rows(RelationFile, RowCounts)
     /// The OIDs of the truncated tables. PostgreSQL writes this record only with `wal_level = logical`.
-    case truncated([CommittedRows.Table])
+    case truncated([CommittedChangesSummary.TableID])
 
     /// Returns nil if the record changes no rows, for example because it only locks or prunes them.
     init?(_ record: WALRecord, _ format: WALFormat) {

@@ -8,9 +8,9 @@ struct HeapTuple: Sendable, Hashable {
     var infomask2: UInt16
     var infomask: UInt16
     /// The offset of the column data from the start of the tuple (`t_hoff`).
-    var columnsOffset: Int
+    var headerLength: Int
     /// The bytes after the 23-byte fixed header: the null bitmap and the column data.
-    var body: [UInt8]
+    var nullBitmapAndData: [UInt8]
     /// The transaction that wrote this version, if known.
     var xmin: UInt32?
 
@@ -18,24 +18,24 @@ struct HeapTuple: Sendable, Hashable {
     private static let fixedHeaderSize = 23
 
     var columnCount: Int { Int(infomask2 & 0x07FF) }
-    var columnsStart: Int { columnsOffset - Self.fixedHeaderSize }
+    var columnDataStartIndex: Int { headerLength - Self.fixedHeaderSize }
 
     /// Parses a tuple in its WAL format, which is a short header followed by the body.
     init?(_ record: WALRecord, _ cursor: inout ByteCursor, bodySize: Int? = nil) {
         infomask2 = cursor.next(UInt16.self)
         infomask = cursor.next(UInt16.self)
-        columnsOffset = Int(cursor.next(UInt8.self))
+        headerLength = Int(cursor.next(UInt8.self))
         let range = cursor.take(bodySize ?? cursor.remaining)
-        guard !cursor.hasOverrun, columnsOffset >= Self.fixedHeaderSize,
-            columnsOffset - Self.fixedHeaderSize <= range.count
+        guard !cursor.hasOverrun, headerLength >= Self.fixedHeaderSize,
+            headerLength - Self.fixedHeaderSize <= range.count
         else {
             return nil
         }
-        body = Array(record.bytes[range])
+        nullBitmapAndData = Array(record.bytes[range])
     }
 
     /// The column data, without the null bitmap.
-    var data: ArraySlice<UInt8> { body[columnsStart...] }
+    var columnData: ArraySlice<UInt8> { nullBitmapAndData[columnDataStartIndex...] }
 
     /// Reads a tuple from a page image. `number` is the one-based line pointer number.
     init?(page: [UInt8], number: Int) {
@@ -51,9 +51,9 @@ struct HeapTuple: Sendable, Hashable {
         var header = ByteCursor(page, offset + 18..<offset + length)
         infomask2 = header.next(UInt16.self)
         infomask = header.next(UInt16.self)
-        columnsOffset = Int(header.next(UInt8.self))
-        guard columnsOffset >= Self.fixedHeaderSize, columnsOffset <= length else { return nil }
-        body = Array(page[offset + Self.fixedHeaderSize..<offset + length])
+        headerLength = Int(header.next(UInt8.self))
+        guard headerLength >= Self.fixedHeaderSize, headerLength <= length else { return nil }
+        nullBitmapAndData = Array(page[offset + Self.fixedHeaderSize..<offset + length])
         var start = ByteCursor(page, offset..<offset + length)
         xmin = start.next(UInt32.self)
     }

@@ -8,53 +8,53 @@ import PatroniWAL
 struct PendingRowCounts {
     typealias Counts = [RelationFile: RowCounts]
 
-    private struct Pattern {
+    private struct SharedCounts {
         var counts: Counts
         var referenceCount = 0
     }
 
     /// The ID and row counts of the transaction that made the latest change. Its counts move to `patterns` when another
     /// transaction makes a change.
-    private var active: (xid: UInt32, counts: Counts) = (0, [:])
-    private var patterns: [Pattern] = []
-    private var indices: [Counts: UInt32] = [:]
+    private var activeTransaction: (xid: UInt32, counts: Counts) = (0, [:])
+    private var sharedCounts: [SharedCounts] = []
+    private var indexByCounts: [Counts: UInt32] = [:]
     private var freeIndices: [UInt32] = []
-    private var patternIndexByXID: [UInt32: UInt32] = [:]
+    private var sharedCountsIndexByXID: [UInt32: UInt32] = [:]
 
     mutating func add(_ counts: RowCounts, in file: RelationFile, by xid: UInt32) {
-        if xid != active.xid {
-            parkActive()
-            active = (xid, unpark(xid))
+        if xid != activeTransaction.xid {
+            dcsActiveTransactionCounts()
+            activeTransaction = (xid, takeStoredCounts(of: xid))
         }
-        active.counts[file, default: RowCounts()] += counts
+        activeTransaction.counts[file, default: RowCounts()] += counts
     }
 
     /// Removes the given transactions and returns the sum of their row counts for each relation file.
     mutating func remove(_ xids: [UInt32]) -> Counts {
         var total = Counts()
         for xid in xids {
-            let counts = xid == active.xid ? active.counts : unpark(xid)
-            if xid == active.xid { active = (0, [:]) }
+            let counts = xid == activeTransaction.xid ? activeTransaction.counts : takeStoredCounts(of: xid)
+            if xid == activeTransaction.xid { activeTransaction = (0, [:]) }
             for (file, counts) in counts { total[file, default: RowCounts()] += counts }
         }
         return total
     }
 
-    private mutating func parkActive() {
-        if active.counts.isEmpty { return }
-        let index = indices[active.counts] ?? freeIndices.popLast() ?? UInt32(patterns.count)
-        if index == patterns.count { patterns.append(Pattern(counts: [:])) }
-        patterns[Int(index)].counts = active.counts
-        patterns[Int(index)].referenceCount += 1
-        (indices[active.counts], patternIndexByXID[active.xid]) = (index, index)
+    private mutating func dcsActiveTransactionCounts() {
+        if activeTransaction.counts.isEmpty { return }
+        let index = indexByCounts[activeTransaction.counts] ?? freeIndices.popLast() ?? UInt32(sharedCounts.count)
+        if index == sharedCounts.count { sharedCounts.append(SharedCounts(counts: [:])) }
+        sharedCounts[Int(index)].counts = activeTransaction.counts
+        sharedCounts[Int(index)].referenceCount += 1
+        (indexByCounts[activeTransaction.counts], sharedCountsIndexByXID[activeTransaction.xid]) = (index, index)
     }
 
-    private mutating func unpark(_ xid: UInt32) -> Counts {
-        guard let index = patternIndexByXID.removeValue(forKey: xid) else { return [:] }
-        let pattern = patterns[Int(index)]
-        patterns[Int(index)].referenceCount -= 1
+    private mutating func takeStoredCounts(of xid: UInt32) -> Counts {
+        guard let index = sharedCountsIndexByXID.removeValue(forKey: xid) else { return [:] }
+        let pattern = sharedCounts[Int(index)]
+        sharedCounts[Int(index)].referenceCount -= 1
         if pattern.referenceCount == 1 {
-            indices[pattern.counts] = nil
+            indexByCounts[pattern.counts] = nil
             freeIndices.append(index)
         }
         return pattern.counts

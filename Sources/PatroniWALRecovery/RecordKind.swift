@@ -3,56 +3,56 @@
 
 import PatroniWAL
 
-enum RecordKind {
+enum WALRecordKind {
     /// A record that changes no table contents, such as index maintenance, a lock, vacuum or a checkpoint.
-    case irrelevant
+    case noTableChange
     /// Inserts, updates or deletes rows.
-    case rows
+    case rowChanges
     /// Confirms the speculative row of the preceding `INSERT … ON CONFLICT`.
-    case confirmInsert
+    case confirmSpeculativeInsert
     case transactionEnd
     case createFile
     case truncateFile
     /// Writes whole pages without describing their rows.
-    case pageImages
-    case sequence
+    case fullPageImages
+    case sequenceUpdate
     /// A generic WAL record from an extension, usually for an index.
-    case generic
+    case genericExtensionRecord
     /// A transactional message for logical decoding.
     case logicalMessage
     /// Changes the file of a system catalog.
-    case relationMap
+    case relationMapUpdate
     /// Creates or drops a database or a tablespace.
-    case directory
+    case databaseOrTablespaceChange
     case unknown
 
     init(_ record: WALRecord, _ format: WALFormat) {
         typealias Manager = WALRecord.ResourceManagerID
         switch (record.resourceManager, record.info & 0xF0) {
-        case (Manager.xlog, 0xB0): self = .pageImages
-        case (Manager.xlog, _): self = .irrelevant
+        case (Manager.xlog, 0xB0): self = .fullPageImages
+        case (Manager.xlog, _): self = .noTableChange
         case (Manager.transaction, let info):
             // 0x50 assigns subtransactions, and 0x60 invalidates caches.
-            self = info & 0x70 <= 0x40 ? .transactionEnd : info & 0x70 == 0x70 ? .unknown : .irrelevant
+            self = info & 0x70 <= 0x40 ? .transactionEnd : info & 0x70 == 0x70 ? .unknown : .noTableChange
         case (Manager.storage, 0x10): self = .createFile
         case (Manager.storage, 0x20): self = .truncateFile
-        case (4, _), (5, _): self = .directory
-        case (Manager.relationMap, _): self = .relationMap
-        case (Manager.heap2, let info): self = info & 0x70 == 0x50 ? .rows : .irrelevant
+        case (4, _), (5, _): self = .databaseOrTablespaceChange
+        case (Manager.relationMap, _): self = .relationMapUpdate
+        case (Manager.heap2, let info): self = info & 0x70 == 0x50 ? .rowChanges : .noTableChange
         case (Manager.heap, let info):
             switch info & 0x70 {
-            case 0x00, 0x10, 0x20, 0x40: self = .rows
-            case 0x50: self = .confirmInsert
+            case 0x00, 0x10, 0x20, 0x40: self = .rowChanges
+            case 0x50: self = .confirmSpeculativeInsert
             // The remaining operations are row locks, in-place updates of statistics, and TRUNCATE, whose effect other
             // records also show.
-            default: self = .irrelevant
+            default: self = .noTableChange
             }
-        case (Manager.sequence, 0x00): self = .sequence
-        case (Manager.generic, _): self = .generic
+        case (Manager.sequence, 0x00): self = .sequenceUpdate
+        case (Manager.generic, _): self = .genericExtensionRecord
         case (Manager.logicalMessage, _):
-            self = Self.isApplicationMessage(record, format) ? .logicalMessage : .irrelevant
+            self = Self.isApplicationMessage(record, format) ? .logicalMessage : .noTableChange
         // CLOG, MultiXact, Standby, the built-in index methods, CommitTs and ReplicationOrigin.
-        case (3, _), (6, _), (Manager.standby, _), (11...14, _), (16...19, _): self = .irrelevant
+        case (3, _), (6, _), (Manager.standby, _), (11...14, _), (16...19, _): self = .noTableChange
         default: self = .unknown
         }
     }

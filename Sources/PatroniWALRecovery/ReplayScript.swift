@@ -4,9 +4,9 @@ import PatroniClusterModel
 import PatroniSupport
 
 /// An incremental renderer. Each method returns the next piece of the output.
-package protocol LossRenderer: Sendable {
+package protocol LostTransactionRenderer: Sendable {
     mutating func begin(_ divergedWAL: DivergedWAL) -> String
-    mutating func render(_ event: LossEvent) -> String
+    mutating func render(_ event: LostTransactionStreamEvent) -> String
     /// Ends the output for the current range of diverged WAL. If a transaction is incomplete, it is ended in a way that
     /// prevents it from being applied.
     mutating func endDivergedWAL() -> String
@@ -18,10 +18,10 @@ package protocol LossRenderer: Sendable {
 
 /// Renders a psql script in which a transaction's statements are executable only if the transaction can be replayed
 /// exactly. All other text is escaped and placed in line comments.
-package struct ReplayScript: LossRenderer {
-    private var setup: [String] = []
-    private var database: String?
-    private var current: LostTransaction?
+package struct ReplayScript: LostTransactionRenderer {
+    private var sessionSetupStatements: [String] = []
+    private var connectedDatabase: String?
+    private var currentTransaction: LostTransaction?
     private var hasPreamble = false
 
     package init() {}
@@ -58,24 +58,24 @@ package struct ReplayScript: LossRenderer {
     package static func comment(_ text: String) -> String { "-- " + text.escapedForDisplay + "\n" }
 
     package mutating func begin(_ divergedWAL: DivergedWAL) -> String {
-        (setup, database) = ([], nil)
+        (sessionSetupStatements, connectedDatabase) = ([], nil)
         return Self.comment(divergedWAL.summary)
             + Self.comment(
                 "\(divergedWAL.discardedAt.iso8601(separator: " ")), timeline \(divergedWAL.commonTimeline) from \(divergedWAL.forkLSN) on"
             )
     }
 
-    package mutating func render(_ event: LossEvent) -> String {
+    package mutating func render(_ event: LostTransactionStreamEvent) -> String {
         switch event {
-        case .setup(let statements):
-            (setup, database) = (statements, nil)
+        case .sessionSetup(let statements):
+            (sessionSetupStatements, connectedDatabase) = (statements, nil)
             return ""
-        case .begin(let transaction): return abandonTransaction() + begin(transaction)
+        case .begin(let transaction): return rollBackIncompleteTransaction() + begin(transaction)
         case .statement(let text):
-            let isExact = current?.isExact == true
+            let isExact = currentTransaction?.isDecodedExactly == true
             return Self.lines(of: text).map { isExact ? $0 + "\n" : Self.comment($0) }.joined()
-        case .commit: return current.take()?.isExact == true ? "COMMIT;\n" : ""
-        case .gap, .progress, .end: return ""
+        case .commit: return currentTransaction.take()?.isDecodedExactly == true ? "COMMIT;\n" : ""
+        case .missingChanges, .keepAlive, .end: return ""
         }
     }
 
@@ -85,12 +85,12 @@ package struct ReplayScript: LossRenderer {
     }
 
     private mutating func begin(_ transaction: LostTransaction) -> String {
-        current = transaction
+        currentTransaction = transaction
         let title =
             transaction.transactionID == 0
             ? "sequences"
             : "transaction \(transaction.transactionID), committed \(transaction.committedAt.iso8601(separator: " "))"
-        guard transaction.isExact else {
+        guard transaction.isDecodedExactly else {
             let place = transaction.database.isEmpty ? "" : ", database \"\(transaction.database)\""
             return "\n" + Self.comment(title + place)
                 + transaction.reasonsNotToExecute.map { Self.comment("NOT EXACT: \($0)") }.joined()
@@ -98,22 +98,22 @@ package struct ReplayScript: LossRenderer {
         var text = ""
         // Compare the database names as bytes, because Swift's string comparison would equate names that differ only in
         // their Unicode normalization.
-        if database?.utf8.elementsEqual(transaction.database.utf8) != true {
+        if connectedDatabase?.utf8.elementsEqual(transaction.database.utf8) != true {
             text = hasPreamble ? "\nSELECT current_setting('patroni.replayed') AS replayed \\gset" : Self.preamble
-            (database, hasPreamble) = (transaction.database, true)
-            let lines = [ReplayText.connectCommand(transaction.database)] + setup
+            (connectedDatabase, hasPreamble) = (transaction.database, true)
+            let lines = [ReplayScriptEscaping.connectCommand(transaction.database)] + sessionSetupStatements
             text += "\n" + lines.map { $0 + "\n" }.joined() + Self.sessionOptions
         }
         return text + "\n" + Self.comment(title) + "BEGIN;\n" + transaction.schemaChecks.map { $0 + "\n" }.joined()
     }
 
-    private mutating func abandonTransaction() -> String {
-        guard let transaction = current.take() else { return "" }
+    private mutating func rollBackIncompleteTransaction() -> String {
+        guard let transaction = currentTransaction.take() else { return "" }
         return Self.comment("NOT EXACT: the rest of this transaction was not received")
-            + (transaction.isExact ? "ROLLBACK;\n" : "")
+            + (transaction.isDecodedExactly ? "ROLLBACK;\n" : "")
     }
 
-    package mutating func endDivergedWAL() -> String { abandonTransaction() + "\n" }
+    package mutating func endDivergedWAL() -> String { rollBackIncompleteTransaction() + "\n" }
 
     package func finish(gaps: [String]) -> String {
         if gaps.isEmpty { return "" }
@@ -123,37 +123,37 @@ package struct ReplayScript: LossRenderer {
 }
 
 /// Renders the decoded transactions as a JSON array of ``LostChanges`` objects, each with the additional key `setup`.
-package struct LossJSON: LossRenderer {
-    private var setup: [String] = []
+package struct LostTransactionJSONRenderer: LostTransactionRenderer {
+    private var sessionSetupStatements: [String] = []
     private var problems: [String] = []
-    private var current: LostTransaction?
-    private var (tails, transactions, statements) = (0, 0, 0)
+    private var currentTransaction: LostTransaction?
+    private var (divergedWALCount, transactionCount, statementCount) = (0, 0, 0)
 
     package init() {}
 
     package mutating func begin(_ divergedWAL: DivergedWAL) -> String {
-        (setup, problems, transactions) = ([], [], 0)
-        tails += 1
-        return (tails == 1 ? "[" : ", ") + divergedWAL.json.text(.spaced).dropLast() + #", "changes": ["#
+        (sessionSetupStatements, problems, transactionCount) = ([], [], 0)
+        divergedWALCount += 1
+        return (divergedWALCount == 1 ? "[" : ", ") + divergedWAL.json.text(.spaceAfterSeparators).dropLast() + #", "changes": ["#
     }
 
-    package mutating func render(_ event: LossEvent) -> String {
+    package mutating func render(_ event: LostTransactionStreamEvent) -> String {
         switch event {
-        case .setup(let statements): setup = statements
+        case .sessionSetup(let statements): sessionSetupStatements = statements
         case .begin(let transaction):
-            let before = endTransaction(isWhole: false) + (transactions == 0 ? "" : ", ")
-            (current, statements) = (transaction, 0)
-            transactions += 1
+            let before = endTransaction(isWhole: false) + (transactionCount == 0 ? "" : ", ")
+            (currentTransaction, statementCount) = (transaction, 0)
+            transactionCount += 1
             return before + #"{"statements": ["#
         case .statement(let text):
-            guard let current else { break }
-            statements += 1
+            guard let currentTransaction else { break }
+            statementCount += 1
             let sql =
-                current.isExact ? text : "-- " + ReplayScript.lines(of: text).joined(separator: " ").escapedForDisplay
-            return (statements == 1 ? "" : ", ") + current.json(of: sql).text(.spaced)
+                currentTransaction.isDecodedExactly ? text : "-- " + ReplayScript.lines(of: text).joined(separator: " ").escapedForDisplay
+            return (statementCount == 1 ? "" : ", ") + currentTransaction.json(of: sql).text(.spaceAfterSeparators)
         case .commit: return endTransaction(isWhole: true)
-        case .gap(let reason): problems.append(reason)
-        case .progress, .end: break
+        case .missingChanges(let reason): problems.append(reason)
+        case .keepAlive, .end: break
         }
         return ""
     }
@@ -161,18 +161,18 @@ package struct LossJSON: LossRenderer {
     /// Ends the JSON object of the current transaction. The transaction's metadata is written after its statements,
     /// because an incomplete transaction gets an additional reason why it cannot be replayed.
     private mutating func endTransaction(isWhole: Bool) -> String {
-        guard var transaction = current.take() else { return "" }
+        guard var transaction = currentTransaction.take() else { return "" }
         if !isWhole { transaction.reasonsNotToExecute.append("the rest of this transaction was not received") }
-        return "], " + transaction.header.text(.spaced).dropFirst()
+        return "], " + transaction.jsonWithoutStatements.text(.spaceAfterSeparators).dropFirst()
     }
 
     package mutating func endDivergedWAL() -> String {
         let rest: JSONObject = [
-            "setup": .array(setup.map(JSON.string)),
+            "setup": .array(sessionSetupStatements.map(JSON.string)),
             "changes_problem": problems.isEmpty ? .null : .string(problems.joined(separator: "; ")),
         ]
-        return endTransaction(isWhole: false) + "], " + rest.text(.spaced).dropFirst()
+        return endTransaction(isWhole: false) + "], " + rest.text(.spaceAfterSeparators).dropFirst()
     }
 
-    package func finish(gaps: [String]) -> String { tails == 0 ? "[]\n" : "]\n" }
+    package func finish(gaps: [String]) -> String { divergedWALCount == 0 ? "[]\n" : "]\n" }
 }

@@ -1,6 +1,6 @@
 // The session settings and temporary functions that the generated statements depend on.
 
-enum ReplaySession {
+enum ReplaySessionSQL {
     /// The session settings for a replay. `session_replication_role = replica` keeps triggers, rules and foreign key
     /// actions from firing, because the WAL already contains their effects.
     private static let settings = [
@@ -10,7 +10,7 @@ enum ReplaySession {
         "default_transaction_read_only = off",
     ]
 
-    private static let expectRows = """
+    private static let rowCountCheckFunction = """
         CREATE OR REPLACE FUNCTION pg_temp.expect_rows(expected int, actual bigint) RETURNS void LANGUAGE plpgsql AS \
         $$BEGIN IF actual <> expected THEN RAISE 'conflict: expected % rows, found %', expected, actual USING HINT = \
         'Rows were changed after the failover, or this transaction was already replayed.'; END IF; END$$;
@@ -71,8 +71,8 @@ enum ReplaySession {
 
     static let beginTransaction = "SELECT pg_temp.begin_replay();"
 
-    static func setup(forkXID: UInt32) -> [String] {
-        [settings.map { "SET \($0);" }.joined(separator: " "), expectRows, beforeForkFunction(forkXID)]
+    static func setupStatements(forkXID: UInt32) -> [String] {
+        [settings.map { "SET \($0);" }.joined(separator: " "), rowCountCheckFunction, beforeForkFunction(forkXID)]
             + conflictCheckFunctions + storedValueFunctions
     }
 }

@@ -3,10 +3,10 @@
 import PatroniSupport
 
 /// Escaping functions whose result is always a single line without control characters.
-package enum ReplayText {
+package enum ReplayScriptEscaping {
     /// Takes a name that PostgreSQL has already quoted. If the name contains control characters, this function rewrites
     /// its quoted parts in the `U&"…"` syntax with escapes.
-    package static func identifier(_ quoted: String) -> String {
+    package static func escapedIdentifier(_ quoted: String) -> String {
         guard quoted.unicodeScalars.contains(where: \.isControlOrInvisible) else { return quoted }
         var result = ""
         var isInQuotes = false
@@ -35,5 +35,5 @@ package enum ReplayText {
         return "\\connect -reuse-previous=on 'postgresql:///?dbname=\(escaped)'"
     }
 
-    private static func hexCode(_ scalar: Unicode.Scalar) -> String { scalar.value.padded(4, radix: 16) }
+    private static func hexCode(_ scalar: Unicode.Scalar) -> String { scalar.value.zeroPadded(4, radix: 16) }
 }

@@ -3,7 +3,7 @@
 import PatroniSupport
 import PatroniWAL
 
-struct TransactionEnd {
+struct TransactionEndRecord {
     enum Kind { case committed, aborted, prepared }
 
     var kind: Kind
@@ -30,18 +30,18 @@ struct TransactionEnd {
             kind = .prepared
             // The timestamp follows two four-byte fields, the transaction ID and the database OID.
             cursor.skip(16)
-            time = Self.time(&cursor)
+            time = Self.readTimestamp(&cursor)
             return
         default: return nil
         }
-        time = Self.time(&cursor)
+        time = Self.readTimestamp(&cursor)
         guard record.info & 0x80 != 0 else { return }
         let flags = cursor.next(UInt32.self)
         func has(_ bit: Int) -> Bool { flags >> UInt32(bit) & 1 == 1 }
         if has(0) { cursor.skip(8) }
-        if has(1) { subtransactions = Self.list(&cursor, size: 4) { $0.next(UInt32.self) } }
-        if has(2) { removedFiles = Self.list(&cursor, size: 12) { RelationFile(&$0) } }
-        if has(8) { cursor.skip(Int(cursor.next(UInt32.self)) * format.droppedStatisticsSize) }
+        if has(1) { subtransactions = Self.readCountedList(&cursor, elementSize: 4) { $0.next(UInt32.self) } }
+        if has(2) { removedFiles = Self.readCountedList(&cursor, elementSize: 12) { RelationFile(&$0) } }
+        if has(8) { cursor.skip(Int(cursor.next(UInt32.self)) * format.droppedStatisticsEntrySize) }
         if has(3) { cursor.skip(Int(cursor.next(UInt32.self)) * 16) }
         // For COMMIT PREPARED, take the prepared transaction's ID from the record data. The record header has the ID of
         // another transaction, or none.
@@ -50,15 +50,15 @@ struct TransactionEnd {
     }
 
     /// Reads a timestamp. PostgreSQL's epoch is 2000-01-01.
-    private static func time(_ cursor: inout ByteCursor) -> WallTime {
+    private static func readTimestamp(_ cursor: inout ByteCursor) -> WallTime {
         WallTime(microseconds: cursor.next(Int64.self) &+ 946_684_800_000_000)
     }
 
-    private static func list<Element>(
-        _ cursor: inout ByteCursor, size: Int, _ read: (inout ByteCursor) -> Element
+    private static func readCountedList<Element>(
+        _ cursor: inout ByteCursor, elementSize: Int, _ read: (inout ByteCursor) -> Element
     ) -> [Element] {
         let count = Int(cursor.next(UInt32.self))
-        guard count * size <= cursor.remaining else {
+        guard count * elementSize <= cursor.remaining else {
             cursor.skip(cursor.remaining + 1)
             return []
         }
@@ -69,7 +69,7 @@ struct TransactionEnd {
 extension WALRecord {
     /// Returns whether the record commits or prepares a transaction that made changes.
     package func commitsOrPrepares(_ format: WALFormat) -> Bool {
-        guard let end = TransactionEnd(self, format) else { return false }
+        guard let end = TransactionEndRecord(self, format) else { return false }
         return end.kind != .aborted && end.xid != 0
     }
 }
@@ -94,5 +94,5 @@ package struct RunningTransactions: Sendable, Hashable {
     }
 
     /// Compares transaction IDs modulo 2^32, because they wrap around.
-    package static func isBefore(_ one: UInt32, _ other: UInt32) -> Bool { Int32(bitPattern: one &- other) < 0 }
+    package static func isXID(_ one: UInt32, before other: UInt32) -> Bool { Int32(bitPattern: one &- other) < 0 }
 }

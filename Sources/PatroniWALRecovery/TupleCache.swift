@@ -20,7 +20,7 @@ struct TupleCache {
 
     /// The size in bytes at which the cache evicts pages. When `recent` reaches this size, it replaces `older`, whose
     /// pages are dropped.
-    private static let generationSize = 8 << 20
+    private static let evictionThresholdBytes = 8 << 20
 
     private var recent: [PageID: Page] = [:]
     private var older: [PageID: Page] = [:]
@@ -44,7 +44,7 @@ struct TupleCache {
     mutating func store(_ tuple: HeapTuple?, at id: TupleID) {
         let key = PageID(file: id.file, block: id.block)
         var page = remove(key) ?? Page()
-        func size(_ tuple: HeapTuple?) -> Int { (tuple?.body.count ?? 0) + 128 }
+        func size(_ tuple: HeapTuple?) -> Int { (tuple?.nullBitmapAndData.count ?? 0) + 128 }
         page.size += size(tuple) - (page.tuples.updateValue(tuple, forKey: id.offset).map(size) ?? 0)
         insert(page, at: key)
     }
@@ -56,7 +56,7 @@ struct TupleCache {
     }
 
     private mutating func insert(_ page: Page, at key: PageID) {
-        if recentSize > Self.generationSize { (older, recent, recentSize) = (recent, [:], 0) }
+        if recentSize > Self.evictionThresholdBytes { (older, recent, recentSize) = (recent, [:], 0) }
         recent[key] = page
         recentSize += page.size
     }

@@ -3,39 +3,39 @@
 import PatroniWAL
 
 /// Text is handled as bytes in the database encoding. In every server encoding, a byte below 128 is an ASCII character.
-struct ValueText {
+struct ValueTextFormatter {
     /// The maximum text length. Text can be much longer than the stored value, for example for `1e100000`.
-    static let lengthLimit = 2 * RowValue.sizeLimit + 2
+    static let lengthLimit = 2 * ColumnValue.maximumBytesPerRow + 2
 
     /// Whether enum labels, which the catalog provides in UTF-8, are valid in the database encoding.
-    let encodesLabels: Bool
+    let allowsNonASCIIEnumLabels: Bool
 
     /// Returns nil if the type has no decoder, the value is malformed, or the text exceeds ``lengthLimit``.
-    func text(_ bytes: [UInt8], _ type: ValueType) -> [UInt8]? {
+    func text(_ bytes: [UInt8], _ type: ResolvedColumnType) -> [UInt8]? {
         switch type.layout {
         case .text: return bytes
-        case .array(let element): return array(bytes, element)
+        case .array(let element): return arrayText(bytes, element)
         case .range(let subtype):
-            var cursor = DatumCursor(bytes, origin: -4, position: 4)
-            return bytes.last.flatMap { range(&cursor, flags: $0, subtype) }
-        case .multirange(let subtype): return multirange(bytes, subtype)
+            var cursor = DatumCursor(bytes, alignmentOrigin: -4, position: 4)
+            return bytes.last.flatMap { rangeText(&cursor, flags: $0, subtype) }
+        case .multirange(let subtype): return multirangeText(bytes, subtype)
         case .enumeration(let labels):
             var cursor = ByteCursor(bytes)
             guard let label = labels[cursor.next(UInt32.self)]?.utf8 else { return nil }
-            return encodesLabels || label.allSatisfy { $0 < 0x80 } ? Array(label) : nil
+            return allowsNonASCIIEnumLabels || label.allSatisfy { $0 < 0x80 } ? Array(label) : nil
         case .base: break
         }
         switch type.definition.oid {
         case 25, 1042, 1043, 114, 142: return bytes
         case 19: return Array(bytes.prefix { $0 != 0 })
         case 17: return Array("\\x".utf8) + Self.hex(bytes)
-        case 3802: return BinaryJSON.text(bytes)
+        case 3802: return JSONBTextConverter.text(bytes)
         case 1560, 1562:
             var cursor = ByteCursor(bytes)
             let count = Int(cursor.next(UInt32.self))
             guard !cursor.hasOverrun, count <= min(cursor.remaining * 8, Self.lengthLimit) else { return nil }
             return (0..<count).map { 0x30 + (bytes[4 + $0 / 8] >> UInt8(7 - $0 % 8) & 1) }
-        default: return ScalarText.text(bytes, type: type.definition.oid).map { Array($0.utf8) }
+        default: return ScalarTextFormatter.text(bytes, type: type.definition.oid).map { Array($0.utf8) }
         }
     }
 
@@ -52,7 +52,7 @@ struct ValueText {
     }
 
     /// Returns the next value in double quotes, which the input syntax of both arrays and ranges accepts.
-    private func element(_ cursor: inout DatumCursor, _ type: ValueType) -> [UInt8]? {
+    private func nextQuotedElement(_ cursor: inout DatumCursor, _ type: ResolvedColumnType) -> [UInt8]? {
         let value = cursor.next(length: type.definition.length, alignment: type.definition.alignment)
         guard case .bytes(let bytes) = value, let text = text(bytes, type) else { return nil }
         var result: [UInt8] = [0x22]
@@ -64,7 +64,7 @@ struct ValueText {
         return result
     }
 
-    private func array(_ bytes: [UInt8], _ type: ValueType) -> [UInt8]? {
+    private func arrayText(_ bytes: [UInt8], _ type: ResolvedColumnType) -> [UInt8]? {
         var header = ByteCursor(bytes)
         let (rank, dataOffset) = (Int(header.next(UInt32.self)), Int(header.next(UInt32.self)))
         header.skip(4)
@@ -82,7 +82,7 @@ struct ValueText {
         let count = strides[rank - 1]
         let bitmap = dataOffset == 0 ? nil : header.take((count + 7) / 8)
         guard !header.hasOverrun else { return nil }
-        var cursor = DatumCursor(bytes, origin: -4, position: header.position)
+        var cursor = DatumCursor(bytes, alignmentOrigin: -4, position: header.position)
         cursor.align(8)
         var result: [UInt8] = []
         if lowerBounds.contains(where: { $0 != 1 }) {
@@ -92,7 +92,7 @@ struct ValueText {
             if index > 0 { result.append(0x2C) }
             for stride in strides where index % stride == 0 { result.append(0x7B) }
             let isNull = bitmap.map { bytes[$0.lowerBound + index / 8] >> UInt8(index % 8) & 1 == 0 } ?? false
-            guard let text = isNull ? Array("NULL".utf8) : element(&cursor, type) else { return nil }
+            guard let text = isNull ? Array("NULL".utf8) : nextQuotedElement(&cursor, type) else { return nil }
             result += text
             for stride in strides where (index + 1) % stride == 0 { result.append(0x7D) }
             if result.count > Self.lengthLimit { return nil }
@@ -100,27 +100,27 @@ struct ValueText {
         return result
     }
 
-    private func range(_ cursor: inout DatumCursor, flags: UInt8, _ subtype: ValueType) -> [UInt8]? {
+    private func rangeText(_ cursor: inout DatumCursor, flags: UInt8, _ subtype: ResolvedColumnType) -> [UInt8]? {
         if flags & 0x01 != 0 { return Array("empty".utf8) }
-        guard let lower = flags & 0x08 != 0 ? [] : element(&cursor, subtype),
-            let upper = flags & 0x10 != 0 ? [] : element(&cursor, subtype)
+        guard let lower = flags & 0x08 != 0 ? [] : nextQuotedElement(&cursor, subtype),
+            let upper = flags & 0x10 != 0 ? [] : nextQuotedElement(&cursor, subtype)
         else { return nil }
         let (open, close) = (flags & 0x02 != 0 ? "[" : "(", flags & 0x04 != 0 ? "]" : ")")
         return [Array(open.utf8), lower, [0x2C], upper, Array(close.utf8)].flatMap { $0 }
     }
 
-    private func multirange(_ bytes: [UInt8], _ subtype: ValueType) -> [UInt8]? {
+    private func multirangeText(_ bytes: [UInt8], _ subtype: ResolvedColumnType) -> [UInt8]? {
         var header = ByteCursor(bytes)
         header.skip(4)
         let count = Int(header.next(UInt32.self))
         header.skip(4 * max(0, count - 1))
         let flags = bytes[header.take(count)]
         guard !header.hasOverrun else { return nil }
-        var cursor = DatumCursor(bytes, origin: -4, position: header.position)
+        var cursor = DatumCursor(bytes, alignmentOrigin: -4, position: header.position)
         var result: [UInt8] = [0x7B]
         for flag in flags {
             cursor.align(subtype.definition.alignment)
-            guard let text = range(&cursor, flags: flag, subtype), result.count <= Self.lengthLimit else { return nil }
+            guard let text = rangeText(&cursor, flags: flag, subtype), result.count <= Self.lengthLimit else { return nil }
             if result.count > 1 { result.append(0x2C) }
             result += text
         }

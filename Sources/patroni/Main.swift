@@ -10,7 +10,7 @@ import PatroniWALRecovery
 enum Main {
     static func main() {
         LossDecoderProgram(Array(CommandLine.arguments.dropFirst()))?.start()
-        if ControlProgram.isInvoked(as: CommandLine.arguments.first) { ControlProgram.start() }
+        if ControlProgram.isPatronictl(executablePath: CommandLine.arguments.first) { ControlProgram.start() }
         HelperProgram(startedAs: CommandLine.arguments.first)?.start()
         NodeCommandLine(Array(CommandLine.arguments.dropFirst()))?.start()
         PatroniCommand.start()

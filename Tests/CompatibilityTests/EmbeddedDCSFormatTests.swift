@@ -61,8 +61,8 @@ import Testing
             #expect(try JSON.parse(#require(stored[key])).paths(missingFrom: json) == [], "\(key)")
         }
         #expect(cluster.leader?.name == "a")
-        #expect(try #require(cluster.initialize.identifier).text == stored["initialize"])
-        #expect(try #require(cluster.claimedTimeline).description == stored["timeline"])
+        #expect(try #require(cluster.initialize.systemIdentifier).text == stored["initialize"])
+        #expect(try #require(cluster.newestReservedTimeline).description == stored["timeline"])
         #expect(cluster.warnings == [])
     }
 }

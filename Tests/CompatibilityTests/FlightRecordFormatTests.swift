@@ -14,7 +14,7 @@ import Testing
         for line in try Fixture("\(commit)/flight.jsonl").lines() {
             var stored = try #require(try JSON.parse(line).object)
             stored["sum"] = nil
-            let rewritten = try JSON.parse(try FlightEntry(line: line).line())
+            let rewritten = try JSON.parse(try FlightEntry(line: line).encodedLine())
             #expect(JSON.object(stored).paths(missingFrom: rewritten) == [])
         }
     }
@@ -26,8 +26,8 @@ import Testing
         for reason in reasons + [
             .changingUpstream(.nobody), .changingUpstream(.remote), .changingUpstream(.member("b")),
         ] {
-            #expect(reason.text("a") != String(describing: reason))
-            #expect(reason.isNoAction == reason.text("a").hasPrefix("no action. "), "\(reason)")
+            #expect(reason.logLine(for: "a") != String(describing: reason))
+            #expect(reason.isLoggedAsNoAction == reason.logLine(for: "a").hasPrefix("no action. "), "\(reason)")
         }
     }
 

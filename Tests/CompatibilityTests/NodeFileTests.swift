@@ -44,8 +44,8 @@ import Testing
     @Test func `the etcd versions`() throws {
         let text = try Fixture("647a002b/versions.json").text()
         let rewritten = try directory.rewrite(
-            text, as: "etc/patroni-etcd/versions.json", read: { EtcdUpgradePath.recorded(layout) },
-            write: { try $0?.record(layout, isComplete: true) })
+            text, as: "etc/patroni-etcd/versions.json", read: { EtcdUpgradePath.readSaved(in: layout) },
+            write: { try $0?.save(in: layout, allMembersReported: true) })
         #expect(rewritten == text)
     }
 
@@ -54,6 +54,6 @@ import Testing
         try directory.write(text, to: "var/lib/patroni/shop.membership.json")
         let membership = try #require(
             EtcdMembership.read(FilePath(directory.path).appending(EtcdMembership.path(scope: "shop").components)))
-        #expect(membership.json.text(.spaced) + "\n" == text)
+        #expect(membership.json.text(.spaceAfterSeparators) + "\n" == text)
     }
 }

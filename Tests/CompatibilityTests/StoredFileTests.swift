@@ -23,12 +23,12 @@ import Testing
     @Test func `the lease file`() throws {
         let text = try Fixture("1e52079b/patroni.lease").text()
         let note = try #require(PersistedLease(text, of: "a", boot: "BOOT"))
-        #expect(note.text(boot: "BOOT") == text)
+        #expect(note.serialized(bootID: "BOOT") == text)
     }
 
     @Test func `the seal file`() throws {
         let text = try Fixture("647a002b/patroni.seal").text()
-        #expect(Seal(text, of: "b")?.text(of: "b") == text)
+        #expect(Seal(text, of: "b")?.serialized(for: "b") == text)
     }
 
     @Test(arguments: ["1e52079b", "647a002b"]) func `the record of kept WAL`(_ commit: String) throws {
@@ -47,7 +47,7 @@ import Testing
     @Test func `the table definitions that preceded the catalog`() throws {
         let text = try Fixture("1e52079b/tables.json").text()
         let rewritten = try directory.rewrite(
-            text, as: "tables.json", read: { try CatalogFiles(in: FilePath(directory.path)) },
+            text, as: "tables.json", read: { try CatalogSnapshotFiles(in: FilePath(directory.path)) },
             write: { try $0.write(in: FilePath(directory.path)) })
         let (old, new) = (try JSON.parse(text)["files"], try JSON.parse(rewritten)["files"])
         #expect(try #require(old).paths(missingFrom: new) == [])
@@ -56,7 +56,7 @@ import Testing
     @Test func `the marker of a converted cluster`() throws {
         let text = try Fixture("647a002b/converted.json").text()
         let rewritten = try directory.rewrite(
-            text, as: "data.upgrade/converted", read: { ConvertedDatabase.read(in: layout) },
+            text, as: "data.upgrade/converted", read: { UpgradedClusterMarker.read(in: layout) },
             write: { try $0?.write(in: layout) })
         #expect(rewritten == text)
     }
@@ -64,8 +64,8 @@ import Testing
     @Test func `the record of a retired data directory`() throws {
         for text in try Fixture("647a002b/retired.jsonl").lines() {
             let rewritten = try directory.rewrite(
-                text, as: "data.retired", read: { RetiredData.read(in: layout) },
-                write: { try RetiredData.record($0, in: layout) })
+                text, as: "data.retired", read: { PendingOldDataDeletion.read(in: layout) },
+                write: { try PendingOldDataDeletion.writeOrRemoveRecord($0, in: layout) })
             #expect(rewritten == text)
         }
     }
@@ -73,7 +73,7 @@ import Testing
     @Test func `the bin_dir override after an upgrade`() throws {
         let text = try Fixture("1e52079b/data.bin_dir").text()
         try directory.write(text, to: "data.bin_dir")
-        #expect(BinDirectoryOverride.read(FilePath(dataDirectory))?.text == text)
+        #expect(BinDirectoryOverride.read(forDataDirectory: FilePath(dataDirectory))?.fileContents == text)
     }
 
     @Test func `the record of an unfinished clone`() throws {

@@ -79,7 +79,7 @@ extension IntegrationTests {
                 try await eventually("the store knows how far the leader was") {
                     let status = ClusterStatus(stored: try await cluster.key("status"))
                     let behind = try await late.report()["xlog"]?["received_location"]?.int ?? 0
-                    return (status.position?.number ?? 0) - behind > 4_000_000 ? true : nil
+                    return (status.leaderLSN?.number ?? 0) - behind > 4_000_000 ? true : nil
                 }
                 try await leader.killNode()
 

@@ -17,7 +17,7 @@ extension IntegrationTests {
                 #expect(try await first.sql("SELECT count(*) FROM restored") == "1")
                 #expect(try await first.timeline() == 2)
                 let postmaster = try #require(await first.postmasterPID())
-                #expect(try #require(ProcessTable.entry(postmaster)).parent != agent.pid)
+                #expect(try #require(ProcessTable.entry(postmaster)).parentPID != agent.pid)
 
                 try second.start()
                 try await cluster.waitForStreaming(second)

@@ -72,7 +72,10 @@ extension IntegrationTests {
             try await TestCluster.with(.etcd3, options: Self.options()) { cluster in
                 let old = try await cluster.waitForLeader()
                 try await Self.waitForVoters(cluster, 2, quorum: 1)
-                #expect(try await Self.names(old) == "ANY 1 (pg1,pg2)")
+                // A new voter is written to /sync before it is added to synchronous_standby_names.
+                try await eventually("both voters in synchronous_standby_names") {
+                    try await Self.names(old) == "ANY 1 (pg1,pg2)" ? true : nil
+                }
                 for standby in try await cluster.replicas() {
                     try await eventually("/quorum of \(standby.name)") {
                         try await standby.status(of: "/quorum") == 200 ? true : nil

@@ -91,8 +91,8 @@ extension IntegrationTests {
                 if Lab.isOverridden { return }
                 let lost = try JSON.parse(try await old.control("lost -f json").output).array ?? []
                 let tail = try #require(lost.compactMap { DivergedWAL(json: $0) }.last { $0.member.text == old.name })
-                #expect(tail.loss?.transactionCount == 1)
-                #expect(tail.loss?.tables.map(\.table) == ["public.rows"])
+                #expect(tail.lossSummary?.transactionCount == 1)
+                #expect(tail.lossSummary?.tables.map(\.table) == ["public.rows"])
                 #expect(tail.problems == [])
             }
         }

@@ -154,7 +154,7 @@ enum MicroTime {
             return String(text.prefix(26)) + "Z"
         }
         guard case .absolute(let time)? = WallTime.parse(text) else { return nil }
-        let parts = time.parts()
-        return "\(time.iso8601().prefix(19)).\(parts.microsecond.padded(6))Z"
+        let parts = time.calendarParts()
+        return "\(time.iso8601().prefix(19)).\(parts.microsecond.zeroPadded(6))Z"
     }
 }

@@ -37,7 +37,7 @@ final class NotingBackend: APIBackend {
         var hasConnection = true
         var heard: MemberName?
         var lost: [LostChanges] = []
-        var heartbeat = HeartbeatResponse.promised(.seconds(2))
+        var heartbeat = HeartbeatResponse.promisedNoTakeover(.seconds(2))
         var failsafe = FailsafeConsent.accepted(LSN(77), for: .seconds(30))
         /// What the loop makes of a failover request.
         var onWake: (@Sendable (inout Cluster) -> Void)?
@@ -63,7 +63,7 @@ final class NotingBackend: APIBackend {
         note("citus \(notice.kind.rawValue) of \(notice.leader) in group \(notice.group)")
     }
 
-    func readServer() async -> ServerReading {
+    func readPostgresStatus() async -> ServerStatusQueryResult {
         let asked = SystemTime().now
         change { $0.questions += 1 }
         while notes.withLock({ $0.isServerHung }) {
@@ -71,7 +71,7 @@ final class NotingBackend: APIBackend {
         }
         let snapshot = status.current
         let notes = notes.withLock { $0 }
-        return ServerReading(
+        return ServerStatusQueryResult(
             status: notes.hasConnection ? notes.server ?? snapshot.server : nil, walSenders: snapshot.walSenders,
             requestedAt: asked)
     }
@@ -103,9 +103,9 @@ final class NotingBackend: APIBackend {
         if let onWake = notes.withLock({ $0.onWake }) { changeCluster { onWake(&$0) } }
     }
 
-    func reload() { note("reload") }
+    func reloadConfiguration() { note("reload") }
     func divergedWALRecords() async -> [DivergedWAL] { notes.withLock { $0.lost.map(\.divergedWAL) } }
-    func lostChanges() async -> [LostChanges] { notes.withLock { $0.lost } }
+    func lostTransactions() async -> [LostChanges] { notes.withLock { $0.lost } }
 
     func fetchJSON(_ path: String, from member: Member) async -> JSON? { nil }
     func probeWrite(_ kind: WriteProbeKind) async -> WriteReport? {
@@ -130,13 +130,13 @@ final class NotingBackend: APIBackend {
     }
 
     func scheduleRestart(_ request: RestartRequest, at: ScheduledTime) async -> Bool {
-        note("restart at \(at.iso) \(Self.words(request))")
+        note("restart at \(at.iso8601Text) \(Self.words(request))")
         return notes.withLock { $0.scheduled }
     }
 
     private static func words(_ request: RestartRequest) -> String {
         "role=\(request.role?.rawValue ?? "-") older=\(request.onlyIfVersionBelow.map { String($0) } ?? "-") "
-            + "pending=\(request.onlyIfPending.map { "\($0)" } ?? "-") timeout=\(request.timeout.map { "\($0.wholeSeconds)" } ?? "-")"
+            + "pending=\(request.onlyIfRestartPending.map { "\($0)" } ?? "-") timeout=\(request.startTimeout.map { "\($0.wholeSeconds)" } ?? "-")"
     }
 
     func deleteScheduledRestart() async -> Bool { notes.withLock { $0.scheduled } }
@@ -146,7 +146,7 @@ final class NotingBackend: APIBackend {
         return notes.withLock { $0.reinitializeRefusal }
     }
 
-    func simulateFailure() async -> String? {
+    func startFailoverDrill() async -> String? {
         note("play dead")
         return nil
     }
@@ -176,7 +176,7 @@ final class APIRig: Sendable {
         let now = SystemTime().now
         snapshot.serverObservedAt = now
         snapshot.nextCycleDueAt = now + .seconds(600)
-        if snapshot.leaderUntil != nil { snapshot.leaderUntil = now + .seconds(600) }
+        if snapshot.leadershipExpiresAt != nil { snapshot.leadershipExpiresAt = now + .seconds(600) }
         status = StatusHolder(snapshot)
         backend = NotingBackend(status)
         let endpoint = Endpoint(host: "127.0.0.1", port: 0)

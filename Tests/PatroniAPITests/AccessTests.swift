@@ -19,8 +19,8 @@ import Testing
     @Test func `what changes something asks who it is, and reading is free`() {
         let free = Route.table.filter { $0.method != "GET" && $0.access == .anybody }
         let asking = Route.table.filter { $0.method == "GET" && $0.access != .anybody }
-        #expect(free.map(\.name) == ["mpp"])
-        #expect(asking.map(\.name) == ["setting", "lost"])
+        #expect(free.map(\.firstPathSegment) == ["mpp"])
+        #expect(asking.map(\.firstPathSegment) == ["setting", "lost"])
     }
 
     @Test func `each route wants the password that its entry says`() async throws {
@@ -30,9 +30,9 @@ import Testing
         try await withAPI(.primary(), settings) { rig in
             for route in Route.table {
                 let method = try #require(HTTPRequest.Method(rawValue: route.method))
-                let answer = try await rig.send(method, "/\(route.name)", method == .get ? nil : "{}")
-                #expect((answer.status == 401) == (route.access != .anybody), "\(method) \(route.name)")
-                #expect(answer.status != 501, "\(method) \(route.name)")
+                let answer = try await rig.send(method, "/\(route.firstPathSegment)", method == .get ? nil : "{}")
+                #expect((answer.status == 401) == (route.access != .anybody), "\(method) \(route.firstPathSegment)")
+                #expect(answer.status != 501, "\(method) \(route.firstPathSegment)")
                 if answer.status == 401 {
                     #expect(answer.text == "no auth header received")
                     #expect(answer.header("www-authenticate") == "Basic realm=\"Patroni\"")
@@ -45,8 +45,8 @@ import Testing
     @Test func `rows' values are for those who show who they are`() async throws {
         var tail = DivergedWAL(
             member: "p0", discardedAt: WallTime(secondsSince1970: 0), commonTimeline: Timeline(1), forkLSN: LSN(99))
-        tail.loss = LossSummary()
-        let lost = LostChanges(tail, [LostTransaction(transactionID: 7, committedAt: tail.discardedAt)], problem: nil)
+        tail.lossSummary = LossSummary()
+        let lost = LostChanges(tail, [LostTransaction(transactionID: 7, committedAt: tail.discardedAt)], incompletenessReason: nil)
         try await withAPI { rig in
             rig.backend.change { $0.lost = [lost] }
             let open = try await rig.send(.get, "/lost")
@@ -65,10 +65,10 @@ import Testing
     @Test func `HEAD and OPTIONS answer as GET where the status says it all`() async throws {
         try await withAPI { rig in
             for route in Route.table where route.isHealthCheck {
-                let status = try await rig.send(.get, "/\(route.name)").status
+                let status = try await rig.send(.get, "/\(route.firstPathSegment)").status
                 for method in [HTTPRequest.Method.head, .options] {
-                    let answer = try await rig.send(method, "/\(route.name)")
-                    #expect(answer.status == status && answer.body.isEmpty, "\(method) \(route.name)")
+                    let answer = try await rig.send(method, "/\(route.firstPathSegment)")
+                    #expect(answer.status == status && answer.body.isEmpty, "\(method) \(route.firstPathSegment)")
                 }
             }
         }
@@ -135,7 +135,7 @@ import Testing
         settings.tls?.verifyClient = verify
         let access = AccessControl(settings, time: SystemTime())
         let request = ServerRequest(method: "POST", target: "/reload", isTLS: true, hasClientCertificate: shown)
-        let refusal = await access.refusal(request, members: [])
+        let refusal = await access.accessDeniedResponse(request, members: [])
         #expect(refusal?.status == (allowed ? nil : 403))
         #expect(
             refusal.map { String(decoding: $0.body, as: UTF8.self) } ?? "client certificate required"
@@ -164,7 +164,7 @@ import Testing
     /// CFG-082: `ctl.authentication` of a reload.
     @Test func `a new password is used at once`() async throws {
         try await withAPI(.primary(), { $0.credentials = Credentials(username: "u", password: "new") }) { rig in
-            var control = ControlSettings()
+            var control = APIClientSettings()
             control.credentials = Credentials(username: "u", password: "old")
             let client = try MemberClient(control)
             func status() async throws -> Int {
@@ -182,7 +182,7 @@ import Testing
     }
 
     @Test func `members are asked at once and answer in their order, silence is told`() async throws {
-        let client = try MemberClient(ControlSettings())
+        let client = try MemberClient(APIClientSettings())
         try await withAPI(.replica()) { replica in
             try await withAPI(.primary()) { primary in
                 try await withAPI(.replica { $0.server = .stopped }) { stopped in
@@ -203,7 +203,7 @@ import Testing
 
     @Test func `requests carry the password and reach the endpoint`() async throws {
         let credentials = Credentials(username: "u", password: "p")
-        var control = ControlSettings()
+        var control = APIClientSettings()
         control.credentials = credentials
         let client = try MemberClient(control)
         try await withAPI(.primary(), { $0.credentials = credentials }) { rig in
@@ -217,7 +217,7 @@ import Testing
     }
 
     @Test func `a name is taken when anybody answers at its address`() async throws {
-        let client = try MemberClient(ControlSettings())
+        let client = try MemberClient(APIClientSettings())
         try await withAPI { rig in
             let deadline = SystemTime().now + .seconds(100)
             let taken = await client.isAlive(member("p0", rig.port), by: deadline)

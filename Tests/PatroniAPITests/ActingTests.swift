@@ -316,7 +316,7 @@ import Testing
             #expect(rig.backend.calls == ["heartbeat of p0"])
             rig.backend.change { $0.heartbeat = .sealed }
             #expect(try await rig.ask(.post, "/heartbeat", #"{"name": "p0"}"#) == Answer(status: 409, body: "Sealed"))
-            rig.backend.change { $0.heartbeat = .refused }
+            rig.backend.change { $0.heartbeat = .refusedBecauseOfOtherLeader }
             #expect(try await rig.ask(.post, "/heartbeat", #"{"name": "p0"}"#).status == 409)
             for nobody in ["{}", #"{"name": 5}"#, "[]", "x"] {
                 #expect(try await rig.ask(.post, "/heartbeat", nobody).status == 400)
@@ -332,18 +332,18 @@ import Testing
     @Test func `members understand each other's heartbeats`() async throws {
         try await withAPI(.replica()) { rig in
             let time = SystemTime()
-            let client = try MemberClient(ControlSettings(), time: time)
+            let client = try MemberClient(APIClientSettings(), time: time)
             var member = Member(name: "p1")
             member.apiURL = "http://127.0.0.1:\(rig.port)/patroni"
             let deadline = time.now + .seconds(30)
             #expect(
                 await client.sendHeartbeat(of: "p0", on: KeyVersion(7), to: member, by: deadline)
-                    == .promised(.seconds(2)))
+                    == .promisedNoTakeover(.seconds(2)))
             #expect(rig.backend.calls.last == "heartbeat of p0 on 7")
             rig.backend.change { $0.heartbeat = .sealed }
             #expect(await client.sendHeartbeat(of: "p0", on: KeyVersion(7), to: member, by: deadline) == .sealed)
-            rig.backend.change { $0.heartbeat = .refused }
-            #expect(await client.sendHeartbeat(of: "p0", on: KeyVersion(7), to: member, by: deadline) == .refused)
+            rig.backend.change { $0.heartbeat = .refusedBecauseOfOtherLeader }
+            #expect(await client.sendHeartbeat(of: "p0", on: KeyVersion(7), to: member, by: deadline) == .refusedBecauseOfOtherLeader)
             #expect(await client.membersReaching("p0", among: [member], by: deadline) == [])
             rig.backend.change { $0.heard = "p0" }
             #expect(await client.membersReaching("p0", among: [member], by: deadline) == ["p1"])

@@ -42,7 +42,7 @@ enum Who: String, CaseIterable {
             .replica {
                 $0.settings.standbyCluster = StandbyClusterSource(["host": "elsewhere"])
                 $0.role = .standbyLeader
-                $0.leaderUntil = noon + .seconds(10)
+                $0.leadershipExpiresAt = noon + .seconds(10)
             }
         case .standbyClusterReplica:
             .replica { $0.settings.standbyCluster = StandbyClusterSource(["host": "elsewhere"]) }
@@ -100,18 +100,18 @@ enum Who: String, CaseIterable {
 
     @Test func `the lease decides who is primary, not the role that SQL shows`() {
         // API-198: still promoting, but the lock is held.
-        #expect(status(.replica { $0.leaderUntil = noon + .seconds(1) }, "/primary") == 200)
+        #expect(status(.replica { $0.leadershipExpiresAt = noon + .seconds(1) }, "/primary") == 200)
         // API-052, API-197: a hung loop loses it by itself.
         #expect(status(.primary(), "/primary", at: noon + .seconds(19)) == 200)
         #expect(status(.primary(), "/primary", at: noon + .seconds(20)) == 503)
-        #expect(status(.primary { $0.leaderUntil = nil }, "/leader") == 503)
+        #expect(status(.primary { $0.leadershipExpiresAt = nil }, "/leader") == 503)
     }
 
     @Test func `a new leader receives no clients until it has replayed the WAL from before its restart`() {
         var progress = StandbyProgress(received: nil, replayed: LSN(100))
         progress.endOfLocalWAL = LSN(200)
         let replaying = StatusSnapshot.replica {
-            $0.leaderUntil = noon + .seconds(1)
+            $0.leadershipExpiresAt = noon + .seconds(1)
             $0.server = .running(RunningServer(recovery: .standby(progress), timeline: Timeline(1), version: 150018))
         }
         #expect(status(replaying, "/primary") == 503)
@@ -150,7 +150,7 @@ enum Who: String, CaseIterable {
             $0.cluster = batman(position: 1000)
             $0.standby {
                 $0.replayed = LSN(1000)
-                $0.latestUpstreamEnd = LSN(5000)
+                $0.latestUpstreamLSN = LSN(5000)
             }
         }
         #expect(status(snapshot, "/replica?lag=3999") == 503)
@@ -199,7 +199,7 @@ enum Who: String, CaseIterable {
         let primary = StatusSnapshot.primary {
             $0.cluster = nil
             $0.settings.isPaused = true
-            $0.leaderUntil = nil
+            $0.leadershipExpiresAt = nil
         }
         #expect(status(primary, "/primary") == 200)
         #expect(status(primary, "/leader") == 200)
@@ -207,7 +207,7 @@ enum Who: String, CaseIterable {
         let replica = StatusSnapshot.replica {
             $0.cluster = nil
             $0.settings.isPaused = true
-            $0.leaderUntil = noon + .seconds(10)
+            $0.leadershipExpiresAt = noon + .seconds(10)
         }
         #expect(status(replica, "/primary") == 503)
     }
@@ -235,7 +235,7 @@ enum Who: String, CaseIterable {
     @Test func `the leader and a streaming replica are ready`() {
         #expect(ready(.primary()))
         #expect(ready(.replica()))
-        #expect(!ready(.primary { $0.leaderUntil = nil }))
+        #expect(!ready(.primary { $0.leadershipExpiresAt = nil }))
         #expect(!ready(.replica { $0.state = .starting }))
         #expect(!ready(.replica { $0.standby { $0.replicationState = "in archive recovery" } }))
         #expect(!ready(.replica(), after: 100))
@@ -251,7 +251,7 @@ enum Who: String, CaseIterable {
             #expect(HealthCheck(failed, now: noon).notReadyReason()?.contains(state.rawValue) == true)
         }
         // It holds the key, but says nothing: the lease is good for longer than the last answer.
-        let hung = StatusSnapshot.primary { $0.leaderUntil = $0.serverObservedAt + .seconds(1000) }
+        let hung = StatusSnapshot.primary { $0.leadershipExpiresAt = $0.serverObservedAt + .seconds(1000) }
         #expect(ready(hung))
         #expect(!ready(hung, after: 100))
     }
@@ -259,7 +259,7 @@ enum Who: String, CaseIterable {
     @Test func `in maintenance mode without the store a running primary stays ready`() {
         let paused = StatusSnapshot.primary {
             $0.cluster = nil
-            $0.leaderUntil = nil
+            $0.leadershipExpiresAt = nil
             $0.settings.isPaused = true
         }
         #expect(ready(paused))
@@ -269,12 +269,12 @@ enum Who: String, CaseIterable {
         #expect(!ready(.replica { $0.cluster = nil }))
         let inFailsafe = StatusSnapshot.replica {
             $0.cluster = nil
-            $0.failsafeUntil = $0.serverObservedAt + .seconds(100)
+            $0.failsafeActiveUntil = $0.serverObservedAt + .seconds(100)
         }
         #expect(ready(inFailsafe))
         let withNews = StatusSnapshot.replica {
             $0.cluster = nil
-            $0.standby { $0.latestUpstreamEnd = LSN(50_615_896) }
+            $0.standby { $0.latestUpstreamLSN = LSN(50_615_896) }
         }
         #expect(ready(withNews))
     }

@@ -17,7 +17,7 @@ import Testing
 
 @Suite("Status page") struct StatusPageTests {
     private func page(_ snapshot: StatusSnapshot, at now: Moment = noon) -> String {
-        StatusPage.json(snapshot, now: now).text(.spaced)
+        StatusPage.json(snapshot, now: now).text(.spaceAfterSeparators)
     }
 
     @Test func `the primary's page is Patroni's`() { #expect(page(.primary()) == Golden.primaryStatus) }
@@ -44,14 +44,14 @@ import Testing
             $0.dcsLastSeen = 1_795_237_041
             $0.scheduledRestart = ScheduledRestart(
                 at: ScheduledTime(wallTime("2031-01-01T12:00:00.5+02:00"), utcOffsetSeconds: 7200),
-                request: RestartRequest(onlyIfPending: true, timeout: .seconds(60)), postmasterStartTime: nil)
+                request: RestartRequest(onlyIfRestartPending: true, startTimeout: .seconds(60)), postmasterStartTime: nil)
         }
         #expect(page(snapshot) == Golden.scheduledRestartStatus)
     }
 
     @Test func `conditions of a scheduled restart are repeated as they were given (API-086)`() {
         let request = RestartRequest(
-            role: .replica, onlyIfVersionBelow: 160_000, onlyIfPending: false, timeout: .seconds(60))
+            role: .replica, onlyIfVersionBelow: 160_000, onlyIfRestartPending: false, startTimeout: .seconds(60))
         let restart = ScheduledRestart(
             at: ScheduledTime(wallTime("2033-05-18T03:33:20Z")), request: request, postmasterStartTime: nil)
         let text = #"{"schedule":"2033-05-18T03:33:20+00:00","role":"replica","postgres_version":"16.0","timeout":60,"#
@@ -77,7 +77,7 @@ import Testing
             $0.server = .stopped
             $0.role = .demoted
             $0.cluster = nil
-            $0.failsafeUntil = $0.serverObservedAt + .seconds(100)
+            $0.failsafeActiveUntil = $0.serverObservedAt + .seconds(100)
             $0.tags = Tags()
             $0.systemIdentifier = nil
             $0.hasWatchdogFailed = true
@@ -138,7 +138,7 @@ import Testing
 
     private func page(_ keys: [String: StoredKey], _ configuration: JSONObject = [:]) -> String {
         ClusterOverview(cluster: Cluster(keys: keys), settings: ClusterSettings(dynamic: configuration))
-            .json(scope: "batman").text(.spaced)
+            .json(scope: "batman").text(.spaceAfterSeparators)
     }
 
     private func key(_ value: String) -> StoredKey { StoredKey(value: value, version: KeyVersion(1)) }
@@ -214,8 +214,8 @@ import Testing
         ]
         let rows = ClusterOverview(cluster: Cluster(keys: keys), settings: ClusterSettings()).rows
         #expect(rows[0].state == "")
-        #expect(rows[0].progress?.current == .unknown)
-        #expect(rows[1].progress?.current == .known(LSN(9), lag: .zero))
+        #expect(rows[0].progress?.furthest == .unknown)
+        #expect(rows[1].progress?.furthest == .known(LSN(9), lag: .zero))
         #expect(page(keys).contains(#"{"name": "a", "role": "replica", "state": "", "api_url": null, "#))
     }
 }
@@ -254,7 +254,7 @@ import Testing
             $0.settings.synchronousMode = .quorum
             var cluster = threeMembers()
             cluster.sync = SyncState(leader: "p0", quorum: 0, standbys: ["p1"])
-            for index in cluster.members.indices { cluster.members[index].sealing = SealingStatus() }
+            for index in cluster.members.indices { cluster.members[index].sealedFailoverStatus = SealedFailoverStatus() }
             $0.cluster = cluster
             $0.sealedFailoverCounts.takeovers = 3
             $0.sealedFailoverCounts.suspensions = 2
@@ -266,7 +266,7 @@ import Testing
         #expect(value("patroni_sealed_failover_possible") == "1")
         #expect(value("patroni_sealed_takeovers_total") == "3")
         #expect(value("patroni_writes_held_total") == "2")
-        snapshot.cluster?.members[0].sealing = nil
+        snapshot.cluster?.members[0].sealedFailoverStatus = nil
         #expect(value("patroni_sealed_failover_possible") == "0")
         snapshot.settings.synchronousMode = .off
         #expect(value("patroni_sealed_failover_possible") == nil)
@@ -274,8 +274,8 @@ import Testing
 
     @Test func `whether writes get through stands behind Patroni's metrics, unless it is not known`() {
         let cases: [(outcome: WriteReport.Outcome, value: String?)] = [
-            (.written, "0"), (.unconfirmed, "1"), (.readOnly("default_transaction_read_only"), "1"),
-            (.refused("all connections are taken"), "1"), (.timedOut(""), "1"), (.loginRefused("no password"), nil),
+            (.written, "0"), (.unconfirmedByStandbys, "1"), (.readOnly("default_transaction_read_only"), "1"),
+            (.connectionRefused("all connections are taken"), "1"), (.timedOut(""), "1"), (.loginRefused("no password"), nil),
         ]
         let patronis = Metrics.text(.primary(), now: noon)
         for (outcome, value) in cases {

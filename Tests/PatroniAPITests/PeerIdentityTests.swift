@@ -17,22 +17,22 @@ import Testing
     private func responses(from snapshot: StatusSnapshot) async throws -> (accepted: [Bool], calls: [String]) {
         var snapshot = snapshot
         snapshot.settings.isFailsafeModeEnabled = true
-        let client = try MemberClient(ControlSettings()) { StatusSnapshot.primary().identity }
+        let client = try MemberClient(APIClientSettings()) { StatusSnapshot.primary().identity }
         var result: (accepted: [Bool], calls: [String]) = ([], [])
         try await withAPI(snapshot) { rig in
             let (url, deadline) = ("http://127.0.0.1:\(rig.port)/patroni", SystemTime().now + .seconds(100))
             var member = Member(name: "p1")
             member.apiURL = url
-            member.instance = AgentInstance(id: "1", origin: "host", orderingTime: WallTime(microseconds: 0))
+            member.instance = AgentInstance(id: "1", hostBootAndDataDirectoryID: "host", seniorityTimestamp: WallTime(microseconds: 0))
             rig.backend.change { $0.heard = "p0" }
             let failsafe = await client.requestFailsafeConsent(Self.notice, to: ["p1": url], by: deadline)
             result.accepted = [
                 await client.status(of: [member], by: deadline).allSatisfy(\.isReachable),
                 await client.sendHeartbeat(of: "p0", on: nil, to: member, by: deadline)
-                    == .promised(Heartbeat.promiseDuration),
+                    == .promisedNoTakeover(Heartbeat.noTakeoverPromiseDuration),
                 await client.membersReaching("p0", among: [member], by: deadline) == ["p1"],
                 await client.isAlive(member, by: deadline),
-                FailsafeResponses(failsafe).areUnanimous,
+                FailsafeResponses(failsafe).haveAllAccepted,
             ]
             await client.announceStepDown(of: "p0", to: [member], by: deadline)
             result.calls = rig.backend.calls

@@ -32,7 +32,7 @@ import Testing
         }
         try await withAPI { rig in
             rig.backend.change {
-                $0.writes = WriteReport(.written, at: WallTime(secondsSince1970: 1), commitLevel: "on")
+                $0.writes = WriteReport(.written, at: WallTime(secondsSince1970: 1), synchronousCommit: "on")
             }
             let pages = try await [rig.send(.get, "/writes"), rig.send(.get, "/writes")]
             #expect(pages.map(\.status) == [200, 200])
@@ -40,7 +40,7 @@ import Testing
             #expect(rig.backend.calls == ["write"])
         }
         try await withAPI { rig in
-            rig.backend.change { $0.writes = WriteReport(.unconfirmed, at: WallTime(secondsSince1970: 1)) }
+            rig.backend.change { $0.writes = WriteReport(.unconfirmedByStandbys, at: WallTime(secondsSince1970: 1)) }
             let status = try await rig.send(.get, "/writes").status
             #expect(status == 503)
         }
@@ -48,7 +48,7 @@ import Testing
 
     @Test func `a primary's metrics say whether writes get through, and nothing is written for that`() async throws {
         try await withAPI { rig in
-            rig.backend.change { $0.writes = WriteReport(.unconfirmed, at: WallTime(secondsSince1970: 1)) }
+            rig.backend.change { $0.writes = WriteReport(.unconfirmedByStandbys, at: WallTime(secondsSince1970: 1)) }
             let pages = try await [rig.send(.get, "/metrics"), rig.send(.get, "/metrics")]
             for page in pages {
                 #expect(page.text.hasSuffix("\npatroni_writes_blocked{scope=\"batman\",name=\"p0\"} 1\n"))

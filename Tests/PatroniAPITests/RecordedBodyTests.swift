@@ -14,7 +14,7 @@ import Testing
 @Suite("Recorded REST bodies") struct RecordedBodyTests {
     /// The dashboard is a static file, and every health check returns the body of `/patroni`.
     private static let paths =
-        Route.table.filter { $0.method == "GET" && $0.name != "dashboard" }.map { "/" + $0.name }
+        Route.table.filter { $0.method == "GET" && $0.firstPathSegment != "dashboard" }.map { "/" + $0.firstPathSegment }
         + ["/setting?name=ttl", "/primary", "/replica"]
 
     @Test(arguments: ["primary", "replica"])
@@ -29,12 +29,12 @@ import Testing
                     notes.heard = "p0"
                     return
                 }
-                for event in [FlightEntry.Event.requested(.promote), .ended(.promote, .failed("why"), took: .zero)] {
+                for event in [FlightEntry.Event.jobRequested(.promote), .jobEnded(.promote, .failed("why"), took: .zero)] {
                     notes.flight.record(FlightEntry(at: tail.discardedAt, member: "p0", event: event))
                 }
                 notes.writes = WriteReport(
-                    .readOnly("default_transaction_read_only"), at: tail.discardedAt, commitLevel: "on")
-                notes.lost = [LostChanges(tail, [], problem: nil)]
+                    .readOnly("default_transaction_read_only"), at: tail.discardedAt, synchronousCommit: "on")
+                notes.lost = [LostChanges(tail, [], incompletenessReason: nil)]
             }
             var text = ""
             for path in Self.paths {

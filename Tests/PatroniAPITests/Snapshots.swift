@@ -18,7 +18,7 @@ private let batmanTags = Tags(["foo": "Bar", "n": 5, "failover_priority": 2])
 func batman(leader: MemberName? = "p0", position: Int64 = 50_615_896, sync: SyncState = .none) -> Cluster {
     var cluster = Cluster()
     cluster.leader = leader.map { Leader(name: $0) }
-    cluster.status = ClusterStatus(position: LSN(number: position))
+    cluster.status = ClusterStatus(leaderLSN: LSN(number: position))
     cluster.sync = sync
     return cluster
 }
@@ -31,9 +31,9 @@ extension StatusSnapshot {
             server: .running(
                 RunningServer(
                     recovery: .primary(position: LSN(50_615_896)), timeline: Timeline(1), version: 150018,
-                    postmasterStart: wallTime("2026-11-21 04:55:23.273307+00:00"))),
+                    postmasterStartTime: wallTime("2026-11-21 04:55:23.273307+00:00"))),
             serverObservedAt: noon, systemIdentifier: SystemIdentifier("7710483870606236206"), cluster: batman(),
-            dcsLastSeen: 1_795_237_023, tags: batmanTags, leaderUntil: noon + .seconds(20),
+            dcsLastSeen: 1_795_237_023, tags: batmanTags, leadershipExpiresAt: noon + .seconds(20),
             nextCycleDueAt: noon + .seconds(5)
         )
         snapshot.walSenders = [
@@ -65,6 +65,6 @@ extension StatusSnapshot {
         server = .running(
             RunningServer(
                 recovery: .standby(progress), timeline: Timeline(1), version: 150018,
-                postmasterStart: wallTime("2026-11-21 04:55:49.152730+00:00")))
+                postmasterStartTime: wallTime("2026-11-21 04:55:49.152730+00:00")))
     }
 }

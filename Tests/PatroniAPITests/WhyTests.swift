@@ -23,14 +23,14 @@ import Testing
         let now = Observation(
             now: Moment(nanoseconds: Int64(second) * 1_000_000_000),
             wallTime: WallTime(secondsSince1970: 1_795_262_400 + Int64(second)), me: "p1", dcs: .cluster(cluster),
-            directory: .initialized(ControlData(systemIdentifier: identifier, state: .inArchiveRecovery)),
+            dataDirectory: .initialized(ControlData(systemIdentifier: identifier, state: .inArchiveRecovery)),
             server: .running(standby))
         var turn = DecisionCycle(now, RuleState())
         var record = CycleRecord(observation: now, ruleState: RuleState(), steps: [])
-        let first = turn.next()
-        record.steps.append(.init(verdict: first, result: .upstream(.upToDate), began: now.now))
-        turn.record(.upstream(.upToDate))
-        record.steps.append(.init(verdict: turn.next(), began: now.now))
+        let first = turn.nextVerdict()
+        record.steps.append(.init(verdict: first, result: .upstreamSettingsChecked(.upToDate), began: now.now))
+        turn.record(.upstreamSettingsChecked(.upToDate))
+        record.steps.append(.init(verdict: turn.nextVerdict(), began: now.now))
         return record
     }
 
@@ -61,7 +61,7 @@ import Testing
     @Test func `what keeps the next failover from being one of seconds is told`() async throws {
         var cluster = threeMembers()
         cluster.sync = SyncState(leader: "p0", quorum: 1, standbys: ["p1", "p2"], version: KeyVersion(5))
-        for index in cluster.members.indices { cluster.members[index].sealing = SealingStatus() }
+        for index in cluster.members.indices { cluster.members[index].sealedFailoverStatus = SealedFailoverStatus() }
         let all = cluster
         func told(_ change: @escaping (inout StatusSnapshot) -> Void) async throws -> JSON? {
             var found: JSON?
@@ -76,7 +76,7 @@ import Testing
             return found
         }
         #expect(try await told { _ in } == ["possible": true, "obstacle": .null])
-        let patroni = try await told { $0.cluster?.members[2].sealing = nil }
+        let patroni = try await told { $0.cluster?.members[2].sealedFailoverStatus = nil }
         #expect(patroni?["possible"] == false)
         #expect(patroni?["obstacle"]?.string?.hasPrefix("p2 can't take part") == true)
         #expect(try await told { $0.settings.allowsSealedFailover = false }?["obstacle"] == "sealed_failover is off")
@@ -88,8 +88,8 @@ import Testing
         var log = try Self.log()
         let at = WallTime(secondsSince1970: 1_795_262_500)
         let job = Job.reinitialize(from: .leader("p2"))
-        log.record(FlightEntry(at: at, member: "p1", event: .ended(job, .failed("no room"), took: .seconds(1))))
-        log.record(FlightEntry(at: at, member: "p1", event: .ended(.promote, .succeeded, took: .seconds(1))))
+        log.record(FlightEntry(at: at, member: "p1", event: .jobEnded(job, .failed("no room"), took: .seconds(1))))
+        log.record(FlightEntry(at: at, member: "p1", event: .jobEnded(.promote, .succeeded, took: .seconds(1))))
         let noted = log
         try await withAPI(.replica()) { api in
             api.backend.change { $0.flight = noted }
@@ -116,7 +116,7 @@ import Testing
         let report = ElectionReport(
             me: "p1", formerLeader: "p0",
             candidates: [
-                .init("p0", .unreachable), .init("p1", .behind("p2", ByteCount(8))), .init("p2", nil),
+                .init("p0", .unreachable), .init("p1", .behindOtherMember("p2", ByteCount(8))), .init("p2", nil),
             ])
         _ = log.updateElection(report)
         let page = WhyPage(snapshot: .replica(), log: log, now: WallTime(secondsSince1970: 0))

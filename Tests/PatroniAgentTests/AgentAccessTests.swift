@@ -22,10 +22,10 @@ import Testing
         let loader = ConfigurationLoader(path: nil, environment: ["PATRONI_CONFIGURATION": tree.text()])
         return Preflight(
             configuration: try LayeredConfiguration(loader: loader, loaded: try loader.load(), at: .current),
-            timeout: .seconds(1))
+            dcsTimeout: .seconds(1))
     }
 
-    static let cases: [([String], AgentAccess.Verdict)] = [
+    static let cases: [([String], AgentHBACheck.Verdict)] = [
         (["host all all all md5"], .allowed), (["host postgres app,admin 127.0.0.0 255.0.0.0 md5 # agent"], .allowed),
         (["hostnossl all admin all reject", "host all all samehost md5"], .allowed),
         (["local all all peer", "host all all 10.0.0.0/24 md5", "host replication all all md5"], .denied),
@@ -35,16 +35,16 @@ import Testing
         (["host all all localhost md5"], .unknown), (["include more.conf"], .unknown),
     ]
 
-    @Test(arguments: cases) func `the first matching rule decides`(_ rules: [String], _ verdict: AgentAccess.Verdict)
+    @Test(arguments: cases) func `the first matching rule decides`(_ rules: [String], _ verdict: AgentHBACheck.Verdict)
         async throws
     {
-        #expect(await AgentAccess(try preflight(rules).postgres)?.verdict == verdict)
+        #expect(await AgentHBACheck(try preflight(rules).postgres)?.verdict == verdict)
     }
 
     @Test func `the socket and TLS settings select the rules`() async throws {
-        func verdict(_ rule: String, _ more: JSONObject, as user: String = "admin") async throws -> AgentAccess.Verdict?
+        func verdict(_ rule: String, _ more: JSONObject, as user: String = "admin") async throws -> AgentHBACheck.Verdict?
         {
-            await AgentAccess(try preflight([rule], more).postgres, systemUser: user)?.verdict
+            await AgentHBACheck(try preflight([rule], more).postgres, systemUser: user)?.verdict
         }
         #expect(try await verdict("local all all peer", ["use_unix_socket": true]) == .allowed)
         #expect(try await verdict("local all all peer", ["use_unix_socket": true], as: "postgres") == .denied)

@@ -21,7 +21,7 @@ struct AgentProbe: Sendable {
     var serverStatus: ServerStatus { get async { await agent.withComponents { $1.state.postgres.status } } }
     var job: RunningJob? { get async { await agent.withComponents { $1.state.jobs.current } } }
     var uncollectedOutcome: JobOutcome? {
-        get async { await agent.withComponents { $1.services.jobRunner.finished?.outcome } }
+        get async { await agent.withComponents { $1.services.jobRunner.uncollectedResult?.outcome } }
     }
     var scheduledRestart: ScheduledRestart? {
         get async { await agent.withComponents { $1.state.requests.scheduledRestart } }
@@ -33,7 +33,7 @@ struct AgentProbe: Sendable {
 
     func runCycle() async -> HACycle.Result { await agent.withComponents { await $1.cycle.haCycle.run(isolation: $0) } }
 
-    func perform(_ action: Action, because reason: Reason) async -> StepResult {
+    func perform(_ action: Action, because reason: Reason) async -> CycleStepResult {
         await agent.withComponents { await $1.cycle.actions.perform(action, because: reason, isolation: $0) }
     }
 
@@ -60,7 +60,7 @@ struct AgentProbe: Sendable {
     /// Changes the dynamic configuration in this agent only, without a write to the DCS.
     func configure(_ changes: JSONObject) async {
         let isAdopted = await agent.withComponents { _, loop in
-            var values = loop.state.config.keeper.dynamic
+            var values = loop.state.config.layered.dynamic
             _ = values.apply(patch: changes)
             return loop.state.config.adopt(StoredConfiguration(values: values, version: KeyVersion(0)))
         }

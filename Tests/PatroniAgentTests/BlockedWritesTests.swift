@@ -12,9 +12,9 @@ import Testing
 
 @Suite(.fewAtATime) struct BlockedWritesTests {
     private final class Heard: Notifier {
-        private let notices = Mutex<[Notice]>([])
-        var events: [Notice.Event] { notices.withLock { $0.map(\.event) } }
-        func send(_ notice: Notice) { notices.withLock { $0.append(notice) } }
+        private let notices = Mutex<[OperatorNotification]>([])
+        var events: [OperatorNotification.Event] { notices.withLock { $0.map(\.event) } }
+        func send(_ notice: OperatorNotification) { notices.withLock { $0.append(notice) } }
         func apply(_ settings: NotificationSettings) {}
     }
 
@@ -24,7 +24,7 @@ import Testing
         await alpha.server.place(.primary, control: .inProduction)
         try await rig.running(alpha) {
             try await rig.eventually("alpha leads") { try await rig.leader == "alpha" }
-            await alpha.server.trouble { $0.writes = .unconfirmed }
+            await alpha.server.trouble { $0.writes = .unconfirmedByStandbys }
             try await rig.eventually("it is told") { heard.events == [.writesBlocked] }
             await alpha.server.trouble { $0.writes = .written }
             try await rig.eventually("the end is told") { heard.events == [.writesBlocked, .writesWorkAgain] }

@@ -28,10 +28,10 @@ private final class HeardNodes: CitusNodeTable {
     var heard: [String] { calls.withLock { $0 } }
     private func hear(_ call: String) { calls.withLock { if $0.last != call { $0.append(call) } } }
 
-    func reconcile(_ wanted: [CitusTopology], seen: Moment) async {
+    func reconcile(_ wanted: [CitusTopology], observedAt seen: Moment) async {
         hear(wanted.map { "\($0.group): \($0.primary) + \($0.secondaries)" }.joined(separator: "; "))
     }
-    func handle(_ notice: CitusWorkerNotification, _ wanted: CitusTopology) async {
+    func handle(_ notice: CitusWorkerNotification, topology wanted: CitusTopology) async {
         hear("\(notice.kind.rawValue) \(wanted.primary)")
     }
     func reset() async { hear("forget") }
@@ -56,7 +56,7 @@ private final class HeardNodes: CitusNodeTable {
 
     @Test func `a worker that hands over says so before, during and after`() async throws {
         let rig = try await Rig()
-        let citus = CitusDependencies(group: 1, groups: Groups { [0: Self.worker("w0")] }, nodes: nil)
+        let citus = CitusDependencies(group: 1, groupReader: Groups { [0: Self.worker("w0")] }, nodeTable: nil)
         let (alpha, beta) = (
             try await rig.member("alpha", citus: citus), try await rig.member("beta", citus: citus)
         )
@@ -77,7 +77,7 @@ private final class HeardNodes: CitusNodeTable {
     @Test func `a worker's restart keeps clients waiting, too`() async throws {
         let rig = try await Rig()
         let alpha = try await rig.member(
-            "alpha", citus: CitusDependencies(group: 1, groups: Groups { [0: Self.worker("w0")] }, nodes: nil))
+            "alpha", citus: CitusDependencies(group: 1, groupReader: Groups { [0: Self.worker("w0")] }, nodeTable: nil))
         try await rig.running(alpha) {
             try await rig.eventually("the coordinator knows alpha") { rig.world.told.count == 1 }
             #expect(await alpha.agent.restart(RestartRequest()) == .restarted)
@@ -93,10 +93,10 @@ private final class HeardNodes: CitusNodeTable {
         let rig = try await Rig()
         let nodes = HeardNodes()
         let groups = Groups { [0: try await rig.cluster(), 1: Self.worker("w0")] }
-        let alpha = try await rig.member("alpha", citus: CitusDependencies(group: 0, groups: groups, nodes: nodes))
+        let alpha = try await rig.member("alpha", citus: CitusDependencies(group: 0, groupReader: groups, nodeTable: nodes))
         func notice(_ leader: MemberName) -> CitusWorkerNotification {
             CitusWorkerNotification(
-                .beforeDemote, group: 1, leader: leader, timeout: .seconds(30), cooldown: .seconds(10))
+                .beforeDemote, group: 1, leader: leader, clientPauseTimeout: .seconds(30), runningStatementGracePeriod: .seconds(10))
         }
         await alpha.agent.handleCitusNotice(notice("w0"))
         #expect(nodes.heard.isEmpty)
@@ -104,7 +104,7 @@ private final class HeardNodes: CitusNodeTable {
             try await rig.eventually("the nodes are compared") {
                 nodes.heard == ["0: 127.0.0.1:1 + []; 1: h:10 + [h:11]"]
             }
-            #expect(alpha.status.current.otherGroupMembers.count == 4)
+            #expect(alpha.status.current.otherCitusGroupMembers.count == 4)
             await alpha.agent.handleCitusNotice(notice("w1"))
             await alpha.agent.handleCitusNotice(notice("w0"))
             try await rig.eventually("it is taken") { nodes.heard.contains("before_demote h:10") }

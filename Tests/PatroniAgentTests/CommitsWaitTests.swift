@@ -19,7 +19,7 @@ import Testing
     private func set(_ names: String?, on database: LocalDatabase) async -> Bool {
         let end = soon()
         while time.now < end {
-            if (try? await database.server.synchronous.setSynchronousNames(.managed(names), by: soon())) != nil {
+            if (try? await database.server.synchronous.setSynchronousNames(.managedByAgent(names), by: soon())) != nil {
                 return true
             }
         }
@@ -33,13 +33,13 @@ import Testing
             try await database.server.postmaster.start(.primary, timeout: .seconds(60))
             let client = try await SQLConnection.open(lab.settings.localConnection(.patroni), by: soon())
             #expect(await set("gone", on: database))
-            #expect(await database.synchronous.verifiedPostmaster != nil)
+            #expect(await database.synchronous.commitWaitVerifiedPID != nil)
             let commit = "SELECT pg_logical_emit_message(true, '', '')"
             await #expect(throws: SQLError.self, "nobody is there to confirm it") {
                 try await client.query(commit, by: time.now + .seconds(1))
             }
             #expect(await set(nil, on: database))
-            #expect(await database.synchronous.verifiedPostmaster == nil)
+            #expect(await database.synchronous.commitWaitVerifiedPID == nil)
             let other = try await SQLConnection.open(lab.settings.localConnection(.patroni), by: soon())
             _ = try await other.query(commit, by: soon())
             try await database.server.postmaster.stop(.fast, by: nil)
@@ -47,7 +47,7 @@ import Testing
             let standby = try await SQLConnection.open(lab.settings.localConnection(.patroni), by: soon())
             try await standby.execute("ALTER SYSTEM SET synchronous_standby_names = ''", by: soon())
             await #expect(throws: JobFailure.self, "ALTER SYSTEM overrides the agent's value") {
-                try await database.server.synchronous.setSynchronousNames(.managed("*"), by: soon())
+                try await database.server.synchronous.setSynchronousNames(.managedByAgent("*"), by: soon())
             }
             try await standby.execute("ALTER SYSTEM RESET synchronous_standby_names", by: soon())
             #expect(await set("ANY 1 (beta,gamma)", on: database))

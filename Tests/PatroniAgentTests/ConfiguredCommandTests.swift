@@ -13,7 +13,7 @@ import Testing
 @Suite struct ConfiguredCommandTests {
     private func findings(
         postgres: JSONObject = [:], bootstrap: JSONObject = [:], standby: JSONObject = [:], isBootstrapped: Bool = false
-    ) throws -> [Finding] {
+    ) throws -> [PreflightFinding] {
         var section: JSONObject = [
             "listen": "127.0.0.1:1", "data_dir": "/nowhere/data", "authentication": ["replication": ["username": "r"]],
         ]

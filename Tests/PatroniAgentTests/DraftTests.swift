@@ -12,7 +12,7 @@ import Testing
 @Suite struct DraftTests {
     private func draft(_ environment: JSONObject = [:]) -> String {
         var draft = ConfigurationDraft(host: "db1", address: "10.0.0.1")
-        draft.apply(environment)
+        draft.applyEnvironmentSettings(environment)
         return draft.text
     }
 
@@ -55,8 +55,8 @@ import Testing
     @Test func `whoever validates it finds nothing but the store that isn't named yet`() async throws {
         var draft = ConfigurationDraft(
             host: "db1", address: "10.0.0.1", binaries: BinDirectoryLocator.installedDirectory() ?? "")
-        draft.apply(["etcd3": ["url": "http://10.0.0.1:2379"]])
-        let check = ConfigurationCheck(ignoresListenPorts: true, timeout: .milliseconds(1))
+        draft.applyEnvironmentSettings(["etcd3": ["url": "http://10.0.0.1:2379"]])
+        let check = ConfigurationCheck(ignoresListenPorts: true, portProbeTimeout: .milliseconds(1))
         #expect(await check.errors(in: try tree(draft.text)) == [])
     }
 

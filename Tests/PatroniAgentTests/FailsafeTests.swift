@@ -118,10 +118,10 @@ import Testing
         let notice = FailsafeRequest(
             name: "alpha", connectionURL: "postgres://a:1/postgres", apiURL: "http://a:1/patroni")
         beta.store.line = .slow(.seconds(2))
-        async let request = beta.probe.perform(.acquireLeaderLock, because: .healthiest)
+        async let request = beta.probe.perform(.acquireLeaderLock, because: .healthiestInLeaderRace)
         await rig.time.sleep(until: rig.time.now + .milliseconds(500))
         #expect(await beta.agent.handleFailsafe(notice) == .refused(.selfIsLeader))
-        guard case .leaderLock(_, .held, _) = await request else { throw RigFailure(text: "the key was free") }
+        guard case .leaderLockOutcome(_, .held, _) = await request else { throw RigFailure(text: "the key was free") }
         #expect(await beta.agent.handleFailsafe(notice) == .refused(.selfIsLeader))
         beta.store.line = .healthy
         await beta.probe.releaseLock()
@@ -131,8 +131,8 @@ import Testing
         }
         #expect(time == .seconds(20))
         #expect(
-            await beta.probe.perform(.acquireLeaderLock, because: .healthiest)
-                == .leaderLock(.acquireLeaderLock, .lostTo("alpha"), .none))
+            await beta.probe.perform(.acquireLeaderLock, because: .healthiestInLeaderRace)
+                == .leaderLockOutcome(.acquireLeaderLock, .lostTo("alpha"), .none))
         #expect(try await rig.leader == nil, "nothing was asked of the store")
         let other = FailsafeRequest(name: "gamma", connectionURL: nil, apiURL: nil)
         #expect(await beta.agent.handleFailsafe(other) == .refused(.otherLeader("alpha")))

@@ -46,7 +46,7 @@ import Testing
         try await waitForNote(rig, alpha) { $0.until == end }
         alpha.store.line = .silent
         let next = await successor(of: alpha, in: rig)
-        #expect(try await next.connect())
+        #expect(try await next.connectAndVerifyName())
         #expect(await AgentProbe(next).lease.currentLease == .held(until: end))
         try await running(next) {
             try await rig.eventually("it serves readers") { await alpha.server.kind == .standby }
@@ -66,7 +66,7 @@ import Testing
         let alpha = try await rig.member("alpha")
         await alpha.server.place(.primary, control: .inProduction)
         alpha.store.line = .silent
-        #expect(try await alpha.agent.connect())
+        #expect(try await alpha.agent.connectAndVerifyName())
         #expect(await alpha.probe.lease.currentLease == .none)
         try await running(alpha.agent) {
             try await rig.eventually("it serves readers") { await alpha.server.kind == .standby }
@@ -80,7 +80,7 @@ import Testing
         let alpha = try await rig.member("alpha")
         await alpha.server.place(.stopped, control: .shutDownInRecovery)
         alpha.store.line = .silent
-        #expect(try await alpha.agent.connect())
+        #expect(try await alpha.agent.connectAndVerifyName())
         try await running(alpha.agent) {
             try await rig.eventually("it serves readers") { await alpha.server.kind == .standby }
             #expect(alpha.status.current.role == .replica || alpha.status.current.role == .demoted)
@@ -104,7 +104,7 @@ import Testing
             alpha.store.line = .silent
             beta.store.line = .silent
             let next = await successor(of: alpha, in: rig)
-            #expect(try await next.connect())
+            #expect(try await next.connectAndVerifyName())
             try await running(next) {
                 try await rig.eventually("alpha goes on") { await AgentProbe(next).lastReason == .continuingInFailsafe }
                 // Longer than any lease of before.
@@ -122,12 +122,12 @@ import Testing
     @Test func `the note is for this member and this run of the machine`() throws {
         let note = PersistedLease(
             member: "a", until: Moment(nanoseconds: 5), failsafePeers: ["b": "http://b:8008/patroni"])
-        let text = note.text(boot: "one")
+        let text = note.serialized(bootID: "one")
         #expect(PersistedLease(text, of: "a", boot: "one") == note)
         #expect(PersistedLease(text, of: "b", boot: "one") == nil)
         #expect(PersistedLease(text, of: "a", boot: "two") == nil)
         #expect(PersistedLease("{", of: "a", boot: "one") == nil)
         let alone = PersistedLease(member: "a", until: Moment(nanoseconds: 5), failsafePeers: nil)
-        #expect(PersistedLease(alone.text(boot: "one"), of: "a", boot: "one") == alone)
+        #expect(PersistedLease(alone.serialized(bootID: "one"), of: "a", boot: "one") == alone)
     }
 }

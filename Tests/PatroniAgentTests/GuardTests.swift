@@ -24,7 +24,7 @@ final class HeardGuard: LeaseGuard {
     func setSuspensionDeadline(_ moment: Moment?) {}
     var hasFencer: Bool { false }
     var stepDownReason: String? { nil }
-    var summary: String? { nil }
+    var statusSummary: String? { nil }
     func apply(_ watchdog: WatchdogSettings, _ settings: ClusterSettings) {}
 }
 

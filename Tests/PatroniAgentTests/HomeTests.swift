@@ -13,10 +13,10 @@ import Testing
 @testable import PatroniLoop
 
 @Suite("Finding the cluster's home") struct HomeTests {
-    private static let elsewhere: AlternateLocation = {
+    private static let elsewhere: AlternateDCSLocation = {
         var cluster = Cluster()
         cluster.initialize = .inProgress
-        return AlternateLocation(.withoutGroup, "the old place", .cluster(cluster))
+        return AlternateDCSLocation(.withoutCitusGroup, "the old place", .cluster(cluster))
     }()
 
     private final class Counter: Sendable {
@@ -33,7 +33,7 @@ import Testing
 
     /// `places`: what is found elsewhere, each time that it is asked for.
     private func seeker(
-        _ rig: Rig, _ store: any DCSClient, _ places: [[AlternateLocation]], asked: Counter
+        _ rig: Rig, _ store: any DCSClient, _ places: [[AlternateDCSLocation]], asked: Counter
     ) -> ClusterPathGuard {
         var logger = Logger(label: "test")
         logger.logLevel = .critical
@@ -49,8 +49,8 @@ import Testing
         let rig = try await Rig()
         let alpha = try await rig.member("alpha")
         let asked = Counter()
-        let silence = AlternateLocation(
-            .withoutGroup, "the old place", .unreachable(DCSError(.unreachable, "no answer")))
+        let silence = AlternateDCSLocation(
+            .withoutCitusGroup, "the old place", .unreachable(DCSError(.unreachable, "no answer")))
         let store = seeker(rig, alpha.store, [[Self.elsewhere], [silence], []], asked: asked)
         func answer() async -> String {
             do throws(DCSError) {

@@ -22,7 +22,7 @@ import Testing
         // On a crowded machine the store itself may be too slow for the first request.
         try await rig.eventually("the key is alpha's") {
             let began = rig.time.now
-            _ = await alpha.probe.perform(.acquireLeaderLock, because: .healthiest)
+            _ = await alpha.probe.perform(.acquireLeaderLock, because: .healthiestInLeaderRace)
             guard let end = await until(alpha) else { return false }
             let sent = end - .seconds(20)
             #expect(sent >= began && sent <= rig.time.now - .seconds(3))
@@ -34,10 +34,10 @@ import Testing
     @Test func `a lost answer neither prolongs nor ends it`() async throws {
         let rig = try await Rig()
         let alpha = try await rig.member("alpha")
-        _ = await alpha.probe.perform(.acquireLeaderLock, because: .healthiest)
+        _ = await alpha.probe.perform(.acquireLeaderLock, because: .healthiestInLeaderRace)
         let first = await until(alpha)
         alpha.store.line = .losesLeaderAnswers
-        guard case .leaderLock(_, .unknown, let lease) = await alpha.probe.perform(.renewLeaderLock, because: .leading)
+        guard case .leaderLockOutcome(_, .unknown, let lease) = await alpha.probe.perform(.renewLeaderLock, because: .leading)
         else { throw RigFailure(text: "the answer was not lost") }
         #expect(await until(alpha) == first)
         #expect(lease.isValid(at: rig.time.now))
@@ -48,7 +48,7 @@ import Testing
         let rig = try await Rig()
         let alpha = try await rig.member("alpha")
         await alpha.probe.configure(["ttl": 300])
-        _ = await alpha.probe.perform(.acquireLeaderLock, because: .healthiest)
+        _ = await alpha.probe.perform(.acquireLeaderLock, because: .healthiestInLeaderRace)
         await alpha.probe.configure(["ttl": 20])
         alpha.store.line = .losesLeaderAnswers
         _ = await alpha.probe.perform(.renewLeaderLock, because: .leading)
@@ -60,16 +60,16 @@ import Testing
     @Test func `a renewal that is under way can't bring back a key that is given away`() async throws {
         let rig = try await Rig()
         let alpha = try await rig.member("alpha")
-        _ = await alpha.probe.perform(.acquireLeaderLock, because: .healthiest)
+        _ = await alpha.probe.perform(.acquireLeaderLock, because: .healthiestInLeaderRace)
         alpha.store.line = .slow(.seconds(2))
         async let renewal = alpha.probe.perform(.renewLeaderLock, because: .leading)
         await rig.time.sleep(until: rig.time.now + .milliseconds(500))
         alpha.store.line = .healthy
         #expect(await alpha.probe.releaseLock().isWritten)
-        #expect(await renewal == .leaderLock(.renewLeaderLock, .lostTo(nil), .none))
+        #expect(await renewal == .leaderLockOutcome(.renewLeaderLock, .lostTo(nil), .none))
         #expect(await alpha.probe.lease.currentLease == .none)
         #expect(try await rig.leader == nil)
-        #expect(alpha.status.current.leaderUntil == nil)
+        #expect(alpha.status.current.leadershipExpiresAt == nil)
         await alpha.store.close()
     }
 
@@ -83,7 +83,7 @@ import Testing
             await Task { await time.sleep(until: end) }.value
             return "no"
         }
-        _ = await alpha.probe.perform(.acquireLeaderLock, because: .healthiest)
+        _ = await alpha.probe.perform(.acquireLeaderLock, because: .healthiestInLeaderRace)
         await alpha.probe.start(.promote)
         await alpha.probe.cancelJob()
         await time.sleep(until: end + .seconds(2))

@@ -21,7 +21,7 @@ import Testing
             try await rig.running(beta) {
                 try await rig.settled(alpha, beta)
                 let cluster = try await rig.cluster()
-                #expect(cluster.initialize.identifier == ModelServer.identifier)
+                #expect(cluster.initialize.systemIdentifier == ModelServer.identifier)
                 #expect(cluster.configuration?.values["ttl"] == 20)
                 for name: MemberName in ["alpha", "beta"] {
                     try await rig.eventually("\(name) keeps a copy of the configuration") {
@@ -58,7 +58,7 @@ import Testing
                 await alpha.server.did.contains("checkpoint")
             }
             try await rig.eventually("the others know") {
-                try await rig.cluster().member("alpha").map { $0.role == .primary && !$0.awaitsCheckpoint } == true
+                try await rig.cluster().member("alpha").map { $0.role == .primary && !$0.awaitsCheckpointAfterPromotion } == true
             }
         }
     }
@@ -191,7 +191,7 @@ import Testing
         let ends = try await rig.running(alpha) {
             try await rig.eventually("alpha leads") { try await rig.leader == "alpha" }
         }
-        #expect(ends == [.requested])
+        #expect(ends == [.shutdownRequested])
         #expect(try await rig.leader == nil)
         #expect(await alpha.server.kind == .stopped)
         #expect(alpha.callbacks.heard.last == "on_stop primary")

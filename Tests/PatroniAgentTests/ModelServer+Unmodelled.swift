@@ -9,13 +9,13 @@ import SystemPackage
 extension ModelServer {
     func suspend() async {}
     func resume(before end: Moment?) async -> Bool { true }
-    func stopReceiver(by deadline: Moment) async throws(JobFailure) { try await follow(.nobody, restart: false) }
+    func stopWALReceiver(by deadline: Moment) async throws(JobFailure) { try await follow(.nobody, restart: false) }
     func rewind(from remote: StandbyClusterSource) async -> RewindOutcome { .postponed("there is no remote cluster") }
-    func checkLiveness(by deadline: Moment) async -> Liveness { .noSign }
+    func checkLiveness(by deadline: Moment) async -> PrimaryLiveness { .noSignOfLife }
     func parameter(_ name: String, by deadline: Moment) async -> ParameterReading? { nil }
     func hasRunningProcesses() async -> Bool { false }
     func resumeReplay(by deadline: Moment) async {}
-    func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamObstacle? { nil }
+    func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamingFailure? { nil }
     func cloneByBaseBackup(of leader: Member) async throws(JobFailure) { try await clone(from: leader) }
     func canCloneWithoutLeader() async -> Bool { false }
     func copySlots(
@@ -33,12 +33,12 @@ extension ModelServer {
     private static let upgradeFailure = JobFailure("this server cannot be upgraded")
 
     func checkUpgrade(_ request: UpgradeRequest, by deadline: Moment) async -> UpgradeReport {
-        UpgradeReport([UpgradeFinding(.obstacle, Self.upgradeFailure.explanation)])
+        UpgradeReport([UpgradeFinding(.blocking, Self.upgradeFailure.explanation)])
     }
     func prepareUpgrade(
         _ request: UpgradeRequest, lastTimeline: Timeline?, by deadline: Moment
     ) async throws(JobFailure) { throw Self.upgradeFailure }
-    func convertCluster(by deadline: Moment) async throws(JobFailure) -> ConversionResult { throw Self.upgradeFailure }
+    func runPgUpgrade(by deadline: Moment) async throws(JobFailure) -> PgUpgradeResult { throw Self.upgradeFailure }
     func activateUpgradedCluster() async throws(JobFailure) {}
     func rollBackUpgrade() async throws(JobFailure) {}
     func recoverInterruptedUpgrade() async {}
@@ -47,6 +47,6 @@ extension ModelServer {
     func useBinaries(in directory: FilePath) async throws(JobFailure) {}
     func cloneUpgradedCluster(
         from leader: Member, _ plan: MajorUpgrade, deletion: OldDataDeletion
-    ) async throws(JobFailure) -> UpgradedCopy { throw Self.upgradeFailure }
-    func deleteRetiredCopy() async {}
+    ) async throws(JobFailure) -> UpgradedCloneResult { throw Self.upgradeFailure }
+    func deletePreUpgradeData() async {}
 }

@@ -96,7 +96,7 @@ actor ModelServer: AllServerCapabilities {
     private(set) var followsRemote = false
     private var checkpoint: ShutdownCheckpoint?
     private(set) var did: [String] = []
-    private(set) var synchronousNames = SynchronousStandbyNames.configured
+    private(set) var synchronousNames = SynchronousStandbyNamesSource.configuredByOperator
     /// When it last began and ceased to accept writes.
     private(set) var primarySince: Moment?
     private(set) var primaryUntil: Moment?
@@ -192,9 +192,9 @@ actor ModelServer: AllServerCapabilities {
         }
     }
 
-    func read(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerReading {
+    func readStatusForRESTAPI(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerStatusQueryResult {
         let asked = time.now
-        return ServerReading(
+        return ServerStatusQueryResult(
             status: await observe(leaderTimeline: leaderTimeline, by: deadline).status, requestedAt: asked)
     }
 
@@ -278,7 +278,7 @@ actor ModelServer: AllServerCapabilities {
     }
 
     func promote(
-        _ claim: TimelineClaim, by deadline: Moment, onSignalled: @Sendable () async -> Void
+        _ claim: TimelineIDReservation, by deadline: Moment, onSignalled: @Sendable () async -> Void
     ) async throws(JobFailure) {
         guard kind == .standby else { throw JobFailure("not running") }
         if let refusal = JobToken.current.reasonToAbort(at: time.now, asPrimary: true) { throw JobFailure(refusal) }
@@ -295,7 +295,7 @@ actor ModelServer: AllServerCapabilities {
         return .none
     }
     func rewind(from leader: Member) async -> RewindOutcome { .rewound }
-    func compare(with upstream: Upstream, by deadline: Moment) async -> UpstreamState {
+    func compareRecoverySettings(with upstream: Upstream, by deadline: Moment) async -> RecoverySettingsStatus {
         if case .remote = upstream { return followsRemote ? .upToDate : .needsReload }
         return upstream.member?.name == self.upstream && !followsRemote ? .upToDate : .needsReload
     }
@@ -303,7 +303,7 @@ actor ModelServer: AllServerCapabilities {
         self.upstream = upstream.member?.name
         if case .remote = upstream { followsRemote = true } else { followsRemote = false }
     }
-    func wakeReceiver() async {}
+    func reconnectWALReceiverNow() async {}
     func clone(from remote: StandbyClusterSource) async throws(JobFailure) {
         did.append("clone from \(remote.hosts ?? "")")
         control = .inArchiveRecovery
@@ -322,7 +322,7 @@ actor ModelServer: AllServerCapabilities {
     func probeWrite(_ trial: WriteProbeKind, by deadline: Moment) async -> WriteReport? {
         kind == .primary ? WriteReport(troubles.writes, at: time.wallTime) : nil
     }
-    func setSynchronousNames(_ names: SynchronousStandbyNames, by deadline: Moment) async { synchronousNames = names }
+    func setSynchronousNames(_ names: SynchronousStandbyNamesSource, by deadline: Moment) async { synchronousNames = names }
 }
 
 /// Asks the model servers, as the REST API would.

@@ -37,10 +37,10 @@ private final class Webhook: RequestHandler {
 }
 
 @Suite("Sending notices", .fewAtATime) struct NoticeSenderTests {
-    private let notice = Notice(.leaderChanged, "beta", "beta leads after alpha")
+    private let notice = OperatorNotification(.leaderChanged, "beta", "beta leads after alpha")
 
-    private func sender(_ settings: NotificationSettings) -> NoticeSender {
-        NoticeSender(settings, scope: "batman", memberName: "beta", logger: Logger(label: "test"))
+    private func sender(_ settings: NotificationSettings) -> NotificationSender {
+        NotificationSender(settings, scope: "batman", memberName: "beta", logger: Logger(label: "test"))
     }
 
     @Test func `a webhook that is busy is asked again, and gets everything once and in order`() async throws {
@@ -49,7 +49,7 @@ private final class Webhook: RequestHandler {
         try await server.apply(ServerOptions(listen: Endpoint(host: "127.0.0.1", port: 0)))
         let sender = sender(NotificationSettings(url: "http://127.0.0.1:\(await server.port ?? 0)/secret"))
         sender.send(notice)
-        sender.send(Notice(.redundancyLost, "beta", "no standby could replace beta if it failed"))
+        sender.send(OperatorNotification(.redundancyLost, "beta", "no standby could replace beta if it failed"))
         await sender.drain()
         let events = webhook.bodies.map { (try? JSON.parse($0))?["event"]?.string }
         #expect(events == ["leader_changed", "redundancy_lost"])
@@ -72,7 +72,7 @@ private final class Webhook: RequestHandler {
         let sender = sender(NotificationSettings())
         sender.send(notice)
         sender.apply(NotificationSettings(command: "sh -c 'printf \"%s,\" \"$1\" >> \(file)' told"))
-        sender.send(Notice(.redundancyLost, "beta", "no standby could replace beta if it failed"))
+        sender.send(OperatorNotification(.redundancyLost, "beta", "no standby could replace beta if it failed"))
         await sender.drain()
         #expect(try FileReading.text(FilePath(file)) == "redundancy_lost,")
     }

@@ -13,7 +13,7 @@ import Testing
         let pace = CycleRateLimiter(at: start)
         var told: [String] = []
         for turn in 0..<200 {
-            pace.recordWakeUp(turn % 4 == 0 ? .member : .postgres)
+            pace.recordWakeUp(turn % 4 == 0 ? .memberKeyChanged : .postgresChanged)
             let text = pace.recordCycle(startedAt: start + .milliseconds(5 * turn), hasChanges: false)
             if let text { told.append(text) }
         }
@@ -30,7 +30,7 @@ import Testing
     @Test func `the clock's own turns and a busy day are no fault`() {
         let pace = CycleRateLimiter(at: start)
         for second in 0..<600 {
-            for cause in [nil, second % 2 == 0 ? WakeUpSignal.Cause.member : nil] {
+            for cause in [nil, second % 2 == 0 ? WakeUpSignal.Cause.memberKeyChanged : nil] {
                 pace.recordWakeUp(cause)
                 let text = pace.recordCycle(startedAt: start + .seconds(second), hasChanges: false)
                 #expect(text == nil)
@@ -53,7 +53,7 @@ import Testing
         for look in 0..<100 {
             // Now and then a look comes just when it tries.
             watch.observe(standby(look % 5 == 4 ? "streaming" : nil), at: start + .milliseconds(300 * look))
-            if watch.beginWakeUp() { reminders += 1 }
+            if watch.beginWakeUpIfNeeded() { reminders += 1 }
         }
         #expect(reminders == WALReceiverState.maximumWakeUps)
         #expect(watch.stalledSince == start)
@@ -62,11 +62,11 @@ import Testing
     @Test func `one that has streamed is reminded again when the stream ends`() {
         var watch = WALReceiverState()
         for second in 0..<5 { watch.observe(standby("streaming"), at: start + .seconds(second)) }
-        let early = watch.beginWakeUp()
+        let early = watch.beginWakeUpIfNeeded()
         #expect(!early)
         #expect(watch.stalledSince == nil)
         watch.observe(standby(nil), at: start + .seconds(5))
-        let late = watch.beginWakeUp()
+        let late = watch.beginWakeUpIfNeeded()
         #expect(late)
         #expect(watch.stalledSince == start + .seconds(5))
         watch.observe(.stopped, at: start + .seconds(6))
@@ -79,14 +79,14 @@ import Testing
         var questions = 0
         for second in 0..<60 {
             watch.observe(standby(nil), at: start + .seconds(second))
-            if watch.beginDiagnosis(at: start + .seconds(second), every: .seconds(10)) { questions += 1 }
+            if watch.beginDiagnosisIfDue(at: start + .seconds(second), every: .seconds(10)) { questions += 1 }
         }
         #expect(questions == 5)
-        let isNews = watch.recordDiagnosis(.refused("no"))
-        let isNewsAgain = watch.recordDiagnosis(.refused("no"))
+        let isNews = watch.recordDiagnosis(.recoverable("no"))
+        let isNewsAgain = watch.recordDiagnosis(.recoverable("no"))
         #expect(isNews && !isNewsAgain)
         for second in 60..<62 { watch.observe(standby("streaming"), at: start + .seconds(second)) }
-        #expect(watch.obstacle == nil)
+        #expect(watch.streamingObstacle == nil)
     }
 
     /// CFG-065, CFG-336.
@@ -94,7 +94,7 @@ import Testing
         var log = CycleLogFilter()
         func said(_ text: String, _ times: [Double], leavesOut: Bool = false) -> Int {
             times.count { time in
-                log.admit(
+                log.recordIfShouldLog(
                     text, isRoutine: text.hasPrefix("no action"), at: start + .milliseconds(Int(time * 1000)),
                     loopWait: .seconds(10),
                     deduplicates: leavesOut)

@@ -12,9 +12,9 @@ import Testing
 
 @Suite("Preflight") struct PreflightTests {
     @Test func `one thing that is in the way makes the status 1, a warning does not`() {
-        let good = Finding.ok("a", "fine")
-        let doubtful = Finding("b", .warning, "slow")
-        let bad = Finding("long name", .failure, "gone", remedy: "bring it back\nquickly")
+        let good = PreflightFinding.ok("a", "fine")
+        let doubtful = PreflightFinding("b", .warning, "slow")
+        let bad = PreflightFinding("long name", .failure, "gone", remedy: "bring it back\nquickly")
         #expect(PreflightReport(findings: [good, doubtful]).exitStatus == 0)
         #expect(PreflightReport(findings: [good, doubtful, bad]).exitStatus == 1)
         #expect(
@@ -29,12 +29,12 @@ import Testing
                 """)
         #expect(PreflightReport(findings: [good]).text.hasSuffix("\nready\n"))
         #expect(
-            PreflightReport(findings: [bad], manifest: "kind: Role").json.text()
+            PreflightReport(findings: [bad], missingPermissionsManifest: "kind: Role").json.text()
                 == #"{"ready":false,"findings":[{"check":"long name","verdict":"fail","saw":"gone","#
                 + #""remedy":"bring it back\nquickly"}],"manifest":"kind: Role"}"#)
     }
 
-    private func speed(_ milliseconds: Int64...) -> Finding.Verdict {
+    private func speed(_ milliseconds: Int64...) -> PreflightFinding.Verdict {
         Preflight.latencyFinding(milliseconds.map { .milliseconds($0) }, settings: ClusterSettings()).verdict
     }
 
@@ -48,42 +48,42 @@ import Testing
     }
 
     @Test func `clocks may differ by what a date in whole seconds can't tell`() {
-        #expect(Preflight.clockFinding(.milliseconds(-1900)).verdict == .ok)
-        #expect(Preflight.clockFinding(.seconds(5)).verdict == .warning)
-        let behind = Preflight.clockFinding(.seconds(-90))
+        #expect(Preflight.clockSkewFinding(.milliseconds(-1900)).verdict == .ok)
+        #expect(Preflight.clockSkewFinding(.seconds(5)).verdict == .warning)
+        let behind = Preflight.clockSkewFinding(.seconds(-90))
         #expect(behind.verdict == .failure)
         #expect(behind.detail == "ours is 90 s behind the store's")
     }
 
     @Test func `what guards the lease is told, and why something doesn't`() {
         let missing = WatchdogProblem(finding: "/dev/watchdog is not there", remedy: "load a driver")
-        let both = Preflight.guardFinding(fencer: .automatic, watchdog: .automatic, problem: nil)
+        let both = Preflight.fencerAndWatchdogFinding(fencer: .automatic, watchdog: .automatic, problem: nil)
         #expect(both == .ok("guards", "fencer, watchdog"))
-        let fencer = Preflight.guardFinding(fencer: .automatic, watchdog: .automatic, problem: missing)
+        let fencer = Preflight.fencerAndWatchdogFinding(fencer: .automatic, watchdog: .automatic, problem: missing)
         #expect(fencer == .ok("guards", "fencer; no watchdog: /dev/watchdog is not there"))
-        let none = Preflight.guardFinding(fencer: .off, watchdog: .automatic, problem: missing)
+        let none = Preflight.fencerAndWatchdogFinding(fencer: .off, watchdog: .automatic, problem: missing)
         #expect(none.verdict == .warning)
         #expect(none.detail.hasPrefix("none: fencer.mode is off; /dev/watchdog is not there."))
-        let required = Preflight.guardFinding(fencer: .automatic, watchdog: .required, problem: missing)
+        let required = Preflight.fencerAndWatchdogFinding(fencer: .automatic, watchdog: .required, problem: missing)
         #expect(required.verdict == .failure && required.remedy?.hasPrefix("load a driver") == true)
     }
 
     @Test func `a data directory of somebody else, or of another version, is in the way`() {
-        func access(_ user: UInt32, _ mode: UInt32) -> Finding {
-            Preflight.accessFinding("/d", FileOwnership(user: user, group: 0, mode: mode), user: 5)
+        func access(_ user: UInt32, _ mode: UInt32) -> PreflightFinding {
+            Preflight.dataDirectoryPermissionsFinding("/d", FileOwnership(user: user, group: 0, mode: mode), user: 5)
         }
         #expect(access(5, 0o700).verdict == .ok)
         #expect(access(5, 0o2770).verdict == .warning)
         #expect(access(0, 0o700).verdict == .failure)
         #expect(access(0, 0o700).remedy?.contains("chown -R 5") == true)
-        #expect(Preflight.versionFinding(nil, 15).verdict == .ok)
-        #expect(Preflight.versionFinding(15, 15).verdict == .ok)
-        #expect(Preflight.versionFinding(14, 15).verdict == .failure)
+        #expect(Preflight.versionFinding(dataVersion: nil, binaryVersion: 15).verdict == .ok)
+        #expect(Preflight.versionFinding(dataVersion: 15, binaryVersion: 15).verdict == .ok)
+        #expect(Preflight.versionFinding(dataVersion: 14, binaryVersion: 15).verdict == .failure)
     }
 
     @Test func `a full or read-only volume is in the way`() {
-        func space(_ size: UInt64, _ available: UInt64, isReadOnly: Bool = false) -> Finding.Verdict {
-            Preflight.spaceFinding(FileSystemSpace(size: size, available: available, isReadOnly: isReadOnly)).verdict
+        func space(_ size: UInt64, _ available: UInt64, isReadOnly: Bool = false) -> PreflightFinding.Verdict {
+            Preflight.spaceFinding(FileSystemSpace(totalBytes: size, availableBytes: available, isReadOnly: isReadOnly)).verdict
         }
         #expect(space(100 << 30, 50 << 30) == .ok)
         #expect(space(100 << 30, 4 << 30) == .warning)

@@ -19,7 +19,7 @@ final class HeardRecord: FlightRecording {
     func write(_ entry: FlightEntry) { entries.withLock { $0.append(entry) } }
     func earlierEntries() async -> [FlightEntry] { [] }
     var all: [FlightEntry] { entries.withLock { $0 } }
-    var file: [UInt8] { Array(all.map { ((try? $0.line()) ?? "") + "\n" }.joined().utf8) }
+    var file: [UInt8] { Array(all.map { ((try? $0.encodedLine()) ?? "") + "\n" }.joined().utf8) }
 }
 
 @Suite(.fewAtATime) struct FlightRecordTests {
@@ -41,13 +41,13 @@ final class HeardRecord: FlightRecording {
             }
         }
         for record in [first, second] {
-            let replay = Replay(record.file)
+            let replay = FlightRecordReplay(record.file)
             #expect(replay.exitStatus == 0, "\(replay.verdict)")
-            #expect(replay.cycles > 3)
+            #expect(replay.cycleCount > 3)
         }
-        #expect(first.all.first?.event == .started(version: PatroniVersion.text))
+        #expect(first.all.first?.event == .agentStarted(version: PatroniVersion.text))
         let log = await beta.agent.flightLog
-        let takeover = log.transitions.last { $0.isTakeover }
+        let takeover = log.transitions.last { $0.didBecomeLeader }
         let story = try #require(takeover)
         #expect(story.title == "beta became the leader after alpha")
         let text = story.text(zone: { _ in 0 })
@@ -80,7 +80,7 @@ final class HeardRecord: FlightRecording {
             alpha.store.line = .silent
             try await rig.eventually("beta explains itself", within: .seconds(60)) {
                 let report = await beta.agent.flightLog.currentElection
-                return report?["beta"] == .paused && report?["alpha"] == .primaryWithoutLock
+                return report?["beta"] == .maintenanceMode && report?["alpha"] == .primaryWithoutLock
             }
             await rig.time.sleep(until: rig.time.now + .seconds(10))
         }
@@ -97,32 +97,32 @@ final class HeardRecord: FlightRecording {
     init() throws {
         let now = Observation(
             now: Moment(nanoseconds: 0), wallTime: WallTime(secondsSince1970: 1_795_262_400), me: "beta",
-            dcs: .unreachable(DCSError(.unreachable, "no answer")), directory: .empty, server: .stopped)
+            dcs: .unreachable(DCSError(.unreachable, "no answer")), dataDirectory: .empty, server: .stopped)
         var turn = DecisionCycle(now, RuleState())
         let record = CycleRecord(
-            observation: now, ruleState: RuleState(), steps: [.init(verdict: turn.next(), began: now.now)])
-        line = try FlightEntry(at: now.wallTime, member: "beta", event: .cycle(record)).line()
+            observation: now, ruleState: RuleState(), steps: [.init(verdict: turn.nextVerdict(), began: now.now)])
+        line = try FlightEntry(at: now.wallTime, member: "beta", event: .cycle(record)).encodedLine()
     }
 
-    private func replay(_ text: String) -> Replay { Replay(Array(text.utf8)) }
+    private func replay(_ text: String) -> FlightRecordReplay { FlightRecordReplay(Array(text.utf8)) }
 
     @Test func `a good record`() {
         let found = replay(line + "\n" + line + "\n")
         #expect(found.exitStatus == 0)
-        #expect(found.cycles == 2)
+        #expect(found.cycleCount == 2)
         #expect(found.verdict == "2 turns, 2 decisions: this version decides the same\n")
     }
 
     @Test func `a torn last line is no damage`() {
         let found = replay(line + "\n" + line.dropLast(9))
         #expect(found.exitStatus == 0)
-        #expect(found.isTruncated)
+        #expect(found.isLastLineTruncated)
     }
 
     @Test func `damage is told with its line, the rest is replayed`() {
         let found = replay(line + "\n" + line.replacing("beta", with: "betb") + "\n" + line + "\n")
         #expect(found.exitStatus == 2)
-        #expect(found.cycles == 2)
+        #expect(found.cycleCount == 2)
         #expect(found.verdict.hasPrefix("line 2: its checksum is wrong"))
     }
 
@@ -135,7 +135,7 @@ final class HeardRecord: FlightRecording {
         var turn = try #require(try FlightEntry(line: line).cycle)
         turn.ruleState.role = .primary
         turn.observation.server = .unresponsive("gone")
-        let other = try FlightEntry(at: turn.observation.wallTime, member: "beta", event: .cycle(turn)).line()
+        let other = try FlightEntry(at: turn.observation.wallTime, member: "beta", event: .cycle(turn)).encodedLine()
         let found = replay(line + "\n" + other + "\n")
         #expect(found.exitStatus == 1)
         #expect(found.verdict.contains("line 2: step 1 was decided by store-silent/wait"))

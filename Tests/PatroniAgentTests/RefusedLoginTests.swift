@@ -23,7 +23,7 @@ import Testing
     /// New lines for pg_hba.conf, as `edit-config` brings them; afterwards everybody has to log in anew.
     private func use(_ lines: [String], _ lab: OwnPostgres) async {
         var settings = lab.settings
-        settings.hba = lines
+        settings.hbaLines = lines
         await lab.database.server.configuration.apply(settings, cluster: cluster, force: false)
         await lab.database.base.connections.closeAll()
     }
@@ -42,36 +42,36 @@ import Testing
     private func check(_ lab: OwnPostgres) async throws {
         try await lab.database.server.postmaster.start(.primary, timeout: .seconds(60))
         let before = await look(lab.database)
-        #expect(before.isPrimary && before.refusal == nil)
+        #expect(before.isPrimary && before.loginRefusal == nil)
 
         await use(["host replication all 127.0.0.1/32 trust"], lab)
-        let locked = await eventually(lab.database) { $0.refusal != nil }
+        let locked = await eventually(lab.database) { $0.loginRefusal != nil }
         #expect(locked.isPrimary)
-        #expect(locked.refusal?.cause == .hostBasedAuthentication)
-        #expect(locked.refusal?.message.contains("no pg_hba.conf entry") == true)
+        #expect(locked.loginRefusal?.cause == .hostBasedAuthentication)
+        #expect(locked.loginRefusal?.message.contains("no pg_hba.conf entry") == true)
         #expect(locked.running?.timeline == before.running?.timeline)
         let position = try #require(before.running?.position)
         #expect(try #require(locked.running).position >= position)
 
         // Replication is refused as well: the control file still tells a primary.
         await use(["local all nobody trust"], lab)
-        #expect(await eventually(lab.database) { $0.refusal != nil }.isPrimary)
+        #expect(await eventually(lab.database) { $0.loginRefusal != nil }.isPrimary)
 
         await use(["local all all trust"], lab)
-        let open = await eventually(lab.database) { $0.refusal == nil && $0.running != nil }
-        #expect(open.isPrimary && open.refusal == nil)
+        let open = await eventually(lab.database) { $0.loginRefusal == nil && $0.running != nil }
+        #expect(open.isPrimary && open.loginRefusal == nil)
 
         // A standby that refuses us tells by replication where it is, and is promoted without a login.
         try await lab.database.server.postmaster.stop(.fast, by: time.now + .seconds(60))
         try await lab.database.server.postmaster.start(.standby(.nobody), timeout: .seconds(60))
         await use(["host replication all 127.0.0.1/32 trust"], lab)
-        let standby = await eventually(lab.database) { $0.refusal != nil }
+        let standby = await eventually(lab.database) { $0.loginRefusal != nil }
         #expect(standby.running?.standby != nil)
         #expect(try #require(standby.running).position > position)
-        let claim = TimelineClaim(currentTimeline: Timeline(1), in: nil, wasStandbyCluster: false)
+        let claim = TimelineIDReservation(currentTimeline: Timeline(1), in: nil, wasStandbyCluster: false)
         try await lab.database.server.postmaster.promote(claim, by: time.now + .seconds(60)) {}
         let promoted = await look(lab.database)
-        #expect(promoted.isPrimary && promoted.refusal != nil)
+        #expect(promoted.isPrimary && promoted.loginRefusal != nil)
     }
 
     @Test func `it is what it is, and a correction reaches it without a login`() async throws {
@@ -86,13 +86,13 @@ import Testing
         func cause(_ failure: SQLError.ConnectFailure, _ text: String = "") -> LoginRefusal.Cause? {
             LoginRefusal(.cannotConnect(failure, message: text))?.cause
         }
-        #expect(cause(.authentication, "no pg_hba.conf entry for host") == .hostBasedAuthentication)
-        #expect(cause(.authentication, "password authentication failed") == .credentials)
+        #expect(cause(.authenticationFailed, "no pg_hba.conf entry for host") == .hostBasedAuthentication)
+        #expect(cause(.authenticationFailed, "password authentication failed") == .credentials)
         #expect(cause(.tooManyConnections) == .connectionLimit)
-        #expect(cause(.denied(sqlState: "3D000")) == .other)
-        #expect(cause(.denied(sqlState: "58030")) == nil, "its disk is broken")
+        #expect(cause(.rejectedByServer(sqlState: "3D000")) == .other)
+        #expect(cause(.rejectedByServer(sqlState: "58030")) == nil, "its disk is broken")
         #expect(cause(.timedOut) == nil)
-        #expect(cause(.startingUp) == nil)
+        #expect(cause(.startingOrStopping) == nil)
         #expect(LoginRefusal(.timedOut("SELECT 1")) == nil)
     }
 }

@@ -27,7 +27,7 @@ import Testing
         let lab = try await OwnPostgres()
         let database = lab.database
         func pending() async -> JSONObject {
-            await database.server.monitor.observe(leaderTimeline: nil, by: soon).pendingRestart
+            await database.server.monitor.observe(leaderTimeline: nil, by: soon).parametersPendingRestart
         }
         func tell(_ statement: String) async throws {
             let connection = try await SQLConnection.open(lab.settings.localConnection(.patroni), by: soon)

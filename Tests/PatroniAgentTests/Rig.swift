@@ -98,7 +98,7 @@ final class Rig: Sendable {
     ) async throws -> RigMember {
         let node = try await node(name, dcs: dcs, bootstrap: bootstrap, notifies: notifier != nil)
         var ports = node.ports
-        ports.recorder = recorder
+        ports.flightRecorder = recorder
         ports.leaseGuard = leaseGuard
         ports.citus = citus
         if let notifier { ports.notifier = notifier }
@@ -173,7 +173,7 @@ final class Rig: Sendable {
         for member in members {
             // The first one makes the cluster, so that no other does.
             if !tasks.isEmpty {
-                try await eventually("there is a cluster") { try await cluster().initialize.identifier != nil }
+                try await eventually("there is a cluster") { try await cluster().initialize.systemIdentifier != nil }
             }
             tasks.append(Task { await member.agent.run() })
         }

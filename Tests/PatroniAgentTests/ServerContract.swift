@@ -50,7 +50,7 @@ struct ServerContract: Sendable {
         let name = "promotion, called off when told"
         let seen = await attempt(name) { server throws(JobFailure) in
             try await server.postmaster.promote(
-                TimelineClaim(currentTimeline: Timeline(1), in: nil), by: time.now + .seconds(600)
+                TimelineIDReservation(currentTimeline: Timeline(1), in: nil), by: time.now + .seconds(600)
             ) {
                 JobToken.current.cancel()
             }
@@ -72,7 +72,7 @@ struct ServerContract: Sendable {
     private var promote: Deed {
         { [time] server throws(JobFailure) in
             try await server.postmaster.promote(
-                TimelineClaim(currentTimeline: Timeline(1), in: nil), by: time.now + .seconds(600)
+                TimelineIDReservation(currentTimeline: Timeline(1), in: nil), by: time.now + .seconds(600)
             ) {}
         }
     }
@@ -82,7 +82,7 @@ struct ServerContract: Sendable {
         _ name: String, until end: Moment? = nil, after delay: Duration? = nil, _ deed: @escaping Deed
     ) async -> String {
         let permission = JobToken()
-        permission.limitPrimary(until: end ?? time.now + .seconds(36_000))
+        permission.allowRunningAsPrimary(until: end ?? time.now + .seconds(36_000))
         if delay == .zero { permission.cancel() }
         let job = Task { [server] in
             await JobToken.$current.withValue(permission) { () -> Bool in

@@ -24,15 +24,15 @@ import Testing
 
     @Test(arguments: UInt64(1)...5)
     func `the simulator's`(_ seed: UInt64) throws {
-        let world = PatroniSimulation.World(
-            HistoryPlan(seed: seed, mode: .calm), configurations: SimulatedConfigurationCache())
+        let world = PatroniSimulation.SimulationWorld(
+            SimulationPlan(seed: seed, mode: .noFaults), configurationCache: SimulatedConfigurationCache())
         _ = world.openDCS(0, ttl: .seconds(30), loopWait: .seconds(10))
-        try world.fleet.createDatabase(on: ServerID(0), at: world.now)
+        try world.postgresServers.createDatabase(on: ServerID(0), at: world.now)
         let contract = ServerContract(
             server: ManagedServer(SimulatedServer(world: world, incarnationID: 0)),
             time: SimulatedTime(world: world, incarnationID: 0),
             startTakes: .milliseconds(120))
-        #expect(world.perform { await contract.answer() } == ServerContract.answers)
+        #expect(world.runUntilComplete { await contract.answer() } == ServerContract.answers)
     }
 
     @Test func `PostgreSQL`() async throws {

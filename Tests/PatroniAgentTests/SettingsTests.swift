@@ -30,7 +30,7 @@ import Testing
         let lab = try await OwnPostgres()
         let (database, cluster) = (lab.database, ClusterSettings())
         func pending() async -> JSONObject {
-            await database.server.monitor.observe(leaderTimeline: nil, by: soon).pendingRestart
+            await database.server.monitor.observe(leaderTimeline: nil, by: soon).parametersPendingRestart
         }
         try await database.server.postmaster.start(.primary, timeout: .seconds(100))
         let connection = try await database.base.connections.maintenanceConnection(by: soon)
@@ -61,10 +61,10 @@ import Testing
         try AtomicFile.write(FilePath(lab.directory + "/script"), script, mode: 0o755)
         var bootstrap = BootstrapSettings()
         bootstrap.method = "restored"
-        bootstrap.methods = [
+        bootstrap.customMethodSections = [
             "restored": ["command": .string("\(lab.directory)/script restore"), "no_params": true]
         ]
-        bootstrap.postBootstrap = "\(lab.directory)/script"
+        bootstrap.postBootstrapCommand = "\(lab.directory)/script"
         async let making: Void = lab.database.server.bootstrapper.bootstrap(bootstrap)
         try await eventually("the script runs") { FileReading.exists(FilePath("\(lab.directory)/data/asked")) }
         var settings = lab.settings

@@ -26,7 +26,7 @@ import Testing
                 #expect(await beta.server.did == ["clone from alpha", "start"])
                 #expect(alpha.status.current.role == .standbyLeader)
                 try await rig.eventually("the leader tells how far it is") {
-                    try await rig.cluster().status.position == LSN(100)
+                    try await rig.cluster().status.leaderLSN == LSN(100)
                 }
             }
         }
@@ -68,7 +68,7 @@ import Testing
             // It has led for a while, and its own reports have changed what the store says.
             await alpha.server.receiveFromRemote(1000)
             try await rig.eventually("alpha tells how far it is") {
-                try await rig.cluster().status.position == LSN(1100)
+                try await rig.cluster().status.leaderLSN == LSN(1100)
             }
             let key = try await rig.cluster().leader?.version
             try await rig.configure(["standby_cluster": nil])

@@ -34,11 +34,11 @@ import Testing
             try await lab.database.server.postmaster.start(.standby(.nobody), timeout: .seconds(600))
             let standby = try #require(await lab.database.base.tracker.postmaster)
             let permission = JobToken()
-            permission.limitPrimary(until: soon)
+            permission.allowRunningAsPrimary(until: soon)
             let promotion = Task { [soon] in
                 await JobToken.$current.withValue(permission) {
                     _ = try? await lab.database.server.postmaster.promote(
-                        TimelineClaim(currentTimeline: Timeline(1), in: nil), by: soon
+                        TimelineIDReservation(currentTimeline: Timeline(1), in: nil), by: soon
                     ) {
                         permission.cancel()
                         withUnsafeCurrentTask { $0?.cancel() }

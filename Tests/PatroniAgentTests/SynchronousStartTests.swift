@@ -34,7 +34,7 @@ import Testing
         let alpha = try await leader(of: rig)
         let seen = try #require(await alpha.agent.cluster?.sync.version)
         await alpha.probe.prepareForPrimaryStart()
-        #expect(await alpha.server.synchronousNames == .managed(nil))
+        #expect(await alpha.server.synchronousNames == .managedByAgent(nil))
         // It was on its way all the time.
         #expect(await write(["gamma"], alpha, over: seen) == .conflict)
         #expect(try await rig.cluster().sync.standbys.isEmpty)
@@ -46,7 +46,7 @@ import Testing
         let alpha = try await leader(of: rig)
         #expect(await write(["gamma"], alpha, over: alpha.agent.cluster?.sync.version).isWritten)
         await alpha.probe.prepareForPrimaryStart()
-        #expect(await alpha.server.synchronousNames == .managed("gamma"))
+        #expect(await alpha.server.synchronousNames == .managedByAgent("gamma"))
         await alpha.store.close()
     }
 
@@ -62,7 +62,7 @@ import Testing
             try await rig.eventually("the key is free") { try await rig.leader == nil }
             #expect(await alpha.agent.restart(RestartRequest()) == .restarted)
             #expect(await alpha.server.kind == .primary)
-            #expect(await alpha.server.synchronousNames == .managed("beta"))
+            #expect(await alpha.server.synchronousNames == .managedByAgent("beta"))
         }
     }
 
@@ -71,7 +71,7 @@ import Testing
         let alpha = try await leader(of: rig)
         alpha.store.line = .silent
         await alpha.probe.prepareForPrimaryStart()
-        #expect(await alpha.server.synchronousNames == .managed("2 (beta,gamma)"))
+        #expect(await alpha.server.synchronousNames == .managedByAgent("2 (beta,gamma)"))
         alpha.store.line = .healthy
         await alpha.store.close()
     }

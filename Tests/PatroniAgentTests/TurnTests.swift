@@ -162,9 +162,9 @@ import Testing
             }
             let position = LSN(1 << 30)
             #expect(
-                await alpha.store.writeStatus(ClusterStatus(position: position), by: rig.time.now + .seconds(20))
+                await alpha.store.writeStatus(ClusterStatus(leaderLSN: position), by: rig.time.now + .seconds(20))
                     .isWritten)
-            try await rig.eventually("it wakes beta") { await beta.probe.wakeUpCause == .dcs }
+            try await rig.eventually("it wakes beta") { await beta.probe.wakeUpCause == .dcsChanged }
         }
     }
 
@@ -173,16 +173,16 @@ import Testing
         let time = SystemTime()
         let far = time.now + .seconds(60)
         for _ in 1...300 {
-            async let waking: Void = wakeUps.wake(.request)
+            async let waking: Void = wakeUps.wake(.apiRequest)
             await wakeUps.wait(until: far, time: time)
             await waking
         }
-        wakeUps.wake(.request)
-        wakeUps.wake(.request)
+        wakeUps.wake(.apiRequest)
+        wakeUps.wake(.apiRequest)
         await wakeUps.wait(until: far, time: time)
         let began = time.now
         for _ in 1...20 {
-            wakeUps.wake(.request)
+            wakeUps.wake(.apiRequest)
             await wakeUps.wait(until: time.now + .milliseconds(1), time: time)
         }
         await time.sleep(until: time.now + .milliseconds(20))

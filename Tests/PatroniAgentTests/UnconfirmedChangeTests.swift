@@ -13,12 +13,12 @@ import Testing
         let old = try #require(try await rig.cluster().configuration).values
         var new = old
         new["ttl"] = 40
-        let change = UnconfirmedChange(from: old, to: new, deadline: rig.time.wallTime + .seconds(3600))
+        let change = UnconfirmedConfigurationChange(from: old, to: new, confirmationDeadline: rig.time.wallTime + .seconds(3600))
         try await rig.configure(change.added(to: new))
     }
 
     private func endTheTime(_ rig: Rig) async throws {
-        try await rig.configure([UnconfirmedChange.key: ["until": .string(rig.time.wallTime.iso8601())]])
+        try await rig.configure([UnconfirmedConfigurationChange.key: ["until": .string(rig.time.wallTime.iso8601())]])
     }
 
     @Test func `the leader undoes what nobody confirms, and keeps what others have changed meanwhile`() async throws {
@@ -33,7 +33,7 @@ import Testing
             try await rig.eventually("it is undone") { await alpha.probe.settings.ttl == .seconds(20) }
             let values = try #require(try await rig.cluster().configuration).values
             #expect(values["ttl"] == 20 && values["maximum_lag_on_failover"] == 7)
-            #expect(values[UnconfirmedChange.key] == nil)
+            #expect(values[UnconfirmedConfigurationChange.key] == nil)
         }
     }
 

@@ -39,11 +39,11 @@ import Testing
                 """
             let loader = ConfigurationLoader(path: nil, environment: ["PATRONI_CONFIGURATION": text])
             return try LayeredConfiguration(
-                loader: loader, loaded: loader.load(), at: PathContext(home: "/tmp", workingDirectory: "/tmp"))
+                loader: loader, loaded: loader.load(), at: PathResolutionContext(home: "/tmp", workingDirectory: "/tmp"))
         }
 
         func preflight(postgres: String = "", api: String = "") throws -> Preflight {
-            Preflight(configuration: try configuration(postgres: postgres, api: api), timeout: .seconds(1))
+            Preflight(configuration: try configuration(postgres: postgres, api: api), dcsTimeout: .seconds(1))
         }
     }
 
@@ -71,7 +71,7 @@ import Testing
     @Test func `a config_dir that can't be made is in the way`() throws {
         let place = try Place()
         #expect(try place.preflight().configurationDirectoryFinding == nil)
-        func found(_ folder: String) throws -> Finding? {
+        func found(_ folder: String) throws -> PreflightFinding? {
             try place.preflight(postgres: ", \"config_dir\": \"\(folder)\"").configurationDirectoryFinding
         }
         try place.run("touch file")
@@ -82,7 +82,7 @@ import Testing
 
     @Test func `an expired certificate is in the way, one that ends soon is a warning`() throws {
         let place = try Place()
-        func findings(days: Int) throws -> [Finding] {
+        func findings(days: Int) throws -> [PreflightFinding] {
             try place.run(
                 """
                 openssl req -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=m -keyout m.key -out m.csr &&

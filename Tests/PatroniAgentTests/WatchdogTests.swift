@@ -43,7 +43,7 @@ private struct Leashed: LeaseGuard {
     func takeFencingEvent() -> FencingEvent? { nil }
     func setSuspensionDeadline(_ moment: Moment?) {}
     var hasFencer: Bool { false }
-    var summary: String? { nil }
+    var statusSummary: String? { nil }
     func apply(_ watchdog: WatchdogSettings, _ cluster: ClusterSettings) {
         dog.applySettings(settings ?? watchdog, cluster)
     }
@@ -68,14 +68,14 @@ private struct Leashed: LeaseGuard {
     func order(
         ttl: Int64 = 30, loopWait: Int64 = 10, margin: Int? = 5, mode: WatchdogSettings.Mode = .required,
         until end: Moment? = nil
-    ) -> WatchdogTarget {
+    ) -> DesiredWatchdogState {
         var settings = WatchdogSettings()
         (settings.mode, settings.device, settings.driver, settings.safetyMargin) = (
             mode, FilePath(pipe.path), .testing, margin
         )
         var cluster = ClusterSettings()
         (cluster.ttl, cluster.loopWait) = (.seconds(ttl), .seconds(loopWait))
-        return WatchdogTarget(settings, cluster, leaseExpiry: end)
+        return DesiredWatchdogState(settings, cluster, leaseExpiry: end)
     }
 
     @Test(
@@ -149,7 +149,7 @@ private struct Leashed: LeaseGuard {
         }
         var countdown = Countdown()
         var now = start
-        func tend(_ order: WatchdogTarget) -> Moment? {
+        func tend(_ order: DesiredWatchdogState) -> Moment? {
             let next = keeper.update(order, at: now)
             countdown.hear(pipe.heard(), at: now)
             return next
@@ -175,7 +175,7 @@ private struct Leashed: LeaseGuard {
         }
         #expect(try #require(countdown.end) <= end, "the machine outlives the lease")
         _ = tend(order())
-        keeper.finish()
+        keeper.prepareForAgentExit()
         #expect(pipe.heard() == "1V")
     }
 
@@ -264,7 +264,7 @@ private struct Leashed: LeaseGuard {
             try await rig.configure(["pause": .null])
             try await rig.eventually("it is fed again") { hears("1") }
         }
-        await dog.finish()
+        await dog.prepareForAgentExit()
         #expect(hears("V"))
         #expect(text.hasSuffix("V"), "it was started again")
     }

@@ -19,18 +19,18 @@ import Testing
         ),
         ("127.0.0.1, 2001:db8::11, [2001:db8::1:2]:5678", "127.0.0.1,2001:db8::11,2001:db8::1:2", 5678),
     ]) func `hosts and port`(_ text: String, _ host: String, _ port: Int) throws {
-        let found = try #require(Address.split(text, defaultPort: 5432))
+        let found = try #require(HostPortParser.split(text, defaultPort: 5432))
         #expect(found.host == host && found.port == port)
-        #expect(!Address.containsInvalidHost(found.host))
+        #expect(!HostPortParser.containsInvalidHost(found.host))
     }
 
     @Test(arguments: ["a:x", "a:0", "a:65536", "[::1]:x"]) func `no port`(_ text: String) {
-        #expect(Address.split(text, defaultPort: 5432) == nil)
+        #expect(HostPortParser.split(text, defaultPort: 5432) == nil)
     }
 
     @Test func `a blank within a name is no list`() {
         #expect(
-            Address.containsInvalidHost("a b") && Address.containsInvalidHost("a, b c")
-                && !Address.containsInvalidHost("a , b"))
+            HostPortParser.containsInvalidHost("a b") && HostPortParser.containsInvalidHost("a, b c")
+                && !HostPortParser.containsInvalidHost("a , b"))
     }
 }

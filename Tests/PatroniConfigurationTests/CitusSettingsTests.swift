@@ -15,20 +15,20 @@ import Testing
     @Test func `a group has a path of its own`() throws {
         let agent = try agent("citus: {group: 2, database: shop}")
         #expect(agent.citus == CitusSettings(group: 2, database: "shop"))
-        #expect(agent.cluster == ClusterID(namespace: "service", scope: "batman", group: 2))
+        #expect(agent.clusterID == ClusterID(namespace: "service", scope: "batman", citusGroup: 2))
         #expect(agent.citus?.isCoordinator == false)
     }
 
     @Test(arguments: ["citus: {database: shop}", "citus: {}", "citus: null", "citus: {group: null, database: shop}"])
     func `without a number there is no group`(patch: String) throws {
         let agent = try agent(patch)
-        #expect(agent.citus == nil && agent.cluster.group == nil)
+        #expect(agent.citus == nil && agent.clusterID.citusGroup == nil)
     }
 
     @Test func `a database without a group is named`() throws {
-        let lines = IgnoredSettings.inFile(["citus": ["database": "shop"]], dynamic: [:])
+        let lines = IgnoredSettings.warnings(inLocal: ["citus": ["database": "shop"]], dynamic: [:])
         #expect(lines == ["citus.database is set, but citus.group is not: this is no Citus cluster"])
-        #expect(IgnoredSettings.inFile(["citus": ["database": "shop", "group": 0]], dynamic: [:]).isEmpty)
+        #expect(IgnoredSettings.warnings(inLocal: ["citus": ["database": "shop", "group": 0]], dynamic: [:]).isEmpty)
     }
 
     @Test(
@@ -39,6 +39,6 @@ import Testing
     func `a new group waits for a standby unless somebody says otherwise`(patch: String, mode: JSON) throws {
         let local = try tree(minimal).patched(with: try tree("citus: {group: 0, database: c}"))
             .patched(with: try tree(patch))
-        #expect(try AgentConfiguration(local: local).bootstrap?.dcs["synchronous_mode"] == mode)
+        #expect(try AgentConfiguration(local: local).bootstrap?.initialDynamicConfiguration["synchronous_mode"] == mode)
     }
 }

@@ -61,7 +61,7 @@ import Testing
     }
 
     @Test(arguments: [
-        ("{}", nil, 2), ("{synchronous_mode: on}", TakeoverList.Key.sync, 2),
+        ("{}", nil, 2), ("{synchronous_mode: on}", TakeoverList.DCSKey.sync, 2),
         ("{sealed_failover: Always}", .successors, 5),
         ("{sealed_failover: always, synchronous_mode: quorum}", .sync, 2),
         ("{sealed_failover: always, sealed_failover_silence: 8s}", .successors, 8),
@@ -70,9 +70,9 @@ import Testing
         ("{sealed_failover: allways}", nil, 2), ("{sealed_failover: 'no', synchronous_mode: on}", nil, 2),
         ("{sealed_failover: always, standby_cluster: {host: far}}", nil, 2),
     ])
-    func `sealed failover has three values, and a silence`(text: String, key: TakeoverList.Key?, seconds: Int) throws {
+    func `sealed failover has three values, and a silence`(text: String, key: TakeoverList.DCSKey?, seconds: Int) throws {
         let settings = try DynamicSettings(try tree(text)).settings
-        #expect(settings.takeoverKey == key && settings.takeoverSilence == .seconds(seconds))
+        #expect(settings.takeoverListKey == key && settings.effectiveSealedFailoverSilence == .seconds(seconds))
     }
 
     @Test func `old names count when the new ones are missing`() throws {
@@ -97,7 +97,7 @@ import Testing
         #expect(full?.restoreCommand == "cp" && full?.archiveCleanupCommand == "rm")
         #expect(full?.recoveryMinApplyDelay == "5min")
         let archive = try DynamicSettings(["standby_cluster": ["host": .null, "restore_command": "cp"]]).settings
-        #expect(archive.isStandbyCluster && archive.standbyCluster?.hasServer == false)
+        #expect(archive.isStandbyCluster && archive.standbyCluster?.hasRemoteServer == false)
     }
 
     @Test func `local parameters win, controlled ones only come from the store`() throws {
@@ -114,13 +114,13 @@ import Testing
         let effective = try EffectiveConfiguration(local: local, dynamic: dynamic)
         let postgres = effective.agent.postgres
         #expect(postgres.parameters == ["work_mem": "8MB", "a.b": 1])
-        #expect(postgres.controlledParameters["max_connections"] == 50)
-        #expect(postgres.controlledParameters["max_wal_senders"] == 10)
-        #expect(postgres.controlledParameters["wal_keep_size"] == "1GB")
-        #expect(postgres.controlledParameters["port"] == nil)
+        #expect(postgres.agentControlledParameters["max_connections"] == 50)
+        #expect(postgres.agentControlledParameters["max_wal_senders"] == 10)
+        #expect(postgres.agentControlledParameters["wal_keep_size"] == "1GB")
+        #expect(postgres.agentControlledParameters["port"] == nil)
         #expect(postgres.dataDirectory == "data/one")
         #expect(postgres.port == 5432)
-        #expect(postgres.prePromote == "/bin/true")
+        #expect(postgres.prePromoteCommand == "/bin/true")
         #expect(
             effective.warnings == [
                 "postgresql parameter max_wal_senders=2 failed validation, defaulting to 10",
@@ -130,8 +130,8 @@ import Testing
 
     @Test(arguments: ["wal_log_hints", "hot_standby", "wal_level", "track_commit_timestamp", "max_worker_processes"])
     func `a controlled parameter that makes no sense keeps its default`(name: String) {
-        let (values, warnings) = ControlledParameter.read(JSONObject([(name, JSON.string("nonsense"))]))
-        #expect(values == ControlledParameter.read([:]).values)
+        let (values, warnings) = AgentControlledParameter.validatedValues(in: JSONObject([(name, JSON.string("nonsense"))]))
+        #expect(values == AgentControlledParameter.validatedValues(in: [:]).values)
         #expect(warnings.count == 1)
     }
 
@@ -140,7 +140,7 @@ import Testing
         let dynamic = try tree("postgresql: {callbacks: {on_start: a}, use_slots: true, mymethod: {command: c}}")
         let effective = try EffectiveConfiguration(local: local, dynamic: dynamic)
         #expect(effective.agent.postgres.callbacks == ["on_stop": "b"])
-        #expect(effective.agent.postgres.methods == ["mymethod": ["command": "c"]])
+        #expect(effective.agent.postgres.replicaMethodSections == ["mymethod": ["command": "c"]])
         #expect(effective.cluster.useSlots)
     }
 

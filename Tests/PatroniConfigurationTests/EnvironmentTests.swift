@@ -40,20 +40,20 @@ import Testing
     @Test(arguments: table)
     func `a variable means a setting`(name: String, text: String, path: String, value: JSON) {
         let reader = EnvironmentReader(["PATRONI_" + name: text, "UNRELATED": "x"])
-        #expect(reader.tree.value(path) == value, "\(reader.tree.text())")
+        #expect(reader.settingsTree.value(path) == value, "\(reader.settingsTree.text())")
         #expect(reader.warnings.isEmpty)
     }
 
     @Test(arguments: ["NAME", "WHATEVER", "CITUS_HOST", "ETCD3_USERNAME", "ETCD3_PASSWORD"])
     func `some variables mean nothing alone`(name: String) {
-        #expect(EnvironmentReader(["PATRONI_" + name: name == "NAME" ? "" : "x"]).tree.isEmpty)
+        #expect(EnvironmentReader(["PATRONI_" + name: name == "NAME" ? "" : "x"]).settingsTree.isEmpty)
     }
 
     @Test func `etcd's login counts beside another variable of the section`() {
         let reader = EnvironmentReader([
             "PATRONI_ETCD3_HOST": "h", "PATRONI_ETCD3_USERNAME": "u", "PATRONI_ETCD3_PASSWORD": "p",
         ])
-        #expect(reader.tree == ["etcd3": ["host": "h", "username": "u", "password": "p"]])
+        #expect(reader.settingsTree == ["etcd3": ["host": "h", "username": "u", "password": "p"]])
     }
 
     /// As a password from a Secret does.
@@ -61,7 +61,7 @@ import Testing
         let variables = ["PATRONI_ETCD3_PASSWORD": "p", "PATRONI_ETCD_USERNAME": "u"]
         func login(_ file: String) throws -> Credentials? {
             let values = try tree(file)
-            let merged = values.patched(with: EnvironmentReader(variables, beside: values).tree)
+            let merged = values.patched(with: EnvironmentReader(variables, beside: values).settingsTree)
             switch try DCSSettings(tree: merged) {
             case .etcd(let settings), .etcd3(let settings): return settings.credentials
             default: return nil
@@ -70,12 +70,12 @@ import Testing
         #expect(try login("etcd3: {host: h, username: root}") == Credentials(username: "root", password: "p"))
         #expect(try login("etcd3: {url: 'http://root@h:1'}") == Credentials(username: "root", password: "p"))
         #expect(try login("etcd: {host: h, password: q}") == Credentials(username: "u", password: "q"))
-        #expect(EnvironmentReader(variables, beside: ["consul": ["host": "h"]]).tree.isEmpty)
+        #expect(EnvironmentReader(variables, beside: ["consul": ["host": "h"]]).settingsTree.isEmpty)
     }
 
     @Test func `the newer spelling wins`() {
         let reader = EnvironmentReader(["PATRONI_LOGLEVEL": "INFO", "PATRONI_LOG_LEVEL": "ERROR"])
-        #expect(reader.tree == ["log": ["level": "ERROR"]])
+        #expect(reader.settingsTree == ["log": ["level": "ERROR"]])
     }
 
     @Test(arguments: [
@@ -83,7 +83,7 @@ import Testing
     ])
     func `what can't be read is ignored and named`(name: String, text: String) {
         let reader = EnvironmentReader(["PATRONI_" + name: text])
-        #expect(reader.tree.isEmpty)
+        #expect(reader.settingsTree.isEmpty)
         #expect(reader.warnings.count == 1)
         #expect(reader.warnings.first?.contains("PATRONI_" + name) == true)
     }
@@ -94,7 +94,7 @@ import Testing
     ])
     func `what a file of variables leaves in a value is named`(text: String, words: String) {
         let reader = EnvironmentReader(["PATRONI_SCOPE": text, "PATRONI_SUPERUSER_PASSWORD": "a #b "])
-        #expect(reader.tree["scope"] == .string(text))
+        #expect(reader.settingsTree["scope"] == .string(text))
         #expect(reader.warnings.count == 1 && reader.warnings[0].contains("PATRONI_SCOPE: the value \(words)"))
     }
 
@@ -130,17 +130,17 @@ import Testing
     }
 
     @Test func `every variable belongs to one setting`() {
-        let names = Schema.local.flatMap(\.environmentVariables)
+        let names = Schema.localSettings.flatMap(\.environmentVariables)
         #expect(Set(names).count == names.count)
     }
 
     @Test func `every setting is declared once`() {
-        #expect(Set(Schema.local.map(\.path)).count == Schema.local.count)
-        #expect(Set(Schema.dynamic.map(\.path)).count == Schema.dynamic.count)
+        #expect(Set(Schema.localSettings.map(\.path)).count == Schema.localSettings.count)
+        #expect(Set(Schema.dynamicSettings.map(\.path)).count == Schema.dynamicSettings.count)
     }
 
     @Test func `defaults pass their own checks`() {
-        for setting in Schema.local + Schema.dynamic {
+        for setting in Schema.localSettings + Schema.dynamicSettings {
             if let value = setting.defaultValue {
                 #expect(setting.validationError(for: value) == nil, "\(setting.path)")
             }

@@ -18,12 +18,12 @@ import Testing
         ("scope: “demo”", "scope: the value stands in typographic quotes"),
     ])
     func `each is one line that names the setting and the remedy`(patch: String, words: String) throws {
-        let found = ConfigurationWarnings.inFile(try tree(minimal).patched(with: try tree(patch)))
+        let found = ConfigurationWarnings.warnings(inLocal: try tree(minimal).patched(with: try tree(patch)))
         #expect(found.count == 1 && found[0].contains(words), "\(found)")
         #expect(!found.contains { $0.contains("abc") })
     }
 
     @Test func `an ordinary configuration has none`() throws {
-        #expect(ConfigurationWarnings.inFile(try tree(minimal)) == [])
+        #expect(ConfigurationWarnings.warnings(inLocal: try tree(minimal)) == [])
     }
 }

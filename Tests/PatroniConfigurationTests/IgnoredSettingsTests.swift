@@ -54,7 +54,7 @@ import Testing
     @Test(arguments: inFile)
     func `a setting without effect in the file is one line`(patch: String, lines: [String]) throws {
         let local = try tree(minimal).patched(with: try tree(patch))
-        #expect(IgnoredSettings.inFile(local, dynamic: [:]) == lines)
+        #expect(IgnoredSettings.warnings(inLocal: local, dynamic: [:]) == lines)
     }
 
     @Test(arguments: [
@@ -71,7 +71,7 @@ import Testing
     func `names that are the operator's own are no strangers`(patch: String) throws {
         let local = try tree(minimal).patched(with: try tree(patch))
         #expect(
-            IgnoredSettings.inFile(local, dynamic: ["postgresql": ["create_replica_methods": "shared"]]) == [])
+            IgnoredSettings.warnings(inLocal: local, dynamic: ["postgresql": ["create_replica_methods": "shared"]]) == [])
     }
 
     @Test(arguments: [
@@ -88,7 +88,7 @@ import Testing
         ("ignore_slots: [{name: x}]", []),
     ])
     func `what the cluster shares is looked at in the same way`(text: String, lines: [String]) throws {
-        #expect(IgnoredSettings.inDynamicConfiguration(try tree(text)) == lines)
+        #expect(IgnoredSettings.warnings(inDynamic: try tree(text)) == lines)
     }
 
     /// The keys of Patroni's own examples, also those that stand there as comments.
@@ -121,13 +121,13 @@ import Testing
               pre_promote: /path/to/pre_promote.sh
             tags: {failover_priority: 1, sync_priority: 1, noloadbalance: false, clonefrom: false, nostream: false}
             """
-        #expect(IgnoredSettings.inFile(try tree(example), dynamic: [:]) == [])
+        #expect(IgnoredSettings.warnings(inLocal: try tree(example), dynamic: [:]) == [])
         let shared = """
             {ttl: 30, loop_wait: 10, retry_timeout: 10, maximum_lag_on_failover: 1048576, primary_start_timeout: 300,
              synchronous_mode: false, standby_cluster: {host: 127.0.0.1, port: 1111, primary_slot_name: patroni},
              postgresql: {use_pg_rewind: true, pg_hba: [a], use_slots: true, parameters: null,
                           recovery_conf: {restore_command: cp}}}
             """
-        #expect(IgnoredSettings.inDynamicConfiguration(try tree(shared)) == [])
+        #expect(IgnoredSettings.warnings(inDynamic: try tree(shared)) == [])
     }
 }

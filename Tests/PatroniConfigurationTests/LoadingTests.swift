@@ -92,11 +92,11 @@ func problems(_ patch: String) throws -> [String] {
         #expect(agent.namespace == "service")
         #expect(agent.restAPI.apiURL == "http://127.0.0.1:8008/patroni")
         #expect(agent.dcs == .etcd(Etcd3Settings(endpoints: [Endpoint(host: "127.0.0.1", port: 2379)])))
-        #expect(agent.bootstrap?.initdb == [ToolOption("encoding", "UTF8"), ToolOption("data-checksums")])
+        #expect(agent.bootstrap?.initdbOptions == [CommandLineToolOption("encoding", "UTF8"), CommandLineToolOption("data-checksums")])
         #expect(agent.postgres.rewind?.username == "rewind_user")
         #expect(agent.postgres.parameters == ["unix_socket_directories": ".."])
-        #expect(agent.postgres.hba?.count == 2)
-        #expect(agent.postgres.controlledParameters["max_connections"] == 100)
+        #expect(agent.postgres.hbaLines?.count == 2)
+        #expect(agent.postgres.agentControlledParameters["max_connections"] == 100)
         #expect(effective.cluster.usePgRewind)
         #expect(effective.warnings.isEmpty)
         #expect(agent.tagWarnings.isEmpty)
@@ -166,7 +166,7 @@ func problems(_ patch: String) throws -> [String] {
         let local = try tree(minimal).patched(with: [
             "postgresql": ["data_dir": .string(written), "bin_dir": .string(written)]
         ])
-        let place = PathContext(home: "/home/x", workingDirectory: "/w/x")
+        let place = PathResolutionContext(home: "/home/x", workingDirectory: "/w/x")
         let postgres = try AgentConfiguration(local: local, at: place).postgres
         #expect(postgres.dataDirectory.string == path)
         #expect(postgres.configDirectory.string == path)
@@ -174,11 +174,11 @@ func problems(_ patch: String) throws -> [String] {
     }
 
     @Test func `defaults are Patroni's`() throws {
-        let place = PathContext(home: "/home/x", workingDirectory: "/w")
+        let place = PathResolutionContext(home: "/home/x", workingDirectory: "/w")
         let agent = try AgentConfiguration(local: try tree(minimal), at: place)
         #expect(agent.postgres.passfile == "/home/x/pgpass")
         #expect(agent.postgres.startTimeout == .seconds(60))
-        #expect(agent.postgres.replicaMethods == ["basebackup"])
+        #expect(agent.postgres.replicaCreationMethods == ["basebackup"])
         #expect(agent.bootstrap == nil)
         #expect(agent.log.options.level == "INFO")
         #expect(agent.restAPI.connectAddress == agent.restAPI.listen)

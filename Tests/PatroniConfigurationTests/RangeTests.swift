@@ -19,7 +19,7 @@ import Testing
     @Test func `zero disables log rotation and the limit of the log queue`() throws {
         let local = try tree(minimal).patched(with: try tree("log: {file_size: 0, max_queue_size: 0}"))
         let options = try AgentConfiguration(local: local).log.options
-        #expect(options.fileSize == .max && options.maximumQueueSize == .max)
+        #expect(options.maximumFileSize == .max && options.maximumQueueSize == .max)
     }
 
     @Test func `a long pg_ctl_timeout in the dynamic configuration takes effect`() throws {

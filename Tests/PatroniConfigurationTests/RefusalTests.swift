@@ -72,15 +72,15 @@ import Testing
         let local = try tree(minimal).patched(with: try tree("{restapi: {auth: 'admin:a:b'}, ctl: {auth: 'me:x'}}"))
         let agent = try AgentConfiguration(local: local)
         #expect(agent.restAPI.credentials == Credentials(username: "admin", password: "a:b"))
-        #expect(agent.control.credentials == Credentials(username: "me", password: "x"))
-        #expect(try ControlConfiguration(local: local).control.credentials?.username == "me")
+        #expect(agent.apiClient.credentials == Credentials(username: "me", password: "x"))
+        #expect(try PatronictlConfiguration(local: local).apiClient.credentials?.username == "me")
     }
 
     @Test func `patronictl refuses half a login and half a group`() throws {
         let half = try tree("{embedded: {path: x}, restapi: {authentication: {username: a}}}")
-        #expect(throws: ConfigurationError.self) { try ControlConfiguration(local: half) }
+        #expect(throws: ConfigurationError.self) { try PatronictlConfiguration(local: half) }
         let groups = try tree("{etcd3: {host: h}, citus: {group: 1}}")
-        #expect(throws: ConfigurationError.self) { try ControlConfiguration(local: groups) }
+        #expect(throws: ConfigurationError.self) { try PatronictlConfiguration(local: groups) }
     }
 
     @Test(arguments: [
@@ -91,6 +91,6 @@ import Testing
     ])
     func `an API that asks nobody who they are is known as such`(patch: String, isOpen: Bool) throws {
         let local = try tree(minimal).patched(with: try tree(patch))
-        #expect(try AgentConfiguration(local: local).restAPI.isOpenToAll == isOpen)
+        #expect(try AgentConfiguration(local: local).restAPI.hasNoAccessControl == isOpen)
     }
 }

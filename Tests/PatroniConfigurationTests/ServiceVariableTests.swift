@@ -19,12 +19,12 @@ import Testing
         let reader = EnvironmentReader(
             Dictionary(uniqueKeysWithValues: variables.map { ("PATRONI\(service)_\($0.key)", $0.value) }))
         #expect(reader.warnings.isEmpty)
-        #expect(reader.tree.isEmpty)
+        #expect(reader.settingsTree.isEmpty)
     }
 
     @Test func `no setting is mistaken for a service variable`() {
-        for name in Schema.local.flatMap(\.environmentVariables) {
-            #expect(!ServiceVariable.matches(name: "PATRONI_\(name)", value: "2379"), "\(name)")
+        for name in Schema.localSettings.flatMap(\.environmentVariables) {
+            #expect(!KubernetesServiceVariable.matches(name: "PATRONI_\(name)", value: "2379"), "\(name)")
         }
     }
 }

@@ -11,7 +11,7 @@ import Testing
         running: ParameterReading? = nil
     ) -> SettingExplanation? {
         SettingExplanation(
-            name, SettingSources(dynamic: dynamic, file: file, environment: environment, running: running))
+            name, SettingSources(dynamic: dynamic, file: file, environment: environment, runningParameter: running))
     }
 
     private func layers(_ explanation: SettingExplanation?) -> [String] {
@@ -38,10 +38,10 @@ import Testing
         #expect(layers(name) == ["b PATRONI_NAME counts", "a the member's own file shadowed"])
     }
 
-    private func memory(_ value: String, _ entries: [ParameterReading.Entry]) -> ParameterReading {
+    private func memory(_ value: String, _ entries: [ParameterReading.ConfigurationFileEntry]) -> ParameterReading {
         ParameterReading(
             name: "work_mem", value: value, context: "user", source: "configuration file", defaultValue: "4MB",
-            entries: entries, overrides: ["role anna: work_mem=1GB"])
+            configurationFileEntries: entries, roleAndDatabaseOverrides: ["role anna: work_mem=1GB"])
     }
 
     @Test func `ALTER SYSTEM shadows the file, which shadows the cluster`() {
@@ -81,7 +81,7 @@ import Testing
             name: "max_connections", value: "100", context: "postmaster", source: "command line",
             isPendingRestart: true,
             defaultValue: "100",
-            entries: [
+            configurationFileEntries: [
                 .init(file: "/data/postgresql.conf", value: "200"),
                 .init(file: "/data/postgresql.auto.conf", value: "7"),
             ])
@@ -112,7 +112,7 @@ import Testing
 
     @Test func `settings that are refused as a whole leave the former ones in force`() {
         var sources = SettingSources(dynamic: ["ttl": 40], file: [:], environment: [:])
-        sources.stored = ["ttl": "soon"]
+        sources.dynamicInDCS = ["ttl": "soon"]
         let found = SettingExplanation("ttl", sources)
         #expect(found?.value == "40")
         #expect(layers(found).first == "soon the store's new settings ignored")
@@ -122,7 +122,7 @@ import Testing
     @Test func `a refused value in the file leaves what was read before`() {
         var sources = SettingSources(
             dynamic: [:], file: ["postgresql": ["listen": "nowhere:99999999"]], environment: [:])
-        sources.appliedLocal = ["postgresql": ["listen": "127.0.0.1:5432"]]
+        sources.appliedLocalConfiguration = ["postgresql": ["listen": "127.0.0.1:5432"]]
         let found = SettingExplanation("postgresql.listen", sources)
         #expect(found?.value == "127.0.0.1:5432")
         #expect(found?.notes.first?.hasPrefix("The file is refused") == true)
@@ -142,7 +142,7 @@ import Testing
         let running = ParameterReading(
             name: "work_mem", value: written ?? "4MB", context: "user", source: "configuration file",
             defaultValue: "4MB",
-            entries: written.map { [.init(file: "/data/postgresql.conf", value: $0)] } ?? [])
+            configurationFileEntries: written.map { [.init(file: "/data/postgresql.conf", value: $0)] } ?? [])
         let found = explain(
             "work_mem", dynamic: ["postgresql": ["parameters": ["work_mem": .string(shared)]]], running: running)
         #expect(layers(found).contains(layer), "\(layers(found))")
@@ -170,7 +170,7 @@ import Testing
             #expect(explain(name, file: login)?.value.map { !$0.contains("geheim") } ?? true)
         }
         #expect(explain("loop_wiat") == nil)
-        #expect(SettingExplanation.nearest(to: "loop_wiat") == "loop_wait")
+        #expect(SettingExplanation.mostSimilarKnownName(to: "loop_wiat") == "loop_wait")
     }
 
     @Test func `it survives the way to patronictl`() throws {

@@ -74,8 +74,8 @@ import Testing
         ).postgres
         #expect(postgres.superuser.username == "admin" && postgres.superuser.password == "a")
         // Every connection needs the Kerberos service, the tools' too.
-        #expect(postgres.superuser.options == ["sslmode": "require", "krbsrvname": "pg"])
-        #expect(postgres.replication.options == ["sslcert": "c", "krbsrvname": "pg"])
+        #expect(postgres.superuser.connectionOptions == ["sslmode": "require", "krbsrvname": "pg"])
+        #expect(postgres.replication.connectionOptions == ["sslcert": "c", "krbsrvname": "pg"])
         #expect(postgres.rewind == nil, "then the superuser does it")
         #expect(try agent("postgresql: {authentication: {rewind: {username: r}}}").postgres.rewind?.username == "r")
     }
@@ -92,14 +92,14 @@ import Testing
             """
         let alone = try agent("{}", dynamic: shared).postgres
         #expect(alone.parameters == ["work_mem": "4MB", "a.b": 1])
-        #expect(alone.hba == ["local all all trust"] && alone.ident == ["m s p"] && alone.beforeStop == "shared")
+        #expect(alone.hbaLines == ["local all all trust"] && alone.identLines == ["m s p"] && alone.beforeStopCommand == "shared")
         #expect(alone.recoveryConfiguration == ["restore_command": "shared"])
         let own = try agent(
             "postgresql: {parameters: {work_mem: 8MB}, pg_hba: [x], before_stop: own, recovery_conf: {restore_command: own}}",
             dynamic: shared
         ).postgres
         #expect(own.parameters == ["work_mem": "8MB", "a.b": 1])
-        #expect(own.hba == ["x"] && own.ident == ["m s p"] && own.beforeStop == "own")
+        #expect(own.hbaLines == ["x"] && own.identLines == ["m s p"] && own.beforeStopCommand == "own")
         #expect(own.recoveryConfiguration == ["restore_command": "own"])
         let mine = try tree(minimal).patched(
             with: try tree("postgresql: {remove_data_directory_on_rewind_failure: false}"))
@@ -121,17 +121,17 @@ import Testing
                   post_init: second
                 """
             ).bootstrap)
-        #expect(bootstrap.dcs == ["ttl": 30, "mine": "kept"] && bootstrap.isCustom)
-        #expect(bootstrap.methods["restore"]?["no_params"] == true)
-        #expect(bootstrap.methods["restore"]?["keep_existing_recovery_conf"] == true)
-        #expect(bootstrap.methods["restore"]?["recovery_conf"] == ["a": "b"])
-        #expect(bootstrap.postBootstrap == "first")
-        #expect(try agent("bootstrap: {post_init: second}").bootstrap?.postBootstrap == "second")
+        #expect(bootstrap.initialDynamicConfiguration == ["ttl": 30, "mine": "kept"] && bootstrap.usesCustomMethod)
+        #expect(bootstrap.customMethodSections["restore"]?["no_params"] == true)
+        #expect(bootstrap.customMethodSections["restore"]?["keep_existing_recovery_conf"] == true)
+        #expect(bootstrap.customMethodSections["restore"]?["recovery_conf"] == ["a": "b"])
+        #expect(bootstrap.postBootstrapCommand == "first")
+        #expect(try agent("bootstrap: {post_init: second}").bootstrap?.postBootstrapCommand == "second")
     }
 
     @Test func `users are not made any more, and that is said`() throws {
         let local = try tree(minimal).patched(with: try tree("bootstrap: {users: {admin: {password: x}}}"))
-        let lines = IgnoredSettings.inFile(local, dynamic: [:])
+        let lines = IgnoredSettings.warnings(inLocal: local, dynamic: [:])
         #expect(lines.count == 1 && lines[0].hasPrefix("bootstrap.users: it creates no user"), "\(lines)")
     }
 
@@ -154,7 +154,7 @@ import Testing
         #expect(
             plain.endpoint == Endpoint(host: "127.0.0.1", port: 8500) && !plain.usesTLS && plain.consistency == .default
         )
-        #expect(plain.serviceCheckInterval == "5s" && !plain.registersService && plain.checks.isEmpty)
+        #expect(plain.serviceCheckInterval == "5s" && !plain.registersService && plain.sessionHealthChecks.isEmpty)
         #expect(try consul("{url: 'https://h:1'}")?.endpoint == Endpoint(host: "h", port: 1))
         let all = try #require(
             try consul(
@@ -164,7 +164,7 @@ import Testing
                  service_check_tls_server_name: n}
                 """))
         #expect(all.endpoint == Endpoint(host: "h", port: 7) && all.usesTLS && !all.tls.verifiesServer)
-        #expect(all.token == "t" && all.datacenter == "d" && all.consistency == .stale && all.checks == ["a"])
+        #expect(all.token == "t" && all.datacenter == "d" && all.consistency == .stale && all.sessionHealthChecks == ["a"])
         #expect(all.tls.identity == TLSIdentity(certificateFile: "c", keyFile: "k"))
         #expect(all.registersService && all.serviceTags == ["b"] && all.serviceCheckInterval == "3s")
         #expect(all.serviceCheckServerName == "n")

@@ -15,13 +15,13 @@ import Testing
         """
 
     private func complaints(_ patch: String) throws -> [String] {
-        Validation(try tree(Self.valid).patched(with: try tree(patch))).issues.map(\.description)
+        ConfigurationValidation(try tree(Self.valid).patched(with: try tree(patch))).issues.map(\.description)
     }
 
     @Test func `what has to be there is missed, each table once`() throws {
         #expect(try complaints("{}") == [])
         #expect(
-            Validation(["name": "a", "postgresql": ["authentication": ["superuser": [:]]]]).issues.map(
+            ConfigurationValidation(["name": "a", "postgresql": ["authentication": ["superuser": [:]]]]).issues.map(
                 \.description)
                 == [
                     "scope  is not defined.", "consul  is not defined.", "etcd  is not defined.",

@@ -24,7 +24,7 @@ import Testing
             }
             variables["PATRONI_" + row[1]] = row[2]
             let reader = EnvironmentReader(variables)
-            #expect(reader.tree.value(row[3]) == (try JSON.parse(row[4])), "\(row[0]): \(row[1])")
+            #expect(reader.settingsTree.value(row[3]) == (try JSON.parse(row[4])), "\(row[0]): \(row[1])")
             #expect(reader.warnings.isEmpty, "\(row[0]): \(row[1])")
         }
     }

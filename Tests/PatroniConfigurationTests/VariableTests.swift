@@ -28,27 +28,27 @@ import Testing
     /// For lines of JSON only (`LogTests`).
     static let withoutEffect: Set = ["log.static_fields"]
 
-    static let settings = Schema.local.filter {
+    static let settings = Schema.localSettings.filter {
         !$0.environmentVariables.isEmpty && !$0.help.hasPrefix("Accepted for compatibility")
             && !withoutEffect.contains($0.path)
     }
 
     /// Another value than the default and than ``member``'s.
     static func sample(_ setting: Setting) -> String {
-        switch (setting.path, setting.kind) {
+        switch (setting.path, setting.valueType) {
         case ("kubernetes.retriable_http_codes", _): "501"
         case ("log.loggers", _): "sample: DEBUG"
         case ("etcd.url", _), ("etcd.proxy", _), ("etcd3.url", _), ("etcd3.proxy", _), ("consul.url", _):
             "http://sample:77"
-        case (_, .flag): setting.defaultValue == true ? "off" : "on"
+        case (_, .boolean): setting.defaultValue == true ? "off" : "on"
         case (_, .integer(let range, _)): "\(range.lowerBound + 77)"
         // A word that is refused has been read, too.
         case (_, .choice(let words)): words.last { .string($0.lowercased()) != setting.defaultValue } ?? "sample"
-        case (_, .address), (_, .addresses): "sample:77"
-        case (_, .table): "sample: value"
-        case (_, .tables): "{port: 77}"
+        case (_, .address), (_, .hostListWithPort): "sample:77"
+        case (_, .mapping): "sample: value"
+        case (_, .listOfMappings): "{port: 77}"
         case (_, .textOrList): "%(message)s sample"
-        case (_, .text), (_, .list), (_, .lines), (_, .options), (_, .anything): "sample"
+        case (_, .text), (_, .list), (_, .lines), (_, .commandLineOptions), (_, .anything): "sample"
         }
     }
 
@@ -57,7 +57,7 @@ import Testing
         let environment = Dictionary(uniqueKeysWithValues: variables.map { ("PATRONI_\($0.key)", $0.value) })
         do throws(ConfigurationError) {
             let tree = try ConfigurationLoader(path: nil, environment: environment).load().values
-            return "\(try AgentConfiguration(local: tree)) \(try ControlConfiguration(local: tree))"
+            return "\(try AgentConfiguration(local: tree)) \(try PatronictlConfiguration(local: tree))"
         } catch {
             return "refused: \(error)"
         }
@@ -65,7 +65,7 @@ import Testing
 
     @Test(arguments: settings.map(\.path))
     func `a documented variable reaches the typed configuration`(path: String) throws {
-        let setting = try #require(Schema.localByPath[path])
+        let setting = try #require(Schema.localSettingsByPath[path])
         let store = Self.stores[setting.pathComponents[0]] ?? ["EMBEDDED_PATH": "/s"]
         let before = Self.member.merging(store) { $1 }
         #expect(!Self.outcome(before).hasPrefix("refused"), "\(Self.outcome(before))")
@@ -77,7 +77,7 @@ import Testing
 
     @Test func `an allowlist that can't be read lets nobody in, not everybody`() throws {
         let reader = EnvironmentReader(["PATRONI_RESTAPI_ALLOWLIST": "[10.0.0.0/8"])
-        #expect(reader.tree == ["restapi": ["allowlist": "[10.0.0.0/8"]])
+        #expect(reader.settingsTree == ["restapi": ["allowlist": "[10.0.0.0/8"]])
         #expect(reader.warnings.count == 1)
     }
 }

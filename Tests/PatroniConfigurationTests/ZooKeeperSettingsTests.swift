@@ -10,7 +10,7 @@ import Testing
 
 @Suite struct ZooKeeperSettingsTests {
     private func settings(_ yaml: String) throws -> ZooKeeperSettings {
-        let tree = LegacyForms.rewritten(try #require(try YAML.parse(yaml, source: "test").object))
+        let tree = LegacyConfigurationSyntax.convertedToCurrentSyntax(try #require(try YAML.parse(yaml, source: "test").object))
         guard case .zookeeper(let settings) = try DCSSettings(tree: tree) else {
             throw ConfigurationError("another store")
         }
@@ -23,9 +23,9 @@ import Testing
     ]) func `servers, and a root behind the last`(hosts: String, endpoints: [Endpoint], root: String) throws {
         let found = try settings("zookeeper: {hosts: \(hosts)}")
         #expect(found.servers == .listed(endpoints))
-        #expect(found.root == root)
+        #expect(found.chrootPath == root)
         #expect(!found.usesTLS)
-        #expect(found.aclEntries == [.everybody])
+        #expect(found.aclEntries == [.fullAccessForAnyone])
     }
 
     @Test func `certificates, rights and logins`() throws {

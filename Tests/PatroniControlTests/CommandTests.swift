@@ -51,9 +51,9 @@ struct Run {
         if let configuration {
             let session = ControlSession(
                 terminal: ScriptedTerminal([]),
-                configuration: try ControlConfiguration(local: ["embedded": ["path": .string("\(folder)/store")]]),
+                configuration: try PatronictlConfiguration(local: ["embedded": ["path": .string("\(folder)/store")]]),
                 logger: Logger(label: "test"))
-            let store = try session.dcs("demo", nil)
+            let store = try session.dcsClient(scope: "demo", group: nil)
             #expect(
                 await store.writeConfiguration(configuration, ifVersion: nil, by: session.deadline(.seconds(100)))
                     .isWritten)
@@ -147,7 +147,7 @@ struct Run {
 
     @Test(arguments: joined)
     func `short options may be joined`(arguments: [String], apart: [String]) {
-        #expect(ShortOptions.separated(arguments) == apart)
+        #expect(ShortOptionSplitter.splitArguments(arguments) == apart)
     }
 
     @Test func `joined short options reach their commands`() async throws {

@@ -24,12 +24,12 @@ private final class ClusterOnPaper: Sendable {
     init(_ configuration: JSONObject = [:], sync: SyncState? = nil) async throws {
         var template = Array("/tmp/patronictl-XXXXXX".utf8CString)
         folder = String(cString: try #require(mkdtemp(&template)))
-        let control = try ControlConfiguration(local: ["embedded": ["path": .string("\(folder)/store")]])
+        let control = try PatronictlConfiguration(local: ["embedded": ["path": .string("\(folder)/store")]])
         let (time, logger) = (SystemTime(), Logger(label: "test"))
         let soon = time.now + .seconds(100)
         var stores: [any DCSClient] = []
         for name in ["alpha", "beta", "gamma"] as [MemberName] {
-            var agent = control.dcsConfiguration(scope: "batman", group: nil)
+            var agent = control.configurationForDCSClient(scope: "batman", group: nil)
             agent.name = name
             let store = try DCSFactory.make(configuration: agent, isControl: false, time: time, logger: logger)
             stores.append(store)

@@ -17,7 +17,7 @@ import Testing
         new.insert("more", at: 15)
         new.removeLast()
         #expect(
-            UnifiedDiff(old.joined(separator: "\n") + "\n", new.joined(separator: "\n") + "\n").text() == [
+            UnifiedDiff(old.joined(separator: "\n") + "\n", new.joined(separator: "\n") + "\n").diffLines() == [
                 "--- ", "+++ ", "@@ -1,6 +1,6 @@", " line 1", " line 2", "-line 3", "+changed", " line 4", " line 5",
                 " line 6", "@@ -13,8 +13,8 @@", " line 13", " line 14", " line 15", "+more", " line 16", " line 17",
                 " line 18", " line 19", "-line 20",
@@ -30,7 +30,7 @@ import Testing
         ("a\n", "a\n", []),
     ])
     func `small differences`(old: String, new: String, lines: [String]) {
-        #expect(UnifiedDiff(old, new).text() == lines)
+        #expect(UnifiedDiff(old, new).diffLines() == lines)
     }
 
     static let changes: [([String], JSONObject)] = [
@@ -66,18 +66,18 @@ import Testing
         var present = page
         present["last_failure"] = .some(.null)
         #expect(
-            ProvisionalChange.RollbackMember(WhyReport.Response(member: "old", kind: .page(.object(page))), at: now)
+            AutoRollbackConfigChange.RollbackExecutingMember(WhyReport.Response(member: "old", kind: .jsonBody(.object(page))), at: now)
                 == nil)
         #expect(
-            ProvisionalChange.RollbackMember(WhyReport.Response(member: "patroni", kind: .unsupported), at: now) == nil)
+            AutoRollbackConfigChange.RollbackExecutingMember(WhyReport.Response(member: "patroni", kind: .endpointNotSupported), at: now) == nil)
         let undoer = try #require(
-            ProvisionalChange.RollbackMember(WhyReport.Response(member: "new", kind: .page(.object(present))), at: now))
-        #expect(undoer.clockAhead == .seconds(10))
+            AutoRollbackConfigChange.RollbackExecutingMember(WhyReport.Response(member: "new", kind: .jsonBody(.object(present))), at: now))
+        #expect(undoer.clockAheadOfThisHost == .seconds(10))
 
         let time = try #require(ConfirmationTimeout(argument: "5m"))
         func promise(isLeader: Bool) throws -> String {
-            let trial = ProvisionalChange(time, by: undoer, isLeader: isLeader)
-            return trial.rollbackNotice(try trial.addingRollbackRecord(["ttl": 30], over: ["ttl": 40], now), nil)
+            let trial = AutoRollbackConfigChange(time, by: undoer, rollbackMemberIsLeader: isLeader)
+            return trial.rollbackNotice(forWritten: try trial.addingRollbackRecord(to: ["ttl": 30], previous: ["ttl": 40], now: now), clusterName: nil)
         }
         #expect(
             try promise(isLeader: true).hasPrefix("It is undone at \(LocalTime.timestamp(now + .seconds(300))), unless")
@@ -108,7 +108,7 @@ import Testing
         ("2030-01-01T10:00-0530", "2030-01-01T10:00:00-05:30"),
     ])
     func `a schedule keeps the zone it was typed in`(text: String, iso: String) throws {
-        #expect(try LocalTime.parseSchedule(text, now: WallTime(secondsSince1970: 0))?.iso == iso)
+        #expect(try LocalTime.parseSchedule(text, now: WallTime(secondsSince1970: 0))?.iso8601Text == iso)
     }
 
     @Test(arguments: [nil, "", "now"])
@@ -136,11 +136,11 @@ import Testing
 
     @Test(arguments: addresses)
     func `a store can be named by its address`(url: String, tree: JSONObject) throws {
-        #expect(try DCSAddress.apply(url, to: ["etcd3": ["host": "x"], "embedded": ["path": "y"]]) == tree)
+        #expect(try DCSURLOption.apply(url, to: ["etcd3": ["host": "x"], "embedded": ["path": "y"]]) == tree)
     }
 
     @Test func `an unknown scheme is refused`() {
-        #expect(throws: ControlError.failed("Unknown dcs scheme: foo")) { try DCSAddress.apply("foo://x", to: [:]) }
+        #expect(throws: ControlError.failed("Unknown dcs scheme: foo")) { try DCSURLOption.apply("foo://x", to: [:]) }
     }
 
     @Test(arguments: [("9.5.2", true), ("10.1", true), ("15", false), ("9.6", false), ("a.b.c", false), ("", false)])

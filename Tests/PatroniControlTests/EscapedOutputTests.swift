@@ -12,7 +12,7 @@ import Testing
     }
 
     @Test func `a report keeps its lines and loses other control characters`() {
-        #expect("a\u{1B}[2J\r\n\tb\u{202E}".printableLines == "a [2J \n\tb ")
+        #expect("a\u{1B}[2J\r\n\tb\u{202E}".withoutControlCharactersKeepingLines == "a [2J \n\tb ")
     }
 
     @Test func `a quote before a combining mark is escaped in a connection string`() {

@@ -31,7 +31,7 @@ import Testing
     @Test func `a list without a group shows all of them, the coordinator first`() {
         let view = ClusterView(
             scope: "shop", cluster: group("c", 5432),
-            groupSelection: .all(workers: [10: group("y", 5452, config: #"{"pause":true}"#), 2: group("x", 5442)]))
+            groupSelection: .allGroups(workers: [10: group("y", 5452, config: #"{"pause":true}"#), 2: group("x", 5442)]))
         let text = #"""
             + Citus cluster: shop -----------+---------+---------+----+-------------+-----+------------+-----+
             | Group | Member | Host          | Role    | State   | TL | Receive LSN | Lag | Replay LSN | Lag |
@@ -73,10 +73,10 @@ import Testing
         }
         let session = ControlSession(
             terminal: ScriptedTerminal([]),
-            configuration: try ControlConfiguration(local: ["embedded": ["path": .string("\(folder)/store")]]),
+            configuration: try PatronictlConfiguration(local: ["embedded": ["path": .string("\(folder)/store")]]),
             logger: Logger(label: "test"))
         for group in [0, 1, 2] {
-            let store = try session.dcs("demo", group)
+            let store = try session.dcsClient(scope: "demo", group: group)
             let deadline = session.deadline(.seconds(100))
             #expect(
                 await store.writeConfiguration(["ttl": .int(Int64(30 + group))], ifVersion: nil, by: deadline).isWritten

@@ -12,7 +12,7 @@ import Testing
         let at = WallTime(secondsSince1970: 1_795_262_400 + Int64(timeline))
         var tail = DivergedWAL(member: member, discardedAt: at, commonTimeline: Timeline(timeline), forkLSN: LSN(fork))
         tail.endLSN = LSN(fork + 4096)
-        (tail.loss, tail.isReadToEnd) = (loss, loss != nil)
+        (tail.lossSummary, tail.isReadToEnd) = (loss, loss != nil)
         return tail
     }
 
@@ -32,7 +32,7 @@ import Testing
     }
 
     @Test func `rows are named by table, and where nothing was lost it says so`() {
-        var report = LostReport(history: [row(1, 0x500_0148), row(2, 0x600_0000)])
+        var report = LostTransactionReport(history: [row(1, 0x500_0148), row(2, 0x600_0000)])
         report.add(.divergedWAL([tail("pg2", 2, 0x600_0000, LossSummary())]))
         report.add(.divergedWAL([tail("pg1", 1, 0x500_0148, loss)]))
         report.add(.error("pg3 can't be asked: connection refused"))
@@ -52,7 +52,7 @@ import Testing
         func gaps(_ role: MemberRole?, timeline: UInt32, _ history: [TimelineHistory.Row] = []) -> Int {
             var leader = Member(name: "pg2")
             (leader.role, leader.timeline) = (role, Timeline(timeline))
-            var report = LostReport(history: history)
+            var report = LostTransactionReport(history: history)
             report.checkForOngoingFailover(leader: role == nil ? nil : leader)
             return report.errors.count
         }
@@ -64,12 +64,12 @@ import Testing
     }
 
     @Test func `it says what is not known`() {
-        var report = LostReport(history: [row(1, 0x500_0148)])
+        var report = LostTransactionReport(history: [row(1, 0x500_0148)])
         report.add(.divergedWAL([]))
         let text = report.text(.pretty) { _ in 0 }
         #expect(text.hasPrefix("Timeline 1 ended at 0/5000148, and no member tells what was lost there"))
 
-        var calm = LostReport(history: [])
+        var calm = LostTransactionReport(history: [])
         calm.add(.divergedWAL([]))
         #expect(calm.text(.pretty) { _ in 0 } == "Nothing was lost: the leader has never changed.\n")
 
@@ -84,8 +84,8 @@ import Testing
         var history = [row(1, 0x500_0148), row(2, 0x600_0000)]
         (history[0].newLeader, history[0].time) = ("pg2", "2026-11-21T12:00:00+00:00")
         let (first, second) = (tail("pg1", 1, 0x500_0148, LossSummary()), tail("pg2", 2, 0x600_0000, LossSummary()))
-        func gaps(_ answers: LostReport.Response...) -> Int {
-            var report = LostReport(history: history)
+        func gaps(_ answers: LostTransactionReport.Response...) -> Int {
+            var report = LostTransactionReport(history: history)
             for answer in answers { report.add(answer) }
             #expect(
                 report.text(.pretty) { _ in 0 }.contains("nothing was lost") == report.incompletenessReasons.isEmpty)
@@ -96,29 +96,29 @@ import Testing
         #expect(gaps(.divergedWAL([second])) == 1)
         #expect(gaps(.divergedWAL([first, tail("pg3", 2, 0x600_0000, LossSummary())])) == 1)
         var (replica, unverified) = (first, first)
-        (replica.isClone, unverified.isReadToEnd) = (true, nil)
+        (replica.isFromBaseBackup, unverified.isReadToEnd) = (true, nil)
         #expect(gaps(.divergedWAL([replica, second])) == 1)
         #expect(gaps(.divergedWAL([unverified, second])) == 1)
     }
 
     @Test func `an interrupted transaction is rolled back and is not exact`() throws {
         let lost = tail("pg1", 1, 0x500_0148, loss)
-        let sent: [LossEvent] = [
+        let sent: [LostTransactionStreamEvent] = [
             .begin(LostTransaction(transactionID: 7, committedAt: lost.discardedAt)),
             .statement("INSERT INTO t VALUES (1);"),
         ]
-        var parser = LossEventParser()
+        var parser = LostTransactionStreamParser()
         let events = parser.parse(Array((sent.map { $0.line + "\n" }.joined() + "DELETE FROM t").utf8))
         #expect(events == sent)
-        func output(_ renderer: any LossRenderer) -> String {
+        func output(_ renderer: any LostTransactionRenderer) -> String {
             var renderer = renderer
             let body = renderer.begin(lost) + events.map { renderer.render($0) }.joined()
             return body + renderer.endDivergedWAL() + renderer.finish(gaps: ["interrupted"])
         }
         let script = output(ReplayScript())
         #expect(script.contains("\nROLLBACK;\n") && !script.contains("COMMIT;") && script.contains("-- INCOMPLETE"))
-        let changes = try #require(try JSON.parse(output(LossJSON())).array?.first.flatMap { LostChanges(json: $0) })
-        #expect(changes.transactions.map(\.isExact) == [false])
+        let changes = try #require(try JSON.parse(output(LostTransactionJSONRenderer())).array?.first.flatMap { LostChanges(json: $0) })
+        #expect(changes.transactions.map(\.isDecodedExactly) == [false])
     }
 
     @Test func `the statements of an earlier version are comments`() throws {
@@ -128,7 +128,7 @@ import Testing
         ]
         let transaction = try #require(LostTransaction(json: json))
         var script = ReplayScript()
-        let events = [.begin(transaction)] + transaction.statements.map(LossEvent.statement) + [.commit]
+        let events = [.begin(transaction)] + transaction.statements.map(LostTransactionStreamEvent.statement) + [.commit]
         let lines = events.map { script.render($0) }.joined().utf8.split { $0 == 0x0A || $0 == 0x0D }
         #expect(lines.count > 2 && lines.allSatisfy { $0.starts(with: "-- ".utf8) })
     }
@@ -137,7 +137,7 @@ import Testing
         var known = tail("pg1", 1, 0x500_0148, loss)
         known.timelines = [Timeline(2), Timeline(1)]
         known.systemIdentifier = SystemIdentifier("7722959083555781244")
-        (known.version, known.directory, known.preservedStartLSN) = (17, "/data.lost/x", LSN(0x500_0000))
+        (known.postgresMajorVersion, known.preservedWALDirectory, known.preservedStartLSN) = (17, "/data.lost/x", LSN(0x500_0000))
         #expect(DivergedWAL(json: .object(known.json)) == known)
         #expect(
             known.summary == "pg1 had 3 transactions with 5 rows, 1 change of the catalogue that the cluster lacks")

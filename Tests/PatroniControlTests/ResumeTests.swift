@@ -41,14 +41,14 @@ private struct InteractiveTerminal: Terminal {
     @Test func `only a former primary that reports its state is accounted for`() {
         let standby = MemberReport(server: .standby(LSN(1), isStreaming: false))
         let both = cluster(["alpha": .primary, "beta": .replica])
-        #expect(FormerPrimaryCheck.problem(in: both, reports: ["alpha": MemberReport(server: .stopped)]) == nil)
+        #expect(FormerPrimaryCheck.splitBrainRisk(in: both, reports: ["alpha": MemberReport(server: .stopped)]) == nil)
         #expect(
-            FormerPrimaryCheck.problem(in: both, reports: ["beta": standby])?.contains("\"alpha\" is unreachable")
+            FormerPrimaryCheck.splitBrainRisk(in: both, reports: ["beta": standby])?.contains("\"alpha\" is unreachable")
                 == true)
-        #expect(FormerPrimaryCheck.problem(in: both, reports: ["alpha": MemberReport(server: .primary(LSN(1)))]) != nil)
-        #expect(FormerPrimaryCheck.problem(in: cluster(["beta": .replica]), reports: ["beta": standby]) != nil)
+        #expect(FormerPrimaryCheck.splitBrainRisk(in: both, reports: ["alpha": MemberReport(server: .primary(LSN(1)))]) != nil)
+        #expect(FormerPrimaryCheck.splitBrainRisk(in: cluster(["beta": .replica]), reports: ["beta": standby]) != nil)
         let restarted = cluster(["alpha": .replica], syncLeader: "alpha")
-        #expect(FormerPrimaryCheck.problem(in: restarted, reports: ["alpha": standby]) == nil)
+        #expect(FormerPrimaryCheck.splitBrainRisk(in: restarted, reports: ["alpha": standby]) == nil)
     }
 
     /// The only member is a replica whose REST API is down, so "accessible" in the error shows that the request was attempted.
@@ -63,8 +63,8 @@ private struct InteractiveTerminal: Terminal {
         var template = Array("/tmp/patronictl-XXXXXX".utf8CString)
         let directory = String(cString: try #require(mkdtemp(&template)))
         defer { try? FileTree.remove(FilePath(directory)) }
-        let control = try ControlConfiguration(local: ["embedded": ["path": .string("\(directory)/store")]])
-        var agent = control.dcsConfiguration(scope: "demo", group: nil)
+        let control = try PatronictlConfiguration(local: ["embedded": ["path": .string("\(directory)/store")]])
+        var agent = control.configurationForDCSClient(scope: "demo", group: nil)
         agent.name = "beta"
         let deadline = SystemTime().now + .seconds(100)
         let store = try DCSFactory.make(

@@ -36,12 +36,12 @@ enum TopExample {
         keys["leader"] = leader
         keys.merge(changes) { $1 }
         let cluster = view("batman", keys).cluster
-        var facts = ClusterFacts(scope: "batman", cluster: cluster, settings: cluster.settings, at: noon)
+        var facts = ClusterFacts(scope: "batman", cluster: cluster, settings: cluster.settings, observedAt: noon)
         for member in facts.cluster.members {
             facts.responses[member.name] = answer(role: member.name.text == leader ? "primary" : "replica")
         }
         if let leader {
-            facts.lease = LeaseView(holder: MemberName(leader), expiresAt: noon + .seconds(21), ttl: .seconds(30))
+            facts.lease = ObservedLeaderLease(holder: MemberName(leader), expiresAt: noon + .seconds(21), ttl: .seconds(30))
         }
         return facts
     }
@@ -51,15 +51,15 @@ enum TopExample {
             "state": "running", "role": .string(role), "dcs_last_seen": .int(noon.secondsSince1970),
         ]
         for (key, value) in more.pairs { page[key] = value }
-        let writes = role == "primary" ? WriteReport(.written, at: noon, commitLevel: "on") : nil
-        return MemberResponse(status: .reachable(.object(page)), writes: writes)
+        let writes = role == "primary" ? WriteReport(.written, at: noon, synchronousCommit: "on") : nil
+        return MemberResponse(status: .reachable(.object(page)), writeReport: writes)
     }
 
-    static func text(_ facts: ClusterFacts, _ panel: TopModel.Panel = .events, width: Int = 80, height: Int? = nil)
+    static func text(_ facts: ClusterFacts, _ panel: TopScreenState.BottomPanel = .events, width: Int = 80, height: Int? = nil)
         -> String
     {
-        var model = TopModel(facts: facts)
-        model.panel = panel
+        var model = TopScreenState(facts: facts)
+        model.bottomPanel = panel
         let lines = TopScreen(model, now: noon, width: width, height: height).lines.map { line in
             var text = line.text[...]
             while text.last == " " { text.removeLast() }
@@ -118,11 +118,11 @@ enum TopExample {
     }
 
     @Test func `the acts say what will happen and which command they are`() throws {
-        var model = TopModel(facts: facts)
-        #expect(model.press(.character("s")) == nil)
-        #expect(model.press(.down) == nil)
+        var model = TopScreenState(facts: facts)
+        #expect(model.handleKeyPress(.character("s")) == nil)
+        #expect(model.handleKeyPress(.down) == nil)
         #expect(
-            TopExample.text(facts, model.panel, width: 100).hasSuffix(
+            TopExample.text(facts, model.bottomPanel, width: 100).hasSuffix(
                 """
                  Switch over from pg1 to
                    pg2  0 B behind
@@ -134,11 +134,11 @@ enum TopExample {
                  y  do it    Esc  leave it    up, down  choose
                 """))
         // Return alone does nothing: it may have been meant for another window.
-        #expect(model.press(.enter) == nil)
-        guard case .run(let choice) = model.press(.character("y")) else { throw NothingOrdered() }
-        #expect(choice.command == ["switchover", "batman", "--leader", "pg1", "--force", "--candidate", "pg3"])
-        #expect(model.press(.character("r")) == nil && model.panel != .events)
-        #expect(model.press(.character("q")) == .quit)
+        #expect(model.handleKeyPress(.enter) == nil)
+        guard case .runCommand(let choice) = model.handleKeyPress(.character("y")) else { throw NothingOrdered() }
+        #expect(choice.patronictlArguments == ["switchover", "batman", "--leader", "pg1", "--force", "--candidate", "pg3"])
+        #expect(model.handleKeyPress(.character("r")) == nil && model.bottomPanel != .events)
+        #expect(model.handleKeyPress(.character("q")) == .quit)
     }
 
     private struct NothingOrdered: Error {}
@@ -147,9 +147,9 @@ enum TopExample {
         let paused = TopExample.facts(#"{"pause":true}"#)
         for (facts, letters) in [(facts, "srip"), (paused, "srip"), (TopExample.facts(leader: nil), "s")] {
             for letter in letters {
-                let question = try #require(Assessment(facts).prompt(for: letter), "\(letter)")
+                let question = try #require(Assessment(facts).prompt(forHotkey: letter), "\(letter)")
                 for choice in question.choices {
-                    #expect(try Patronictl.parseAsRoot(choice.command) is any ControlCommand, "\(choice.command)")
+                    #expect(try Patronictl.parseAsRoot(choice.patronictlArguments) is any ControlCommand, "\(choice.patronictlArguments)")
                 }
             }
         }
@@ -164,23 +164,23 @@ enum TopExample {
     @Test func `nothing from outside steers the terminal`() {
         let line = StyledLine("a\u{1B}[2Jb\u{9B}1m\u{202E}c\n", .bad)
         #expect(line.text == "a [2Jb 1m c ")
-        #expect(line.escaped(.colours) == "\u{1B}[1;31ma [2Jb 1m c \u{1B}[0m")
-        #expect(line.escaped(.none) == line.text)
-        #expect(Palette(["TERM": "xterm", "NO_COLOR": "1"]) == .monochrome && Palette([:]) == .none)
+        #expect(line.ansiText(using: .colours) == "\u{1B}[1;31ma [2Jb 1m c \u{1B}[0m")
+        #expect(line.ansiText(using: .none) == line.text)
+        #expect(TerminalPalette(["TERM": "xterm", "NO_COLOR": "1"]) == .monochrome && TerminalPalette([:]) == .none)
     }
 
     @Test(arguments: [(200, 60), (80, 24), (60, 20), (40, 12), (24, 8), (20, 4), (1, 1)])
     func `no line is wider and no facts higher than the screen`(width: Int, height: Int) {
-        var question = TopModel(facts: facts)
-        _ = question.press(.character("s"))
+        var question = TopScreenState(facts: facts)
+        _ = question.handleKeyPress(.character("s"))
         var ill = TopExample.facts(#"{"ttl":30}"#, leader: nil)
         ill.responses["pg2"] = MemberResponse(status: .unreachable("connection refused"))
         for (facts, panel) in [
-            (facts, TopModel.Panel.events), (facts, .help), (facts, question.panel), (ill, .events),
-            (facts, .output((1...99).map { "line \($0)" }, from: 3)),
+            (facts, TopScreenState.BottomPanel.events), (facts, .help), (facts, question.bottomPanel), (ill, .events),
+            (facts, .commandOutput((1...99).map { "line \($0)" }, from: 3)),
         ] {
-            var model = TopModel(facts: facts)
-            model.panel = panel
+            var model = TopScreenState(facts: facts)
+            model.bottomPanel = panel
             let lines = TopScreen(model, now: TopExample.noon, width: width, height: height).lines
             #expect(lines.count <= max(2, height))
             #expect(lines.allSatisfy { $0.text.displayWidth <= max(20, width) })

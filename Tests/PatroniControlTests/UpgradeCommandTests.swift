@@ -21,14 +21,14 @@ import Testing
 
     @Test func `an abort does not end the downtime`() {
         let (plan, start) = (MajorUpgrade(UpgradeRequest(version: 17)), Moment(nanoseconds: 0))
-        var downtime = WriteDowntime(plan)
-        downtime.observe(plan.advanced(to: .convert), at: start)
+        var downtime = WriteDowntimeTracker(plan)
+        downtime.observe(plan.advanced(to: .runPgUpgrade), at: start)
         downtime.observe(plan.advanced(to: .cancelled), at: start + .seconds(1))
         #expect(downtime.isOngoing)
-        #expect(downtime.end(at: start + .seconds(9)) == "Writes were away for 9 s")
+        #expect(downtime.finishAndDescribe(at: start + .seconds(9)) == "Writes were away for 9 s")
 
-        var late = WriteDowntime(plan.advanced(to: .convert))
-        late.observe(plan.advanced(to: .convert), at: start)
-        #expect(late.end(at: start + .seconds(2)) == "Writes were away for at least 2 s")
+        var late = WriteDowntimeTracker(plan.advanced(to: .runPgUpgrade))
+        late.observe(plan.advanced(to: .runPgUpgrade), at: start)
+        #expect(late.finishAndDescribe(at: start + .seconds(2)) == "Writes were away for at least 2 s")
     }
 }

@@ -16,13 +16,13 @@ import Testing
             at: at, text: "a line of \(member)", took: .milliseconds(3), rule: "a/b", ruleExplanation: "Why.")
         return .object(
             TransitionReport(
-                member: member, before: before, after: after, began: at, ended: at + .milliseconds(20), lines: [line]
+                member: member, stateBefore: before, stateAfter: after, began: at, ended: at + .milliseconds(20), lines: [line]
             )
             .json)
     }
 
     private func page(_ change: JSON, _ leaderChange: JSON? = nil, nobody: JSON = .null) -> WhyReport.Response.Kind {
-        .page([
+        .jsonBody([
             "recent": [], "last_change": change, "last_leader_change": leaderChange ?? change, "nobody_leads": nobody,
         ])
     }
@@ -35,7 +35,7 @@ import Testing
         let report = report([
             .init(member: "alpha", kind: .unreachable("connection refused")),
             .init(member: "beta", kind: page(story("beta", .following("alpha"), .leading, 7))),
-            .init(member: "delta", kind: .unsupported),
+            .init(member: "delta", kind: .endpointNotSupported),
             .init(member: "gamma", kind: page(story("gamma", .following("alpha"), .following("beta"), 8))),
         ])
         #expect(
@@ -59,7 +59,7 @@ import Testing
             "recent": [], "last_leader_change": story("beta", .following("alpha"), .leading, 7),
             "sealed_failover": ["possible": false, "obstacle": "it rains"],
         ]
-        let text = report([.init(member: "beta", kind: .page(page))]).text(zone: { _ in 0 })
+        let text = report([.init(member: "beta", kind: .jsonBody(page))]).text(zone: { _ in 0 })
         #expect(text.hasSuffix("\nSealed failover, which doesn't wait for the lease, is not possible: it rains.\n"))
     }
 

@@ -90,26 +90,26 @@ import Testing
         let blocked = "writes on alpha don't get through: no standby confirms its commits"
         #expect(told(of: [.written]).isEmpty)
         #expect(
-            told(of: [.written, .unconfirmed, .unconfirmed, .written])
+            told(of: [.written, .unconfirmedByStandbys, .unconfirmedByStandbys, .written])
                 == [blocked, "writes on alpha get through again"])
         #expect(
-            told(of: [.unconfirmed, .loginRefused("no password"), .written]).count == 2, "not knowing changes nothing")
+            told(of: [.unconfirmedByStandbys, .loginRefused("no password"), .written]).count == 2, "not knowing changes nothing")
         #expect(
             told(of: [.readOnly("default_transaction_read_only")])
                 == ["writes on alpha don't get through: default_transaction_read_only is on"])
         var paused = ClusterSettings()
         paused.isPaused = true
-        #expect(told(of: [.unconfirmed], paused).isEmpty)
+        #expect(told(of: [.unconfirmedByStandbys], paused).isEmpty)
     }
 
     @Test func `writes that are blocked for a moment are not told, nor what a former leader saw`() {
         let settings = ClusterSettings()
         var watch = ClusterEventMonitor()
-        func look(_ outcome: WriteReport.Outcome, _ at: Moment) -> [Notice.Event] {
+        func look(_ outcome: WriteReport.Outcome, _ at: Moment) -> [OperatorNotification.Event] {
             watch.check(WriteReport(outcome, at: .noon), of: "alpha", settings, at: at).map(\.event)
         }
         _ = watch.check(Self.cluster(), settings, at: .start)
-        #expect(look(.unconfirmed, .start).isEmpty)
+        #expect(look(.unconfirmedByStandbys, .start).isEmpty)
         #expect(look(.written, .start + Self.patience).isEmpty)
         #expect(look(.timedOut(""), .start + Self.patience).isEmpty)
         #expect(look(.timedOut(""), .start + Self.patience * 2) == [.writesBlocked])
@@ -125,7 +125,7 @@ import Testing
     }
 
     @Test func `chat programs read the text, others the rest`() {
-        let notice = Notice(.leaderChanged, "beta", "beta leads after alpha")
+        let notice = OperatorNotification(.leaderChanged, "beta", "beta leads after alpha")
         let json = notice.json(scope: "batman", from: "beta", at: .noon)
         #expect(json["text"] == "batman: beta leads after alpha")
         #expect(json["event"] == "leader_changed")

@@ -14,10 +14,10 @@ import Testing
     private func after(_ milliseconds: Int) -> Moment { .start + .milliseconds(milliseconds) }
 
     /// Both standbys have promised for `span`, and a heartbeat has carried the version of the list.
-    private func exposed(_ list: TakeoverList = TakeoverList(sync), span: Duration = .seconds(2)) -> WriteAllowance {
-        var allowance = WriteAllowance(list.key)
-        allowance.recordWrite(list, .written(KeyVersion(5)), receivedAt: .start)
-        for name in list.standbys { allowance.recordPromise(by: name, for: span, sent: .start) }
+    private func exposed(_ list: TakeoverList = TakeoverList(sync), span: Duration = .seconds(2)) -> PrimaryWriteDeadline {
+        var allowance = PrimaryWriteDeadline(list.key)
+        allowance.recordListWrite(list, .written(KeyVersion(5)), receivedAt: .start)
+        for name in list.standbys { allowance.recordNoTakeoverPromise(by: name, for: span, heartbeatSentAt: .start) }
         #expect(allowance.beginHeartbeatRound(at: .start, by: "alpha") != nil)
         return allowance
     }
@@ -25,36 +25,36 @@ import Testing
     @Test(arguments: [TakeoverList(sync), TakeoverList(of: "alpha", ["beta", "gamma"], after: .seconds(15))])
     func `a refusal during a promise suspends writes at once`(_ list: TakeoverList) {
         var allowance = exposed(list)
-        #expect(allowance.step(at: after(510), "alpha") == .allowWrites)
-        let isRevoked = allowance.recordRefusal(by: "beta", sent: after(500), at: after(510))
-        #expect(isRevoked && allowance.step(at: after(510), "alpha") == .suspend)
+        #expect(allowance.requiredStep(at: after(510), me: "alpha") == .allowWrites)
+        let isRevoked = allowance.recordHeartbeatRefusal(by: "beta", heartbeatSentAt: after(500), at: after(510))
+        #expect(isRevoked && allowance.requiredStep(at: after(510), me: "alpha") == .suspendWrites)
         // This response was sent before the pause.
-        allowance.recordPromise(by: "gamma", for: .seconds(2), sent: after(1))
-        #expect(allowance.step(at: after(520), "alpha") == .suspend)
-        allowance.recordWrite(list, .written(KeyVersion(6)), receivedAt: after(530))
-        #expect(allowance.step(at: after(530), "alpha") == .allowWrites)
+        allowance.recordNoTakeoverPromise(by: "gamma", for: .seconds(2), heartbeatSentAt: after(1))
+        #expect(allowance.requiredStep(at: after(520), me: "alpha") == .suspendWrites)
+        allowance.recordListWrite(list, .written(KeyVersion(6)), receivedAt: after(530))
+        #expect(allowance.requiredStep(at: after(530), me: "alpha") == .allowWrites)
     }
 
     @Test func `a fresh quorum outweighs a member that keeps refusing`() {
         var allowance = exposed()
-        allowance.recordPromise(by: "gamma", for: .seconds(2), sent: after(500))
-        let first = allowance.recordRefusal(by: "beta", sent: after(500), at: after(510))
-        let second = allowance.recordRefusal(by: "beta", sent: after(1000), at: after(1010))
+        allowance.recordNoTakeoverPromise(by: "gamma", for: .seconds(2), heartbeatSentAt: after(500))
+        let first = allowance.recordHeartbeatRefusal(by: "beta", heartbeatSentAt: after(500), at: after(510))
+        let second = allowance.recordHeartbeatRefusal(by: "beta", heartbeatSentAt: after(1000), at: after(1010))
         #expect(first && !second)
         #expect(allowance.writeDeadline(for: "alpha") == after(2500))
     }
 
     @Test func `a late refusal does not revoke a newer promise`() {
         var allowance = exposed()
-        allowance.recordPromise(by: "beta", for: .seconds(2), sent: after(1000))
-        let isRevoked = allowance.recordRefusal(by: "beta", sent: after(500), at: after(1010))
+        allowance.recordNoTakeoverPromise(by: "beta", for: .seconds(2), heartbeatSentAt: after(1000))
+        let isRevoked = allowance.recordHeartbeatRefusal(by: "beta", heartbeatSentAt: after(500), at: after(1010))
         #expect(!isRevoked && allowance.writeDeadline(for: "alpha") == after(3000))
     }
 
     @Test func `the fencer follows the silence that the standbys have promised`() {
-        #expect(exposed().earliestTakeover(from: "alpha") == after(2000))
+        #expect(exposed().earliestTakeoverTime(from: "alpha") == after(2000))
         let patient = exposed(span: .seconds(15))
-        #expect(patient.earliestTakeover(from: "alpha") == after(14_700))
+        #expect(patient.earliestTakeoverTime(from: "alpha") == after(14_700))
         #expect(patient.writeDeadline(for: "alpha") == after(2000))
     }
 
@@ -62,9 +62,9 @@ import Testing
         var settings = ClusterSettings()
         (settings.synchronousMode, settings.sealedFailoverSilence) = (.quorum, .seconds(15))
         var silence = LeaderFailureDetector()
-        silence.recordHeartbeat(from: "alpha", on: KeyVersion(5), at: .start, settings)
+        silence.recordHeartbeat(from: "alpha", takeoverListVersion: KeyVersion(5), at: .start, settings)
         settings.sealedFailoverSilence = nil
-        silence.recordHeartbeat(from: "alpha", on: KeyVersion(5), at: after(500), settings)
+        silence.recordHeartbeat(from: "alpha", takeoverListVersion: KeyVersion(5), at: after(500), settings)
         silence.recordProbe(isServerAlive: false, at: after(2000))
         #expect(!silence.maySeal(on: TakeoverList(Self.sync), at: after(14_000)))
         #expect(silence.maySeal(on: TakeoverList(Self.sync), at: after(15_000)))
@@ -74,7 +74,7 @@ import Testing
         LiveCluster.synchronous(mode, standbys).with { live in
             for index in live.cluster.members.indices where live.cluster.members[index].name == "alpha" {
                 var member = live.cluster.members[index]
-                member.sealing?.unresponsiveMembers = unanswered
+                member.sealedFailoverStatus?.unresponsiveMembers = unanswered
                 live.cluster.members[index] = Member(name: member.name, stored: member.json.text())
             }
         }
@@ -82,15 +82,15 @@ import Testing
 
     @Test func `the forecast waits for the lease if heartbeats fail`() throws {
         let live = cluster(.on, ["beta"], unanswered: ["beta"])
-        #expect(live.cluster.reportedSealingObstacle(live.settings) == .heartbeatsFailing(["beta"]))
-        #expect(live.cluster.sealingObstacle(live.settings) == nil)
-        let forecast = live.forecast(.failure("alpha"))
+        #expect(live.cluster.sealedFailoverObstacleForReports(live.settings) == .heartbeatsFailing(["beta"]))
+        #expect(live.cluster.sealedFailoverObstacle(live.settings) == nil)
+        let forecast = live.forecast(.hostFailure("alpha"))
         #expect(try #require(forecast.maximumDowntime) >= live.settings.ttl)
         #expect(forecast.remarks.contains { $0.contains("heartbeats") })
     }
 
     @Test func `failing heartbeats to an asynchronous replica are no obstacle`() {
         let live = cluster(.on, ["beta"], unanswered: ["gamma"])
-        #expect(live.cluster.reportedSealingObstacle(live.settings) == nil)
+        #expect(live.cluster.sealedFailoverObstacleForReports(live.settings) == nil)
     }
 }

@@ -11,13 +11,13 @@ import Testing
         (.bootstrap, "bootstrap"), (.bootstrapStandbyLeader, "bootstrap_standby_leader"),
         (.clone(from: .leader("a")), "bootstrap from leader 'a'"),
         (.clone(from: .replica("b")), "bootstrap from replica 'b'"),
-        (.clone(from: .noLeader), "bootstrap (without leader)"),
+        (.clone(from: .backup), "bootstrap (without leader)"),
         (.start(.primary), "starting primary after failure"), (.start(.standby(.nobody)), "restarting after failure"),
         (.promote, "promote"), (.restart(startTimeout: nil), "restart"),
-        (.reinitialize(from: .noLeader), "reinitialize"), (.reinitializeFromLeader("a"), "reinitialize"),
+        (.reinitialize(from: .backup), "reinitialize"), (.reinitializeFromLeader("a"), "reinitialize"),
         (.demote(.graceful(.switchover())), "switchover: demote"),
         (.demote(.graceful(.failover(to: "b"))), "manual failover: demote"),
-        (.demote(.toStandbyCluster), "demoting to a standby cluster"), (.demote(.offline), "demoting self"),
+        (.demote(.toStandbyCluster), "demoting to a standby cluster"), (.demote(.withoutDCS), "demoting self"),
         (.rewind(from: "a"), "running pg_rewind from a"),
         (.rewind(from: .remote), "running pg_rewind from remote_member"),
         (.follow(.nobody, restart: true), "changing primary_conninfo and restarting"),
@@ -33,13 +33,13 @@ import Testing
     @Test
     func `only what could destroy something is stopped without a checkpoint (HA-140, HA-141, HA-142, HA-143, HA-144)`()
     {
-        for mode in [Demotion.offline, .graceful(.switchover()), .toStandbyCluster] { #expect(mode.stopMode == .fast) }
-        for mode in [Demotion.immediate, .immediateWithoutLock] { #expect(mode.stopMode == .immediate) }
+        for mode in [DemotionMode.withoutDCS, .graceful(.switchover()), .toStandbyCluster] { #expect(mode.stopMode == .fast) }
+        for mode in [DemotionMode.immediate, .immediateWithoutLock] { #expect(mode.stopMode == .immediate) }
     }
 
     @Test func `a replica without a cluster is left running, everything else is stopped (HA-031)`() {
         #expect(
-            Shutdown.Outcome.leftRunning(.neverJoined).text
+            ShutdownSequence.Outcome.leftRunning(.neverJoinedCluster).text
                 == "PostgreSQL is left running: this member never joined the cluster")
     }
 }

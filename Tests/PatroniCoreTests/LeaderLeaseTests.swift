@@ -10,10 +10,10 @@ import Testing
     /// Seconds since the beginning; `-`: no limit, `never`: no primary may be made.
     private struct Life {
         var lease = LeaderLease()
-        var question: LeaderLease.LockRequest?
+        var question: LeaderLease.StateAtRequest?
         var rows: [String] = []
 
-        private static func text(_ limit: LeaderLease.Limit) -> String {
+        private static func text(_ limit: LeaderLease.Deadline) -> String {
             guard let end = limit.end else { return "-" }
             return end < .start ? "never" : "\((end - .start).wholeSeconds)"
         }
@@ -22,7 +22,7 @@ import Testing
             change(&self, .start + .seconds(second))
             let claim = if case .held(let end) = lease.currentLease { "\((end - .start).wholeSeconds)" } else { "none" }
             rows.append(
-                "\(second) \(event): claim \(claim), tasks \(Self.text(lease.limitForJobs)), "
+                "\(second) \(event): claim \(claim), tasks \(Self.text(lease.jobDeadline)), "
                     + "guards \(lease.fencingDeadline.map(Self.text) ?? "as before")")
         }
 
@@ -145,9 +145,9 @@ import Testing
             $0.answered(.held(for: .seconds(30)))
             $0.lease.observe(.primary())
         }
-        life.row(25, "stops") { life, _ in life.lease.recordJobStart(.demote(.offline)) }
+        life.row(25, "stops") { life, _ in life.lease.recordJobStart(.demote(.withoutDCS)) }
         life.row(27, "has stopped") { life, _ in
-            life.lease.recordJobEnd(.demote(.offline))
+            life.lease.recordJobEnd(.demote(.withoutDCS))
             life.lease.observe(.stopped, mayWrite: false)
         }
         life.row(28, "is started") { life, _ in life.lease.recordJobStart(back) }
@@ -182,22 +182,22 @@ import Testing
         life.lease.isPaused = true
         let paused = life.lease
         life.lease.isPaused = false
-        #expect(life.lease.deadlineUpdate(since: paused, at: .start + .seconds(20)) == .until(.start + .seconds(30)))
+        #expect(life.lease.fencingDeadlineUpdate(since: paused, at: .start + .seconds(20)) == .until(.start + .seconds(30)))
         // After an outage of the store: the agent has one turn to renew the key.
         let late = Moment.start + .seconds(100)
-        #expect(life.lease.deadlineUpdate(since: paused, at: late) == .until(late + .seconds(10)))
+        #expect(life.lease.fencingDeadlineUpdate(since: paused, at: late) == .until(late + .seconds(10)))
         let resumed = life.lease
         life.lease.observe(.healthy, me: "alpha")
-        #expect(life.lease.deadlineUpdate(since: resumed, at: late + .seconds(1)) == nil, "that turn is not cut short")
+        #expect(life.lease.fencingDeadlineUpdate(since: resumed, at: late + .seconds(1)) == nil, "that turn is not cut short")
         life.question = life.lease.beginLockRequest(at: late + .seconds(2), me: "alpha")
         life.answered(.held(for: .seconds(30)))
-        #expect(life.lease.deadlineUpdate(since: resumed, at: late + .seconds(3)) == .until(late + .seconds(32)))
+        #expect(life.lease.fencingDeadlineUpdate(since: resumed, at: late + .seconds(3)) == .until(late + .seconds(32)))
         // What would make a primary gets no time.
         var standby = resumed
         standby.observe(.standby())
         let harmless = standby
         standby.recordJobStart(.promote)
-        #expect(standby.deadlineUpdate(since: harmless, at: late) == .until(.start + .seconds(30)))
+        #expect(standby.fencingDeadlineUpdate(since: harmless, at: late) == .until(.start + .seconds(30)))
     }
 
     @Test func `an earlier agent's deadline for a standby stays until the store has answered`() {
@@ -251,25 +251,25 @@ import Testing
 
     @Test func `whoever was promised that nobody takes the key can rely on it`() throws {
         var lease = LeaderLease()
-        lease.recordPromise(FailsafePromise(leader: "beta", until: .start + .seconds(30)))
+        lease.recordFailsafePromise(FailsafePromise(leader: "beta", until: .start + .seconds(30)))
         #expect(lease.beginLockRequest(at: .start + .seconds(29), me: "alpha") == nil)
-        #expect(lease.promisedLeader(at: .start + .seconds(29), me: "alpha") == "beta")
+        #expect(lease.failsafePromiseRecipient(at: .start + .seconds(29), me: "alpha") == "beta")
         #expect(lease.beginRace(basedOn: .healthy, at: .start + .seconds(30), me: "alpha") != nil)
-        #expect(lease.hasPendingRequest && lease.raceSnapshot != nil)
+        #expect(lease.hasPendingLockRequest && lease.raceSnapshot != nil)
     }
 
     @Test func `a cluster that is being created needs no lease, a promotion in maintenance mode none once it was told`()
     {
         var lease = LeaderLease()
         lease.recordJobStart(.bootstrap)
-        #expect(lease.limitForJobs == .unlimited)
+        #expect(lease.jobDeadline == .unlimited)
         lease.recordJobStart(.promote)
-        #expect(lease.limitForJobs != .unlimited)
+        #expect(lease.jobDeadline != .unlimited)
         lease.isPaused = true
-        #expect(lease.limitForJobs != .unlimited)
+        #expect(lease.jobDeadline != .unlimited)
         lease.recordPromotionRequest()
-        #expect(lease.limitForJobs == .unlimited)
+        #expect(lease.jobDeadline == .unlimited)
         lease.recordJobCancellation()
-        #expect(lease.limitForJobs != .unlimited)
+        #expect(lease.jobDeadline != .unlimited)
     }
 }

@@ -12,8 +12,8 @@ import Testing
     private static let new = SystemIdentifier("7000000000000000002")
 
     private static func plan(_ step: MajorUpgrade.Step) -> MajorUpgrade {
-        var plan = MajorUpgrade(UpgradeRequest(version: 17)).begun(by: "pg1")
-        if let old, let new, [.open, .analyze, .done].contains(step) { plan = plan.opened(new, insteadOf: old) }
+        var plan = MajorUpgrade(UpgradeRequest(version: 17)).startingAttempt(by: "pg1")
+        if let old, let new, [.activateNewDatabase, .analyze, .done].contains(step) { plan = plan.activatingDatabase(new, insteadOf: old) }
         return plan.advanced(to: step)
     }
 
@@ -22,12 +22,12 @@ import Testing
         /// Of a member with the old database that leads; of one that doesn't; the same with the new database.
         var oldLeads, oldFollows, newLeads, newFollows: MajorUpgrade.Task
         /// What an agent does with a converted database that it finds after it was killed at this step.
-        var leftover: MajorUpgrade.LeftoverAction
+        var leftover: MajorUpgrade.LeftoverDatabaseAction
         var testDescription: String { step.rawValue }
 
         init(
             _ step: MajorUpgrade.Step, _ oldLeads: MajorUpgrade.Task, _ oldFollows: MajorUpgrade.Task,
-            _ newLeads: MajorUpgrade.Task, _ newFollows: MajorUpgrade.Task, _ leftover: MajorUpgrade.LeftoverAction
+            _ newLeads: MajorUpgrade.Task, _ newFollows: MajorUpgrade.Task, _ leftover: MajorUpgrade.LeftoverDatabaseAction
         ) {
             (self.step, self.oldLeads, self.oldFollows) = (step, oldLeads, oldFollows)
             (self.newLeads, self.newFollows, self.leftover) = (newLeads, newFollows, leftover)
@@ -35,12 +35,12 @@ import Testing
     }
 
     static let table = [
-        Row(.prepare, .convert, .nothing, .convert, .nothing, .remove),
-        Row(.stop, .convert, .nothing, .convert, .nothing, .remove),
-        Row(.convert, .convert, .nothing, .convert, .nothing, .remove),
-        Row(.open, .reinitialize, .reinitialize, .analyze, .nothing, .open),
-        Row(.analyze, .reinitialize, .reinitialize, .analyze, .nothing, .open),
-        Row(.done, .reinitialize, .reinitialize, .nothing, .nothing, .open),
+        Row(.prepare, .runPgUpgrade, .nothing, .runPgUpgrade, .nothing, .remove),
+        Row(.stopOldPrimary, .runPgUpgrade, .nothing, .runPgUpgrade, .nothing, .remove),
+        Row(.runPgUpgrade, .runPgUpgrade, .nothing, .runPgUpgrade, .nothing, .remove),
+        Row(.activateNewDatabase, .reinitialize, .reinitialize, .analyze, .nothing, .activate),
+        Row(.analyze, .reinitialize, .reinitialize, .analyze, .nothing, .activate),
+        Row(.done, .reinitialize, .reinitialize, .nothing, .nothing, .activate),
         Row(.failed, .nothing, .nothing, .nothing, .nothing, .remove),
         Row(.cancelled, .nothing, .nothing, .nothing, .nothing, .remove),
     ]
@@ -48,11 +48,11 @@ import Testing
     @Test(arguments: table) func `each step tells each member what to do, however often it is asked`(_ row: Row) throws
     {
         let plan = Self.plan(row.step)
-        #expect(plan.task(own: Self.old, isLeader: true) == row.oldLeads)
-        #expect(plan.task(own: Self.old, isLeader: false) == row.oldFollows)
-        #expect(plan.task(own: Self.new, isLeader: true) == row.newLeads)
-        #expect(plan.task(own: Self.new, isLeader: false) == row.newFollows)
-        #expect(MajorUpgrade.leftoverAction(for: try #require(Self.new), by: plan) == row.leftover)
+        #expect(plan.memberTask(systemIdentifier: Self.old, isLeader: true) == row.oldLeads)
+        #expect(plan.memberTask(systemIdentifier: Self.old, isLeader: false) == row.oldFollows)
+        #expect(plan.memberTask(systemIdentifier: Self.new, isLeader: true) == row.newLeads)
+        #expect(plan.memberTask(systemIdentifier: Self.new, isLeader: false) == row.newFollows)
+        #expect(MajorUpgrade.actionForLeftoverDatabase(try #require(Self.new), plan: plan) == row.leftover)
     }
 
     @Test func `the table has every step`() {
@@ -64,7 +64,7 @@ import Testing
     ) {
         var plan = Self.plan(step)
         plan.problem = "it's \"quoted\""
-        (plan.binDirectory, plan.oldTimeline, plan.advice) = ("/opt/17/bin", Timeline(3), ["run ALTER EXTENSION"])
+        (plan.binDirectory, plan.oldTimeline, plan.postUpgradeAdvice) = ("/opt/17/bin", Timeline(3), ["run ALTER EXTENSION"])
         #expect(MajorUpgrade(stored: plan.json.text()) == plan)
     }
 
@@ -74,19 +74,19 @@ import Testing
     @Test func `who is interrupted again and again gives up, and the old version stays`() {
         var plan = MajorUpgrade(UpgradeRequest(version: 17))
         for _ in 0..<MajorUpgrade.maximumAttempts {
-            plan = plan.begun(by: "pg1")
+            plan = plan.startingAttempt(by: "pg1")
             #expect(plan.needsConversion)
         }
-        plan = plan.begun(by: "pg2")
-        #expect(plan.step == .failed && !plan.needsConversion && !plan.isCommitted)
+        plan = plan.startingAttempt(by: "pg2")
+        #expect(plan.step == .failed && !plan.needsConversion && !plan.hasReplacedOldDatabase)
     }
 
     @Test func `from the decision on the new database is the cluster's`() {
         var cluster = Cluster()
         cluster.initialize = InitializeKey(stored: Self.old?.text)
-        cluster.upgrade = Self.plan(.convert)
+        cluster.upgrade = Self.plan(.runPgUpgrade)
         #expect(cluster.systemIdentifier == Self.old)
-        cluster.upgrade = Self.plan(.open)
+        cluster.upgrade = Self.plan(.activateNewDatabase)
         #expect(cluster.systemIdentifier == Self.new)
         // A cluster that was made anew under the same path has an identity of its own.
         cluster.initialize = InitializeKey(stored: "7000000000000000003")
@@ -99,28 +99,28 @@ import Testing
         cluster.upgrade?.oldTimeline = Timeline(3)
         var copy = UpgradedReplicaTracker()
         for index in 1...2 { cluster.members[index].replayedPosition = LSN(.max) }
-        #expect(copy.replicas(in: cluster).isEmpty, "these member keys are from before the upgrade")
+        #expect(copy.caughtUpReplicas(in: cluster).isEmpty, "these member keys are from before the upgrade")
         (cluster.members[0].timeline, cluster.members[0].position) = (Timeline(4), LSN(500))
         (cluster.members[1].timeline, cluster.members[1].replayedPosition) = (Timeline(4), LSN(400))
-        #expect(copy.replicas(in: cluster).isEmpty)
+        #expect(copy.caughtUpReplicas(in: cluster).isEmpty)
         (cluster.members[0].position, cluster.members[1].replayedPosition) = (LSN(900), LSN(500))
-        #expect(copy.replicas(in: cluster).map(\.name) == ["pg2"])
+        #expect(copy.caughtUpReplicas(in: cluster).map(\.name) == ["pg2"])
         cluster.members[1].replicationState = nil
-        #expect(copy.replicas(in: cluster).isEmpty)
+        #expect(copy.caughtUpReplicas(in: cluster).isEmpty)
     }
 
     @Test func `an older agent on any member prevents the upgrade`() {
         var cluster = Scene.healthy.cluster
         for index in 0...1 { cluster.members[index].upgradeProtocolVersion = MajorUpgrade.protocolVersion }
         cluster.members = cluster.members.map { Member(name: $0.name, object: $0.json) }
-        #expect(cluster.outdatedAgentsObstacle?.contains("on pg3 is") == true)
+        #expect(cluster.outdatedAgentsMessage?.contains("on pg3 is") == true)
         cluster.members.removeLast()
-        #expect(cluster.outdatedAgentsObstacle == nil)
+        #expect(cluster.outdatedAgentsMessage == nil)
     }
 
     @Test func `a stalled upgrade is the headline, also without a leader`() {
         var facts = Scene.healthy
-        facts.cluster.upgrade = Self.plan(.open).stalled("could not rename the directory")
+        facts.cluster.upgrade = Self.plan(.activateNewDatabase).recordingProblem("could not rename the directory")
         facts.cluster.leader = nil
         let headline = Assessment(facts).headline
         #expect(headline.level == .bad && headline.details.contains { $0.hasSuffix("could not rename the directory") })
@@ -132,8 +132,8 @@ import Testing
         (report.oldVersion, report.binDirectory, report.estimatedDowntime, report.replicationClientNames) = (
             15, "/bin", .seconds(7), ["x"]
         )
-        #expect(UpgradeReport(json: .object(report.json)) == report && report.isPossible)
+        #expect(UpgradeReport(json: .object(report.json)) == report && report.isUpgradePossible)
         let newer = UpgradeReport(json: ["findings": [["weight": "unheard-of", "text": "c"]]])
-        #expect(newer?.isPossible == false)
+        #expect(newer?.isUpgradePossible == false)
     }
 }

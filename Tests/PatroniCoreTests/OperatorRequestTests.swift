@@ -26,10 +26,10 @@ import Testing
     static let reinitialize = OperatorRequest.reinitialize(force: false, fromLeader: false)
 
     @Test func `a restart without conditions begins, in maintenance mode too`() {
-        #expect(Self.answer(Self.restart) == .begin(.restart(startTimeout: nil), cancelling: nil))
-        #expect(Self.answer(Self.restart, .standby.paused) == .begin(.restart(startTimeout: nil), cancelling: nil))
-        let limited = OperatorRequest.restart(RestartRequest(timeout: .seconds(20)))
-        #expect(Self.answer(limited) == .begin(.restart(startTimeout: .seconds(20)), cancelling: nil))
+        #expect(Self.answer(Self.restart) == .startJob(.restart(startTimeout: nil), cancelling: nil))
+        #expect(Self.answer(Self.restart, .standby.paused) == .startJob(.restart(startTimeout: nil), cancelling: nil))
+        let limited = OperatorRequest.restart(RestartRequest(startTimeout: .seconds(20)))
+        #expect(Self.answer(limited) == .startJob(.restart(startTimeout: .seconds(20)), cancelling: nil))
     }
 
     @Test func `a restart with conditions begins only when all hold`() {
@@ -38,9 +38,9 @@ import Testing
         #expect(Self.refusal(.restart(RestartRequest(role: .replica))) == nil)
         #expect(Self.refusal(.restart(RestartRequest(onlyIfVersionBelow: 150_018))) == text, "equal is not older")
         #expect(Self.refusal(.restart(RestartRequest(onlyIfVersionBelow: 150_019))) == nil)
-        #expect(Self.refusal(.restart(RestartRequest(onlyIfPending: true))) == text)
-        #expect(Self.refusal(.restart(RestartRequest(onlyIfPending: true)), pending: true) == nil)
-        #expect(Self.refusal(.restart(RestartRequest(onlyIfPending: false))) == nil)
+        #expect(Self.refusal(.restart(RestartRequest(onlyIfRestartPending: true))) == text)
+        #expect(Self.refusal(.restart(RestartRequest(onlyIfRestartPending: true)), pending: true) == nil)
+        #expect(Self.refusal(.restart(RestartRequest(onlyIfRestartPending: false))) == nil)
     }
 
     @Test func `a member that waits for its first copy is still starting (API-168)`() {
@@ -48,9 +48,9 @@ import Testing
     }
 
     @Test func `the log says which condition failed`() {
-        #expect(RestartCondition.role.text == "not proceeding with the restart: host role mismatch")
-        #expect(RestartCondition.version.text == "not proceeding with the restart: postgres version mismatch")
-        #expect(RestartCondition.pending.text == "not proceeding with the restart: pending restart flag is not set")
+        #expect(UnmetRestartCondition.roleMismatch.text == "not proceeding with the restart: host role mismatch")
+        #expect(UnmetRestartCondition.versionMismatch.text == "not proceeding with the restart: postgres version mismatch")
+        #expect(UnmetRestartCondition.noRestartPending.text == "not proceeding with the restart: pending restart flag is not set")
     }
 
     @Test func `one job at a time`() {
@@ -62,21 +62,21 @@ import Testing
     }
 
     @Test func `a replica is reinitialised from a replica marked for it, or from the leader`() {
-        let from = { (source: CloneSource) in OperatorRequestOutcome.begin(.reinitialize(from: source), cancelling: nil)
+        let from = { (source: CloneSource) in OperatorRequestOutcome.startJob(.reinitialize(from: source), cancelling: nil)
         }
         #expect(Self.answer(Self.reinitialize) == from(.leader("alpha")))
         let spared = Observation.standby.cluster { $0.change("gamma") { $0 = $0.tagged("clonefrom") } }
         #expect(Self.answer(Self.reinitialize, spared) == from(.replica("gamma")))
         #expect(
             Self.answer(.reinitialize(force: false, fromLeader: true), spared)
-                == .begin(.reinitializeFromLeader("alpha"), cancelling: nil))
+                == .startJob(.reinitializeFromLeader("alpha"), cancelling: nil))
     }
 
     @Test func `force ends what is under way`() {
         let busy = Observation.standby.busy(.rewind(from: "alpha"))
         #expect(
             Self.answer(.reinitialize(force: true, fromLeader: false), busy)
-                == .begin(.reinitialize(from: .leader("alpha")), cancelling: .rewind(from: "alpha")))
+                == .startJob(.reinitialize(from: .leader("alpha")), cancelling: .rewind(from: "alpha")))
     }
 
     @Test func `a leader is never reinitialised, nor anybody without a leader`() {
@@ -99,14 +99,14 @@ import Testing
             let time = ScheduledTime(.noon + .seconds(seconds))
             return ScheduledRestart(at: time, request: RestartRequest(), postmasterStartTime: start).dueState(now)
         }
-        #expect(due(1) == .later)
-        #expect(due(0) == .now)
-        #expect(due(-15) == .now)
-        #expect(due(-16) == .stale)
-        #expect(due(-5, .primary.paused) == .later)
-        #expect(due(-5, .primary.busy(.promote)) == .later)
+        #expect(due(1) == .notYetDue)
+        #expect(due(0) == .dueNow)
+        #expect(due(-15) == .dueNow)
+        #expect(due(-16) == .missed)
+        #expect(due(-5, .primary.paused) == .notYetDue)
+        #expect(due(-5, .primary.busy(.promote)) == .notYetDue)
         var other = RunningServer(recovery: .primary(position: LSN(1)), timeline: nil, version: 150_018)
-        other.postmasterStart = .noon
+        other.postmasterStartTime = .noon
         #expect(due(5, .primary.server(.running(other))) == .alreadyRestarted)
     }
 }

@@ -8,26 +8,26 @@ import Testing
 @testable import PatroniSupport
 
 @Suite("A promotion") struct PromotionTests {
-    private static func terms(_ mode: SynchronousMode, _ sync: SyncState = .none) -> Promotion.SynchronousInputs {
+    private static func terms(_ mode: SynchronousMode, _ sync: SyncState = .none) -> Promotion.SynchronousReplicationInputs {
         var settings = ClusterSettings()
         settings.synchronousMode = mode
-        return Promotion.SynchronousInputs(me: "beta", settings: settings, sync: sync, supportsQuorumCommit: true)
+        return Promotion.SynchronousReplicationInputs(me: "beta", settings: settings, sync: sync, supportsQuorumCommit: true)
     }
 
     private static let voters = SyncState(
         leader: "alpha", quorum: 1, standbys: ["beta", "gamma"], version: KeyVersion("7"))
 
-    private static let claim = TimelineClaim(currentTimeline: Timeline(1), in: nil)
+    private static let claim = TimelineIDReservation(currentTimeline: Timeline(1), in: nil)
 
     /// Every step's first word, in order.
     private func path(_ events: Promotion.Event...) -> [String] {
         var promotion = Promotion()
         var steps: [String] = []
         for event in events {
-            steps.append(word(promotion.next()))
+            steps.append(word(promotion.nextStep()))
             promotion.record(event)
         }
-        return steps + [word(promotion.next())]
+        return steps + [word(promotion.nextStep())]
     }
 
     private func word(_ step: Promotion.Step) -> String {
@@ -37,18 +37,18 @@ import Testing
     @Test func `guards, script, store, sync key, names, and PostgreSQL last`() {
         #expect(
             path(
-                .guardsArmed, .scriptEnded, .noInterveningLeader(Self.terms(.quorum, Self.voters)),
-                .syncWritten(.written(KeyVersion("8")), isOurs: false), .standbyNamesSet, .timelineClaimed(Self.claim),
+                .fencerAndWatchdogArmed, .prePromoteScriptSucceeded, .noInterveningLeader(Self.terms(.quorum, Self.voters)),
+                .syncWritten(.written(KeyVersion("8")), isOurs: false), .standbyNamesSet, .timelineIDReserved(Self.claim),
                 .promoted)
                 == [
-                    "armGuards", "runScript", "askStore", "writeSync", "setNames", "claimTimeline", "promote",
+                    "armFencerAndWatchdog", "runPrePromoteScript", "checkForInterveningLeader", "writeSync", "setSynchronousStandbyNames", "reserveTimelineID", "promote",
                     "finished",
                 ])
         #expect(
             path(
-                .guardsArmed, .scriptEnded, .noInterveningLeader(Self.terms(.off)), .standbyNamesNotSet("busy"),
-                .timelineClaimed(Self.claim), .promoted)
-                == ["armGuards", "runScript", "askStore", "setNames", "claimTimeline", "promote", "finished"])
+                .fencerAndWatchdogArmed, .prePromoteScriptSucceeded, .noInterveningLeader(Self.terms(.off)), .standbyNamesNotSet("busy"),
+                .timelineIDReserved(Self.claim), .promoted)
+                == ["armFencerAndWatchdog", "runPrePromoteScript", "checkForInterveningLeader", "setSynchronousStandbyNames", "reserveTimelineID", "promote", "finished"])
     }
 
     @Test(arguments: [SynchronousMode.on, .quorum], [true, false])
@@ -56,87 +56,87 @@ import Testing
         var terms = Self.terms(mode)
         terms.isStrict = isStrict
         let steps = path(
-            .guardsArmed, .scriptEnded, .noInterveningLeader(terms),
+            .fencerAndWatchdogArmed, .prePromoteScriptSucceeded, .noInterveningLeader(terms),
             .syncWritten(.written(KeyVersion("8")), isOurs: false),
-            .standbyNamesNotSet("busy"), .paused)
+            .standbyNamesNotSet("busy"), .retryDelayElapsed)
         #expect(
             steps.suffix(3)
-                == (isStrict ? ["setNames", "pause", "finished"] : ["setNames", "claimTimeline", "claimTimeline"]))
+                == (isStrict ? ["setSynchronousStandbyNames", "waitBeforeRetry", "finished"] : ["setSynchronousStandbyNames", "reserveTimelineID", "reserveTimelineID"]))
     }
 
     @Test func `whatever stands against it gives the key away`() {
-        #expect(path(.guardsMissing("no fencer"), .lockReleased) == ["armGuards", "releaseKey", "finished"])
+        #expect(path(.fencerOrWatchdogNotArmed("no fencer"), .lockReleased) == ["armFencerAndWatchdog", "releaseLock", "finished"])
         #expect(
-            path(.guardsArmed, .scriptFailed("exit 1"), .lockReleased)
-                == ["armGuards", "runScript", "releaseKey", "finished"])
+            path(.fencerAndWatchdogArmed, .prePromoteScriptFailed("exit 1"), .lockReleased)
+                == ["armFencerAndWatchdog", "runPrePromoteScript", "releaseLock", "finished"])
         #expect(
-            path(.guardsArmed, .scriptEnded, .interveningLeader("timeline 3"), .lockReleased)
-                == ["armGuards", "runScript", "askStore", "releaseKey", "finished"])
+            path(.fencerAndWatchdogArmed, .prePromoteScriptSucceeded, .interveningLeader("timeline 3"), .lockReleased)
+                == ["armFencerAndWatchdog", "runPrePromoteScript", "checkForInterveningLeader", "releaseLock", "finished"])
         #expect(
             path(
-                .guardsArmed, .scriptEnded, .noInterveningLeader(Self.terms(.on, Self.voters)),
+                .fencerAndWatchdogArmed, .prePromoteScriptSucceeded, .noInterveningLeader(Self.terms(.on, Self.voters)),
                 .syncWritten(.conflict, isOurs: false), .lockReleased)
-                == ["armGuards", "runScript", "askStore", "writeSync", "releaseKey", "finished"])
+                == ["armFencerAndWatchdog", "runPrePromoteScript", "checkForInterveningLeader", "writeSync", "releaseLock", "finished"])
     }
 
     @Test func `what the store does not answer is asked again in the next turn, with the key`() {
         #expect(
-            path(.guardsArmed, .scriptEnded, .dcsUnreachable(.noAnswer), .paused)
-                == ["armGuards", "runScript", "askStore", "pause", "finished"])
+            path(.fencerAndWatchdogArmed, .prePromoteScriptSucceeded, .dcsUnreachable(.noAnswer), .retryDelayElapsed)
+                == ["armFencerAndWatchdog", "runPrePromoteScript", "checkForInterveningLeader", "waitBeforeRetry", "finished"])
         #expect(
             path(
-                .guardsArmed, .scriptEnded, .noInterveningLeader(Self.terms(.off)), .standbyNamesSet,
-                .timelineNotClaimed("silent"),
-                .paused) == ["armGuards", "runScript", "askStore", "setNames", "claimTimeline", "pause", "finished"])
+                .fencerAndWatchdogArmed, .prePromoteScriptSucceeded, .noInterveningLeader(Self.terms(.off)), .standbyNamesSet,
+                .timelineIDNotReserved("silent"),
+                .retryDelayElapsed) == ["armFencerAndWatchdog", "runPrePromoteScript", "checkForInterveningLeader", "setSynchronousStandbyNames", "reserveTimelineID", "waitBeforeRetry", "finished"])
     }
 
     @Test func `no two promotions begin a timeline of the same number`() {
-        func claim(_ own: UInt32, _ change: (inout Cluster) -> Void) -> TimelineClaim {
+        func claim(_ own: UInt32, _ change: (inout Cluster) -> Void) -> TimelineIDReservation {
             var cluster = Cluster()
             change(&cluster)
-            return TimelineClaim(currentTimeline: Timeline(own), in: cluster)
+            return TimelineIDReservation(currentTimeline: Timeline(own), in: cluster)
         }
         #expect(claim(1) { _ in }.newTimeline == Timeline(2))
         #expect(claim(1) { _ in }.skippedTimelines.isEmpty)
         #expect(
-            claim(1) { $0.claimedTimeline = Timeline(2) }.newTimeline == Timeline(3), "given out, whatever came of it")
-        #expect(claim(1) { $0.claimedTimeline = Timeline(3) }.skippedTimelines == [Timeline(2), Timeline(3)])
-        #expect(claim(5) { $0.claimedTimeline = Timeline(3) }.newTimeline == Timeline(6))
+            claim(1) { $0.newestReservedTimeline = Timeline(2) }.newTimeline == Timeline(3), "given out, whatever came of it")
+        #expect(claim(1) { $0.newestReservedTimeline = Timeline(3) }.skippedTimelines == [Timeline(2), Timeline(3)])
+        #expect(claim(5) { $0.newestReservedTimeline = Timeline(3) }.newTimeline == Timeline(6))
         #expect(
             claim(1) {
                 let row = TimelineHistory.Row(timeline: Timeline(2), switchpoint: LSN(9), reason: "")
                 $0.history = TimelineHistory(rows: [row])
             }.newTimeline == Timeline(4), "a leader that claims nothing records it")
-        let ofStandbyCluster = TimelineClaim(currentTimeline: Timeline(3), in: nil, wasStandbyCluster: true)
+        let ofStandbyCluster = TimelineIDReservation(currentTimeline: Timeline(3), in: nil, wasStandbyCluster: true)
         #expect(ofStandbyCluster.newTimeline == Timeline(14), "the other site may fail over, too")
-        #expect(claim(2) { $0.claimedTimeline = Timeline(4_000_000_000) }.newTimeline == Timeline(3), "from elsewhere")
+        #expect(claim(2) { $0.newestReservedTimeline = Timeline(4_000_000_000) }.newTimeline == Timeline(3), "from elsewhere")
     }
 
     @Test func `a history whose last numbers were left out says which timeline is the current one`() {
         var history = TimelineHistory(historyFile: "1\t0/3000000\tno recovery target specified")
-        history.fillGap(upTo: Timeline(2))
+        history.addPlaceholderForSkippedTimelines(before: Timeline(2))
         #expect(history.rows.count == 1)
-        history.fillGap(upTo: Timeline(4))
+        history.addPlaceholderForSkippedTimelines(before: Timeline(4))
         #expect(history.current == Timeline(4))
         #expect(history.rows.map(\.timeline) == [Timeline(1), Timeline(3)])
     }
 
     @Test func `a promotion that was told and hangs ends with a stopped server, and only then without the key`() {
         let begin: [Promotion.Event] = [
-            .guardsArmed, .scriptEnded, .noInterveningLeader(Self.terms(.off)), .standbyNamesSet,
-            .timelineClaimed(Self.claim),
+            .fencerAndWatchdogArmed, .prePromoteScriptSucceeded, .noInterveningLeader(Self.terms(.off)), .standbyNamesSet,
+            .timelineIDReserved(Self.claim),
         ]
         func rest(_ events: Promotion.Event...) -> [String] {
             var promotion = Promotion()
             for event in begin { promotion.record(event) }
             return events.map { event in
                 promotion.record(event)
-                return word(promotion.next())
+                return word(promotion.nextStep())
             }
         }
         #expect(
             rest(.promotionFailed("slow", wasTold: true), .serverStopped, .lockReleased) == [
-                "stopServer", "releaseKey", "finished",
+                "stopServer", "releaseLock", "finished",
             ])
         #expect(rest(.promotionFailed("slow", wasTold: true), .serverNotStopped("disk")) == ["stopServer", "finished"])
         #expect(rest(.promotionFailed("no connection", wasTold: false)) == ["finished"])
@@ -144,31 +144,31 @@ import Testing
 
     @Test func `everything that makes a primary is refused when the lease is over`() {
         var promotion = Promotion()
-        for event in [Promotion.Event.guardsArmed, .scriptEnded] { promotion.record(event) }
-        #expect(promotion.next().needsLease)
-        promotion.record(.refused("the leader key was lost"))
-        #expect(promotion.next() == .finished(.failed("the leader key was lost")))
+        for event in [Promotion.Event.fencerAndWatchdogArmed, .prePromoteScriptSucceeded] { promotion.record(event) }
+        #expect(promotion.nextStep().needsLease)
+        promotion.record(.leaseExpiredOrJobCancelled("the leader key was lost"))
+        #expect(promotion.nextStep() == .finished(.failed("the leader key was lost")))
         promotion.record(.promoted)
-        #expect(promotion.next() == .finished(.failed("the leader key was lost")), "too late")
+        #expect(promotion.nextStep() == .finished(.failed("the leader key was lost")), "too late")
     }
 
     @Test func `a record of it decides the same again, and survives being written`() throws {
         var record = PromotionRecord(at: .start, .noon)
         var promotion = Promotion()
         for event: Promotion.Event in [
-            .guardsArmed, .scriptEnded, .noInterveningLeader(Self.terms(.quorum, Self.voters)),
-            .syncWritten(.written(KeyVersion("8")), isOurs: false), .standbyNamesSet, .timelineClaimed(Self.claim),
+            .fencerAndWatchdogArmed, .prePromoteScriptSucceeded, .noInterveningLeader(Self.terms(.quorum, Self.voters)),
+            .syncWritten(.written(KeyVersion("8")), isOurs: false), .standbyNamesSet, .timelineIDReserved(Self.claim),
             .promoted,
         ] {
-            record.append(.init(promotion.next(), event, began: .start, took: .milliseconds(3)))
+            record.append(.init(promotion.nextStep(), event, began: .start, took: .milliseconds(3)))
             promotion.record(event)
         }
-        #expect(record.replay() == nil)
-        let line = try FlightEntry(at: .noon, member: "beta", event: .promotion(record)).line()
-        guard case .promotion(let read) = try FlightEntry(line: line).event else { throw RecordError("another event") }
+        #expect(record.firstStepDifferingOnReplay() == nil)
+        let line = try FlightEntry(at: .noon, member: "beta", event: .promotion(record)).encodedLine()
+        guard case .promotion(let read) = try FlightEntry(line: line).event else { throw RecordDecodingError("another event") }
         #expect(read == record)
-        #expect(record.lines.map(\.text).last == "PostgreSQL accepts writes")
+        #expect(record.reportLines.map(\.text).last == "PostgreSQL accepts writes")
         record.steps[1].step = .promote(Self.claim)
-        #expect(record.replay() == 2)
+        #expect(record.firstStepDifferingOnReplay() == 2)
     }
 }

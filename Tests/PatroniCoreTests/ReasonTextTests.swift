@@ -16,9 +16,9 @@ import Testing
         (.leading, "no action. I am (alpha), the leader with the lock"),
         (.following(leader: "beta"), "no action. I am (alpha), a secondary, and following a leader (beta)"),
         (.followingNobody, "no action. I am (alpha)"),
-        (.promotedByAcquiring, "promoted self to leader by acquiring session lock"),
-        (.promotedByHolding, "promoted self to leader because I had the session lock"),
-        (.acquiredAsPrimary, "acquired session lock as a leader"),
+        (.promotedAfterAcquiringLock, "promoted self to leader by acquiring session lock"),
+        (.promotedWhileHoldingLock, "promoted self to leader because I had the session lock"),
+        (.acquiredLockAsPrimary, "acquired session lock as a leader"),
         (.renewedLock(during: .promote), "updated leader lock during promote"),
         (.renewedLock(during: .restart(startTimeout: nil)), "updated leader lock during restart"),
         (.jobInProgress(.reinitialize(from: .leader("beta"))), "reinitialize in progress"),
@@ -28,21 +28,21 @@ import Testing
         (.lockLostDuringJob(.restart(startTimeout: nil)), "lost leader lock during restart"),
         (.lockLostBeforePromotion, "lost leader before promote"),
         (.waitingToBecomePrimary, "waiting to become primary after promote..."),
-        (.notAllowedToLead, "following a different leader because I am not allowed to promote"),
+        (.taggedNoFailover, "following a different leader because I am not allowed to promote"),
         (.notHealthiestWhilePaused, "following a different leader because i am not the healthiest node"),
         (.lostRace, "following new leader after trying and failing to obtain lock"),
         (.demotedWithoutLock, "demoting self because I do not have the lock and I was a leader"),
         (.demotedByLosingRace, "demoted self after trying and failing to obtain lock"),
-        (.demotedByFailedUpdate, "demoted self because failed to update leader lock in DCS"),
+        (.demotedAfterFailedLockRenewal, "demoted self because failed to update leader lock in DCS"),
         (.demotedNotHealthiest, "demoting self because i am not the healthiest node"),
-        (.demotedNotAllowed, "demoting self because I am not allowed to become primary"),
+        (.demotedBecauseTaggedNoFailover, "demoting self because I am not allowed to become primary"),
         (.demotedWithoutWatchdog("x is gone"), "Demoting self because watchdog could not be activated: x is gone"),
         (
-            .releasedWithoutWatchdog("x is gone"),
+            .releasedLockWatchdogUnusable("x is gone"),
             "Not promoting self because watchdog could not be activated: x is gone"
         ),
         (
-            .withoutWatchdog("x is gone"),
+            .watchdogUnusable("x is gone"),
             "following a different leader because i am not the healthiest node: Watchdog device is not usable: x is gone"
         ),
         (
@@ -55,14 +55,14 @@ import Testing
         ),
         (.demotedDCSUnreachable, "demoted self because DCS is not accessible and I was a leader"),
         (.leaderKeyGone, "the leader key is gone from the DCS, looking whether it may be taken again"),
-        (.notPromotingFailedUpdate, "not promoting because failed to update leader lock in DCS"),
-        (.continuingWhilePaused, "continue to run as primary after failing to update leader lock in DCS"),
+        (.notPromotingAfterFailedLockRenewal, "not promoting because failed to update leader lock in DCS"),
+        (.stayingPrimaryAfterFailedRenewalWhilePaused, "continue to run as primary after failing to update leader lock in DCS"),
         (.primaryWithoutLockWhilePaused, "continue to run as primary without lock"),
-        (.releasedNotPrimary, "removed leader lock because postgres is not running as primary"),
+        (.releasedLockBecauseNotPrimary, "removed leader lock because postgres is not running as primary"),
         (.startingPrimary, "starting primary after failure"),
-        (.startingWithLock, "starting as readonly because i had the session lock"),
+        (.startingReadOnlyWithLock, "starting as readonly because i had the session lock"),
         (.startingAsSecondary, "starting as a secondary"),
-        (.releasedAfterFailedStart, "removed leader key after trying and failing to start postgres"),
+        (.releasedLockAfterFailedStart, "removed leader key after trying and failing to start postgres"),
         (.stoppedToFailOver, "stopped PostgreSQL to fail over after a crash"),
         (.stoppedAfterStartTimeout, "stopped PostgreSQL because of startup timeout"),
         (.stoppedAfterLockLostDuringStart, "stopped PostgreSQL while starting up because leader key was lost"),
@@ -72,7 +72,7 @@ import Testing
             "primary start has timed out, but continuing to wait because failover is not possible"
         ),
         (.notRunningWhilePaused, "postgres is not running"),
-        (.releasedNotRunning, "removed leader lock because postgres is not running"),
+        (.releasedLockBecauseNotRunning, "removed leader lock because postgres is not running"),
         (.rewinding("beta"), "running pg_rewind from beta"),
         (.reinitializingDiverged, "reinitializing due to diverged timelines"),
         (.bootstrapping, "trying to bootstrap a new cluster"),
@@ -87,10 +87,10 @@ import Testing
             "no action. I am (alpha), a secondary, and following a standby leader (beta)"
         ),
         (.followingOldStandbyLeader, "continue following the old known standby leader"),
-        (.standbyLeaderByAcquiring, "promoted self to a standby leader by acquiring session lock"),
-        (.standbyLeaderByHolding, "promoted self to a standby leader because i had the session lock"),
-        (.cannotBePrimary(holdsKey: true), "cannot be a real primary in standby cluster"),
-        (.cannotBePrimary(holdsKey: false), "cannot be a real primary in a standby cluster"),
+        (.becameStandbyLeaderByAcquiringLock, "promoted self to a standby leader by acquiring session lock"),
+        (.becameStandbyLeaderWhileHoldingLock, "promoted self to a standby leader because i had the session lock"),
+        (.cannotBePrimaryInStandbyCluster(holdsKey: true), "cannot be a real primary in standby cluster"),
+        (.cannotBePrimaryInStandbyCluster(holdsKey: false), "cannot be a real primary in a standby cluster"),
         (.startingAsStandbyLeader, "starting as a standby leader because i had the session lock"),
         (.followingRemoteMember, "trying to follow a remote member because standby cluster is unhealthy"),
         (.bootstrappingStandbyLeader, "trying to bootstrap a new standby leader"),
@@ -101,16 +101,16 @@ import Testing
             "updated leader lock during demoting to a standby cluster"
         ),
         (.jobInProgress(.bootstrapStandbyLeader), "bootstrap_standby_leader in progress"),
-        (.cloning(.noLeader), "trying to bootstrap (without leader)"),
-        (.emptyWhilePaused, "running with empty data directory"),
-        (.releasedEmptyDirectory, "released leader key voluntarily as data dir empty and currently leader"),
+        (.cloning(.backup), "trying to bootstrap (without leader)"),
+        (.dataDirectoryEmptyWhilePaused, "running with empty data directory"),
+        (.releasedLockDataDirectoryEmpty, "released leader key voluntarily as data dir empty and currently leader"),
         (
-            .releasedInaccessibleDirectory,
+            .releasedLockDataDirectoryInaccessible,
             "released leader key voluntarily as data dir not accessible and currently leader"
         ),
-        (.directoryInaccessible("Input/output error"), "data directory is not accessible: Input/output error"),
+        (.dataDirectoryInaccessible("Input/output error"), "data directory is not accessible: Input/output error"),
         (
-            .directoryUnreadable("x"),
+            .systemIdentifierUnreadable("x"),
             "data dir for the cluster is not empty, but system ID is invalid; consider doing reinitialize"
         ),
         (.initializedCluster, "initialized a new cluster"),
@@ -118,21 +118,21 @@ import Testing
             .foreignSystemIdentifier(own: .foreign, cluster: .ours),
             "system ID mismatch, node alpha belongs to a different cluster: 7000000000000000001 != 7999999999999999999"
         ),
-        (.releasedOnSystemIdentifierMismatch, "released leader key voluntarily due to the system ID mismatch"),
-        (.replicaWithoutCluster, "No initialize key in DCS and PostgreSQL is running as replica, aborting start"),
+        (.releasedLockOnSystemIdentifierMismatch, "released leader key voluntarily due to the system ID mismatch"),
+        (.replicaWithoutInitializeKey, "No initialize key in DCS and PostgreSQL is running as replica, aborting start"),
         (
-            .awaitingSchedule(ScheduledTime(.noon, utcOffsetSeconds: 3600)),
+            .awaitingScheduledSwitchover(ScheduledTime(.noon, utcOffsetSeconds: 3600)),
             "Awaiting switchover at 2026-11-21T13:00:00+01:00"
         ),
         (.demotingOnRequest(switchover), "switchover: demoting myself"),
         (.demotingOnRequest(failover), "manual failover: demoting myself"),
-        (.requestLeaderMismatch(.switchover(from: "beta")), "switchover: leader name does not match: beta != alpha"),
-        (.requestTargetsSelf(failover), "manual failover: I am already the leader, no need to failover"),
+        (.failoverRequestNamesOtherLeader(.switchover(from: "beta")), "switchover: leader name does not match: beta != alpha"),
+        (.failoverRequestTargetsSelf(failover), "manual failover: I am already the leader, no need to failover"),
         (
-            .requestNeedsCandidate(.switchover()),
+            .failoverRequestNeedsCandidate(.switchover()),
             "Switchover is possible only to a specific candidate in a paused state"
         ),
-        (.backingOff, "backoff: skip leader race after pre_promote script failure and releasing the lock voluntarily"),
+        (.backingOffAfterFailedPromotion, "backoff: skip leader race after pre_promote script failure and releasing the lock voluntarily"),
     ]
 
     /// Reason → a part of the text.
@@ -158,17 +158,17 @@ import Testing
         (.noHealthyCandidate(switchover, ["beta": .unreachable]), "beta does not answer"),
         (.noHealthyCandidate(failover, [:]), "manual failover: no healthy members found, failover is not possible"),
         (
-            .requestStale(.switchover(at: .noon)),
+            .failoverRequestStale(.switchover(at: .noon)),
             "Found a stale switchover value, cleaning up: 2026-11-21T12:00:00+00:00"
         ),
     ]
 
     @Test(arguments: exact) func `whole texts`(_ reason: Reason, _ text: String) {
-        #expect(reason.text("alpha") == text)
+        #expect(reason.logLine(for: "alpha") == text)
     }
 
     @Test(arguments: parts) func `parts of texts`(_ reason: Reason, _ part: String) {
-        #expect(reason.text("alpha").contains(part))
+        #expect(reason.logLine(for: "alpha").contains(part))
     }
 
     @Test(
@@ -176,21 +176,21 @@ import Testing
             .olderTimeline(own: nil, recorded: Timeline(2)),
             .olderTimeline(own: Timeline(2), recorded: Timeline(2)), .tooFarBehind(ByteCount(5)),
             .primaryStillAlive("b"),
-            .peerIsAhead("b"), .peerHasPriority("b", theirs: 1, ours: 0), .yieldingTo("b"), .notSynchronous,
+            .peerIsAhead("b"), .peerHasPriority("b", theirs: 1, ours: 0), .yieldingToCandidate("b"), .notSynchronous,
             .tooFewVotes(0, quorum: 1), .notHealthiestWhilePaused,
         ] as [Reason])
     func `who is not the healthiest says so first`(_ reason: Reason) {
         let words = "following a different leader because i am not the healthiest node"
-        #expect(reason.text("alpha").hasPrefix(words))
+        #expect(reason.logLine(for: "alpha").hasPrefix(words))
     }
 
     @Test func `no reason of any row is printed as Swift`() {
         for row in EveryRule.rows {
             for decision in row.transcript().decisions {
                 switch decision {
-                case .settled(let reason, _), .halt(let reason), .withdraw(let reason), .act(_, let reason):
-                    #expect(reason.text("alpha").contains(" "), "\(reason)")
-                    #expect(reason.text("alpha").firstMatch(of: #/Patroni[A-Z]\w+\./#) == nil, "\(reason)")
+                case .endCycle(let reason, _), .exitAgent(let reason), .exitLeavingPostgresUntouched(let reason), .act(_, let reason):
+                    #expect(reason.logLine(for: "alpha").contains(" "), "\(reason)")
+                    #expect(reason.logLine(for: "alpha").firstMatch(of: #/Patroni[A-Z]\w+\./#) == nil, "\(reason)")
                 case .fetch: break
                 }
             }

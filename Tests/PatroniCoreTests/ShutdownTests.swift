@@ -8,61 +8,61 @@ import Testing
 @testable import PatroniSupport
 
 @Suite("Shutdown") struct ShutdownTests {
-    static let ending = Observation.primary.with { $0.isShuttingDown = true }
-    static let checkpoint = ShutdownCheckpoint(location: LSN(200), lastPosition: LSN(190))
+    static let ending = Observation.primary.with { $0.isAgentShuttingDown = true }
+    static let checkpoint = ShutdownCheckpoint(location: LSN(200), lastLeaderLSN: LSN(190))
 
-    static func stopping(_ now: Observation = ending) -> Shutdown {
-        var shutdown = Shutdown(now)
-        #expect(shutdown.next() == .requestStop(.fast))
+    static func stopping(_ now: Observation = ending) -> ShutdownSequence {
+        var shutdown = ShutdownSequence(now)
+        #expect(shutdown.nextStep() == .requestStop(.fast))
         shutdown.record(.stopRequested)
-        #expect(shutdown.next() == .watchServer(atMost: nil))
+        #expect(shutdown.nextStep() == .waitForCheckpointOrExit(atMost: nil))
         return shutdown
     }
 
     @Test func `the job is ended first`() {
-        var shutdown = Shutdown(Self.ending.busy(.promote))
-        #expect(shutdown.next() == .cancelJob(.promote))
+        var shutdown = ShutdownSequence(Self.ending.busy(.promote))
+        #expect(shutdown.nextStep() == .cancelJob(.promote))
         shutdown.record(.jobEnded)
-        #expect(shutdown.next() == .requestStop(.fast))
+        #expect(shutdown.nextStep() == .requestStop(.fast))
     }
 
     @Test func `paused: PostgreSQL and the key stay`() {
-        let shutdown = Shutdown(Self.ending.paused)
-        #expect(shutdown.next() == .finished(.leftRunning(.paused)))
+        let shutdown = ShutdownSequence(Self.ending.paused)
+        #expect(shutdown.nextStep() == .finished(.leftRunning(.maintenanceMode)))
         #expect(
-            Shutdown.Outcome.leftRunning(.paused).text
+            ShutdownSequence.Outcome.leftRunning(.maintenanceMode).text
                 == "Leader key is not deleted and Postgresql is not stopped due paused state")
     }
 
     @Test func `paused: a failover on request does stop PostgreSQL`() {
-        #expect(Shutdown(.primary.paused).next() == .requestStop(.fast))
+        #expect(ShutdownSequence(.primary.paused).nextStep() == .requestStop(.fast))
     }
 
     @Test func `an agent that never joined leaves PostgreSQL alone`() {
-        #expect(Shutdown(Self.ending, purpose: .neverJoined).next() == .finished(.leftRunning(.neverJoined)))
+        #expect(ShutdownSequence(Self.ending, purpose: .neverJoinedCluster).nextStep() == .finished(.leftRunning(.neverJoinedCluster)))
     }
 
     @Test func `the key goes as soon as a replica has the shutdown checkpoint`() {
         var shutdown = Self.stopping()
         shutdown.record(.checkpointWritten(Self.checkpoint, at: .start))
-        guard case .queryPeers(let members) = shutdown.next() else { return #expect(Bool(false), "\(shutdown.next())") }
+        guard case .queryPeerLSNs(let members) = shutdown.nextStep() else { return #expect(Bool(false), "\(shutdown.nextStep())") }
         #expect(members.map(\.name) == ["beta", "gamma"])
-        shutdown.record(.peers([.standby("beta", at: 200), .silent("gamma")], at: .start))
-        #expect(shutdown.next() == .watchServer(atMost: .milliseconds(30)), "up to its beginning is not enough")
+        shutdown.record(.peerStatusesReceived([.standby("beta", at: 200), .silent("gamma")], at: .start))
+        #expect(shutdown.nextStep() == .waitForCheckpointOrExit(atMost: .milliseconds(30)), "up to its beginning is not enough")
         shutdown.record(.timedOut)
-        shutdown.record(.peers([.standby("beta", at: 201)], at: .start))
-        #expect(shutdown.next() == .releaseLock(position: LSN(190)))
+        shutdown.record(.peerStatusesReceived([.standby("beta", at: 201)], at: .start))
+        #expect(shutdown.nextStep() == .releaseLock(position: LSN(190)))
         shutdown.record(.lockReleased(.written(nil)))
-        #expect(shutdown.next() == .watchServer(atMost: nil))
+        #expect(shutdown.nextStep() == .waitForCheckpointOrExit(atMost: nil))
         shutdown.record(.serverStopped(Self.checkpoint))
-        #expect(shutdown.next() == .publishMember)
+        #expect(shutdown.nextStep() == .publishMemberAsStopped)
         shutdown.record(.memberPublished)
-        #expect(shutdown.next() == .finished(.stopped))
+        #expect(shutdown.nextStep() == .finished(.stopped))
     }
 
-    private static func becomingStandby(isArchiving: Bool) -> Shutdown {
-        var shutdown = Shutdown(.primary.ofStandbyCluster, purpose: .becomingStandby(isArchiving: isArchiving))
-        #expect(shutdown.next() == .requestStop(.fast))
+    private static func becomingStandby(isArchiving: Bool) -> ShutdownSequence {
+        var shutdown = ShutdownSequence(.primary.ofStandbyCluster, purpose: .becomingStandbyCluster(isArchiving: isArchiving))
+        #expect(shutdown.nextStep() == .requestStop(.fast))
         shutdown.record(.stopRequested)
         shutdown.record(.checkpointWritten(checkpoint, at: .start))
         return shutdown
@@ -70,88 +70,88 @@ import Testing
 
     @Test func `becoming a standby cluster: with an archive the key is kept, whoever has everything`() {
         var shutdown = Self.becomingStandby(isArchiving: true)
-        #expect(shutdown.next() == .watchServer(atMost: nil), "nobody is asked")
+        #expect(shutdown.nextStep() == .waitForCheckpointOrExit(atMost: nil), "nobody is asked")
         shutdown.record(.serverStopped(Self.checkpoint))
-        #expect(shutdown.next() == .publishMember, "nothing is released")
+        #expect(shutdown.nextStep() == .publishMemberAsStopped, "nothing is released")
     }
 
     @Test func `becoming a standby cluster: a replica with everything gets the key, from the checkpoint itself on`() {
         var shutdown = Self.becomingStandby(isArchiving: false)
-        shutdown.record(.peers([.standby("beta", at: 201)], at: .start))
-        #expect(shutdown.next() == .releaseLock(position: LSN(200)))
+        shutdown.record(.peerStatusesReceived([.standby("beta", at: 201)], at: .start))
+        #expect(shutdown.nextStep() == .releaseLock(position: LSN(200)))
         shutdown.record(.lockReleased(.written(nil)))
         shutdown.record(.serverStopped(Self.checkpoint))
-        #expect(shutdown.next() == .publishMember)
+        #expect(shutdown.nextStep() == .publishMemberAsStopped)
     }
 
     @Test func `becoming a standby cluster: when nobody has everything, the key is kept`() {
         var shutdown = Self.becomingStandby(isArchiving: false)
-        shutdown.record(.peers([.standby("beta", at: 150)], at: .start))
+        shutdown.record(.peerStatusesReceived([.standby("beta", at: 150)], at: .start))
         shutdown.record(.serverStopped(Self.checkpoint))
-        #expect(shutdown.next() == .publishMember)
+        #expect(shutdown.nextStep() == .publishMemberAsStopped)
     }
 
     @Test func `after a second without a successor the position is told, and asking goes on`() {
         var shutdown = Self.stopping()
         shutdown.record(.checkpointWritten(Self.checkpoint, at: .start))
-        shutdown.record(.peers([.silent("beta")], at: .start + .seconds(1)))
-        #expect(shutdown.next() == .writePosition(LSN(190)))
-        shutdown.record(.positionWritten)
-        #expect(shutdown.next() == .watchServer(atMost: .milliseconds(500)))
+        shutdown.record(.peerStatusesReceived([.silent("beta")], at: .start + .seconds(1)))
+        #expect(shutdown.nextStep() == .writeLastLSNToDCS(LSN(190)))
+        shutdown.record(.lastLSNWrittenToDCS)
+        #expect(shutdown.nextStep() == .waitForCheckpointOrExit(atMost: .milliseconds(500)))
         shutdown.record(.timedOut)
-        shutdown.record(.peers([.silent("beta")], at: .start + .seconds(2)))
-        #expect(shutdown.next() == .watchServer(atMost: .milliseconds(500)), "told once")
+        shutdown.record(.peerStatusesReceived([.silent("beta")], at: .start + .seconds(2)))
+        #expect(shutdown.nextStep() == .waitForCheckpointOrExit(atMost: .milliseconds(500)), "told once")
     }
 
     @Test func `nobody has everything: the key goes when PostgreSQL has ended`() {
         var shutdown = Self.stopping()
         shutdown.record(.checkpointWritten(Self.checkpoint, at: .start))
         shutdown.record(.serverStopped(Self.checkpoint))
-        #expect(shutdown.next() == .releaseLock(position: LSN(190)))
+        #expect(shutdown.nextStep() == .releaseLock(position: LSN(190)))
         shutdown.record(.lockReleased(.unknown(.noAnswer)))
-        #expect(shutdown.next() == .publishMember)
+        #expect(shutdown.nextStep() == .publishMemberAsStopped)
     }
 
     @Test func `PostgreSQL ends while the key is being released: it is not released twice`() {
         var shutdown = Self.stopping()
         shutdown.record(.checkpointWritten(Self.checkpoint, at: .start))
-        shutdown.record(.peers([.standby("beta", at: 300)], at: .start))
+        shutdown.record(.peerStatusesReceived([.standby("beta", at: 300)], at: .start))
         shutdown.record(.serverStopped(Self.checkpoint))
-        #expect(shutdown.next() == .releaseLock(position: LSN(190)))
+        #expect(shutdown.nextStep() == .releaseLock(position: LSN(190)))
         shutdown.record(.lockReleased(.written(nil)))
-        #expect(shutdown.next() == .publishMember)
+        #expect(shutdown.nextStep() == .publishMemberAsStopped)
     }
 
     @Test func `alone: the position is told, the key goes at the end`() {
         var shutdown = Self.stopping(Self.ending.cluster { $0.members = [.primary("alpha")] })
         shutdown.record(.checkpointWritten(Self.checkpoint, at: .start))
-        #expect(shutdown.next() == .writePosition(LSN(190)))
-        shutdown.record(.positionWritten)
-        #expect(shutdown.next() == .watchServer(atMost: nil))
+        #expect(shutdown.nextStep() == .writeLastLSNToDCS(LSN(190)))
+        shutdown.record(.lastLSNWrittenToDCS)
+        #expect(shutdown.nextStep() == .waitForCheckpointOrExit(atMost: nil))
     }
 
     @Test func `PostgreSQL could not be stopped: the key stays`() {
         var shutdown = Self.stopping()
         shutdown.record(.stopFailed("the postmaster did not end in 60 s"))
-        #expect(shutdown.next() == .finished(.stopFailed("the postmaster did not end in 60 s")))
-        let text = Shutdown.Outcome.stopFailed("x").text
+        #expect(shutdown.nextStep() == .finished(.stopFailed("the postmaster did not end in 60 s")))
+        let text = ShutdownSequence.Outcome.stopFailed("x").text
         #expect(text?.hasPrefix("PostgreSQL shutdown failed, leader key not removed.") == true)
     }
 
     @Test(arguments: [Observation.standby, .primary.noLease, .primary.ledBy("beta")])
     func `who does not hold the key asks nobody and releases nothing`(_ now: Observation) {
-        var shutdown = Self.stopping(now.with { $0.isShuttingDown = true })
+        var shutdown = Self.stopping(now.with { $0.isAgentShuttingDown = true })
         shutdown.record(.checkpointWritten(Self.checkpoint, at: .start))
-        #expect(shutdown.next() == .watchServer(atMost: nil))
+        #expect(shutdown.nextStep() == .waitForCheckpointOrExit(atMost: nil))
         shutdown.record(.serverStopped(nil))
-        #expect(shutdown.next() == .publishMember)
+        #expect(shutdown.nextStep() == .publishMemberAsStopped)
     }
 
     // Who counts as a successor
 
-    static func answer(_ now: Observation, _ peers: [PeerStatus]) -> Handover.Outcome {
+    static func answer(_ now: Observation, _ peers: [PeerStatus]) -> LeaderLockHandover.Outcome {
         guard case .cluster(let cluster) = now.dcs else { return .noCandidates }
-        let handover = Handover(
+        let handover = LeaderLockHandover(
             me: now.me, cluster: cluster, settings: now.settings, checkpoint: checkpoint, shutDownSince: .start)
         return handover.evaluate(peers, at: .start)
     }
@@ -159,7 +159,7 @@ import Testing
     @Test func `only the candidate counts when one is named`() {
         let now = Observation.primary.asked(.switchover(to: "gamma"))
         #expect(Self.answer(now, [.standby("beta", at: 300)]) == .retry(after: .milliseconds(30)))
-        #expect(Self.answer(now, [.standby("gamma", at: 300)]) == .release(to: "gamma", position: LSN(190)))
+        #expect(Self.answer(now, [.standby("gamma", at: 300)]) == .releaseLock(to: "gamma", position: LSN(190)))
     }
 
     @Test func `members that may not lead do not count`() {
@@ -180,6 +180,6 @@ import Testing
         #expect(Self.answer(now, [.standby("gamma", at: 300)]) == .retry(after: .milliseconds(30)))
         #expect(
             Self.answer(now.asked(.failover(to: "gamma")), [.standby("gamma", at: 300)])
-                == .release(to: "gamma", position: LSN(190)))
+                == .releaseLock(to: "gamma", position: LSN(190)))
     }
 }

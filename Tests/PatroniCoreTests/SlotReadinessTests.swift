@@ -9,27 +9,27 @@ import Testing
 
 @Suite struct SlotReadinessTests {
     private func judge(
-        _ readiness: inout SlotReadiness, ours: UInt32?, there: UInt32 = 100, here: UInt32 = 110
+        _ readiness: inout LogicalSlotFailoverSafety, ours: UInt32?, there: UInt32 = 100, here: UInt32 = 110
     ) -> [String] {
-        readiness.verify(
-            ownHorizon: ours.map { TransactionID($0) }, primary: ["l": TransactionID(there)],
+        readiness.markNewlySafeSlots(
+            physicalSlotCatalogXmin: ours.map { TransactionID($0) }, primary: ["l": TransactionID(there)],
             local: ["l": TransactionID(here)])
     }
 
     @Test func `it is safe once our slot on the primary holds back what it needs, and nothing went before`() {
-        var readiness = SlotReadiness()
-        #expect(readiness.unverified(["l"]) == ["l"])
+        var readiness = LogicalSlotFailoverSafety()
+        #expect(readiness.slotsNotYetSafe(among: ["l"]) == ["l"])
         // No feedback has arrived yet.
         #expect(judge(&readiness, ours: nil) == [])
         #expect(judge(&readiness, ours: 105) == ["l"])
-        #expect(readiness.unverified(["l"]) == [])
+        #expect(readiness.slotsNotYetSafe(among: ["l"]) == [])
         #expect(judge(&readiness, ours: 106) == [])
-        readiness.forget(["l"])
-        #expect(readiness.unverified(["l"]) == ["l"])
+        readiness.resetRecopiedSlots(["l"])
+        #expect(readiness.slotsNotYetSafe(among: ["l"]) == ["l"])
     }
 
     @Test func `rows that the primary may have removed already, or may remove now, leave doubts`() {
-        var readiness = SlotReadiness()
+        var readiness = LogicalSlotFailoverSafety()
         // The primary's own slot had gone further when our feedback began: what lies between is gone there, and soon here.
         #expect(judge(&readiness, ours: 105, there: 108) == [])
         // What counts is where it was then.
@@ -57,7 +57,7 @@ import Testing
             member("y", behind: "x"),
         ]
         func speaker(_ name: String) -> MemberName? {
-            cluster.member(MemberName(name)).map { cluster.cascadeRoot(from: $0.name, tags: $0.tags) }
+            cluster.member(MemberName(name)).map { cluster.topmostReplicaInCascade(of: $0.name, tags: $0.tags) }
         }
         #expect(speaker("b") == "b" && speaker("c") == "b")
         // A circle has no end, and the search has one.

@@ -20,7 +20,7 @@ import Testing
         var cluster = Cluster()
         cluster.leader = Leader(name: "a")
         cluster.members = members
-        cluster.status = ClusterStatus(position: LSN(1000), slots: slots)
+        cluster.status = ClusterStatus(leaderLSN: LSN(1000), slots: slots)
         cluster.configuration = StoredConfiguration(values: configuration, version: KeyVersion(1))
         return cluster
     }
@@ -41,7 +41,7 @@ import Testing
     @Test func `a replica keeps slots too, standing where the leader's stand`() {
         let slots = wanted(on: "b", cluster([member("a"), member("b"), member("c")], slots: ["c": LSN(77)]))
         #expect(slots.physical.keys.sorted() == ["a", "c"])
-        #expect(slots.physical["c"] == DesiredSlot(position: LSN(77), isExpectedActive: false))
+        #expect(slots.physical["c"] == DesiredPhysicalSlot(position: LSN(77), isExpectedActive: false))
     }
 
     @Test func `without retention a replica serves only those who replicate from it`() {
@@ -141,7 +141,7 @@ import Testing
 
 @Suite struct SlotPlanTests {
     private func plan(
-        _ wanted: [String: DesiredSlot], _ existing: [ExistingSlot], logical: [String: LogicalSlot] = [:],
+        _ wanted: [String: DesiredPhysicalSlot], _ existing: [ExistingSlot], logical: [String: LogicalSlot] = [:],
         ignore: JSON = [],
         isPaused: Bool = false, mayClean: Bool = true, isPrimary: Bool = false
     ) -> [SlotAction] {
@@ -152,7 +152,7 @@ import Testing
         cluster.configuration = StoredConfiguration(values: ["ignore_slots": ignore], version: KeyVersion(1))
         return SlotPlan.actions(
             desired: slots, existing: existing, ignored: IgnoredSlots(cluster), isPaused: isPaused,
-            mayCleanHorizons: mayClean, isPrimary: isPrimary)
+            mayDropSlotsHoldingBackVacuum: mayClean, isPrimary: isPrimary)
     }
 
     private static let slot = LogicalSlot(database: "d", plugin: "p", position: LSN(50))
@@ -181,7 +181,7 @@ import Testing
         #expect(
             plan([:], [ExistingSlot(name: "l", restartLSN: LSN(1))], logical: wanted)
                 == [.drop("l", because: .wrongKind)])
-        #expect(plan([:], [Self.existing(40, isLost: true)], logical: wanted) == [.drop("l", because: .lost)])
+        #expect(plan([:], [Self.existing(40, isLost: true)], logical: wanted) == [.drop("l", because: .walLost)])
     }
 
     @Test func `a standby copies what the primary has and it has not`() {
@@ -192,40 +192,40 @@ import Testing
     }
 
     @Test func `missing slots are created, unknown ones dropped`() {
-        #expect(plan(["b": DesiredSlot()], []) == [.create("b")])
-        #expect(plan([:], [ExistingSlot(name: "x", restartLSN: LSN(1))]) == [.drop("x", because: .unknown)])
+        #expect(plan(["b": DesiredPhysicalSlot()], []) == [.createPhysical("b")])
+        #expect(plan([:], [ExistingSlot(name: "x", restartLSN: LSN(1))]) == [.drop("x", because: .unmanaged)])
     }
 
     @Test func `nothing unknown is dropped while it is used, ignored, paused, or a permanent logical slot`() {
         #expect(plan([:], [ExistingSlot(name: "x", isActive: true)]) == [])
         #expect(plan([:], [ExistingSlot(name: "x")], isPaused: true) == [])
         #expect(plan([:], [ExistingSlot(name: "x")], ignore: [["name": "x", "type": "physical"]]) == [])
-        #expect(plan([:], [ExistingSlot(name: "x")], ignore: [["type": "logical"]]) == [.drop("x", because: .unknown)])
+        #expect(plan([:], [ExistingSlot(name: "x")], ignore: [["type": "logical"]]) == [.drop("x", because: .unmanaged)])
         let logical = ExistingSlot(name: "l", kind: .logical(database: "d", plugin: "p"))
         #expect(plan([:], [logical], logical: ["l": Self.slot]) == [])
     }
 
     @Test func `a slot that nobody uses here follows its consumer`() {
         let slot = ExistingSlot(name: "b", restartLSN: LSN(10))
-        let wish = DesiredSlot(position: LSN(20), isExpectedActive: false)
-        #expect(plan(["b": wish], [slot]) == [.advance("b", to: LSN(20))])
-        #expect(plan(["b": DesiredSlot(position: LSN(5), isExpectedActive: false)], [slot]) == [])
-        #expect(plan(["b": DesiredSlot(position: LSN(20), isExpectedActive: true)], [slot]) == [])
+        let wish = DesiredPhysicalSlot(position: LSN(20), isExpectedActive: false)
+        #expect(plan(["b": wish], [slot]) == [.advancePhysical("b", to: LSN(20))])
+        #expect(plan(["b": DesiredPhysicalSlot(position: LSN(5), isExpectedActive: false)], [slot]) == [])
+        #expect(plan(["b": DesiredPhysicalSlot(position: LSN(20), isExpectedActive: true)], [slot]) == [])
     }
 
     @Test func `a useless slot is made anew`() {
         let lost = ExistingSlot(name: "b", restartLSN: nil, isLost: true)
-        #expect(plan(["b": DesiredSlot()], [lost]) == [.drop("b", because: .lost), .create("b")])
+        #expect(plan(["b": DesiredPhysicalSlot()], [lost]) == [.drop("b", because: .walLost), .createPhysical("b")])
         let unreserved = ExistingSlot(name: "b", restartLSN: nil)
-        #expect(plan(["b": DesiredSlot()], [unreserved]) == [.drop("b", because: .reservesNoWAL), .create("b")])
+        #expect(plan(["b": DesiredPhysicalSlot()], [unreserved]) == [.drop("b", because: .reservesNoWAL), .createPhysical("b")])
         let logical = ExistingSlot(name: "b", kind: .logical(database: "d", plugin: "p"), restartLSN: LSN(1))
-        #expect(plan(["b": DesiredSlot()], [logical]) == [.drop("b", because: .wrongKind), .create("b")])
+        #expect(plan(["b": DesiredPhysicalSlot()], [logical]) == [.drop("b", because: .wrongKind), .createPhysical("b")])
     }
 
     @Test func `a slot that holds back vacuum for nobody is made anew, once there is a leader`() {
         let slot = ExistingSlot(name: "b", restartLSN: LSN(1), holdsBackVacuum: true)
-        let wish = DesiredSlot(position: LSN(9), isExpectedActive: false)
-        #expect(plan(["b": wish], [slot]) == [.drop("b", because: .holdsBackVacuum), .create("b")])
+        let wish = DesiredPhysicalSlot(position: LSN(9), isExpectedActive: false)
+        #expect(plan(["b": wish], [slot]) == [.drop("b", because: .holdsBackVacuum), .createPhysical("b")])
         #expect(plan(["b": wish], [slot], mayClean: false) == [])
     }
 }

@@ -25,20 +25,20 @@ import Testing
     ) -> [Int: StopSupervision.Step] {
         var found: [Int: StopSupervision.Step] = [:]
         for second in seconds {
-            let step = supervision.step(look(second), at: .start + .seconds(second))
+            let step = supervision.nextStep(for: look(second), at: .start + .seconds(second))
             if step != .wait { found[second] = step }
         }
         return found
     }
 
-    static let stuck = Sender(pid: 7, position: LSN(50))
-    static let quiet = Sender(pid: 8, position: LSN(90))
+    static let stuck = Sender(pid: 7, sentLSN: LSN(50))
+    static let quiet = Sender(pid: 8, sentLSN: LSN(90))
 
     @Test func `an ordinary stop is only watched`() {
         var stop = Self.supervision()
         let found = Self.steps(&stop, seconds: 0...4) { second in
             Look(
-                control: second < 3 ? .inProduction : .shutDown, clientCount: second < 2 ? 3 : 0,
+                controlFileState: second < 3 ? .inProduction : .shutDown, clientCount: second < 2 ? 3 : 0,
                 walSenders: [Self.quiet])
         }
         #expect(found.isEmpty)
@@ -47,34 +47,34 @@ import Testing
     @Test func `before the last checkpoint the sender that stands still behind the others is ended, alone`() {
         var stop = Self.supervision()
         let found = Self.steps(&stop, seconds: 0...6) { second in
-            Look(control: .inProduction, walSenders: second < 6 ? [Self.stuck, Self.quiet] : [Self.quiet])
+            Look(controlFileState: .inProduction, walSenders: second < 6 ? [Self.stuck, Self.quiet] : [Self.quiet])
         }
-        #expect(found == [5: .terminateSenders([7])])
+        #expect(found == [5: .terminateWALSenders([7])])
     }
 
     @Test func `one that moves is let go on`() {
         var stop = Self.supervision()
         let found = Self.steps(&stop, seconds: 0...30) { second in
-            Look(control: .inProduction, walSenders: [Sender(pid: 7, position: LSN(UInt64(second))), Self.quiet])
+            Look(controlFileState: .inProduction, walSenders: [Sender(pid: 7, sentLSN: LSN(UInt64(second))), Self.quiet])
         }
         // The other one has nothing more to send; it is not behind anybody, so it gets three times as long.
-        #expect(found.values.contains(.terminateSenders([7])) == false)
-        #expect(found.keys.min() == 15 && found[15] == .terminateSenders([8]))
+        #expect(found.values.contains(.terminateWALSenders([7])) == false)
+        #expect(found.keys.min() == 15 && found[15] == .terminateWALSenders([8]))
     }
 
     @Test func `when nobody is behind all of them are ended, later`() {
         var stop = Self.supervision()
         let found = Self.steps(&stop, seconds: 0...15) { _ in
-            Look(control: .inProduction, walSenders: [Self.quiet, Sender(pid: 9, position: nil)])
+            Look(controlFileState: .inProduction, walSenders: [Self.quiet, Sender(pid: 9, sentLSN: nil)])
         }
-        #expect(found[5] == .terminateSenders([9]), "of this one nothing is known")
+        #expect(found[5] == .terminateWALSenders([9]), "of this one nothing is known")
         #expect(found.filter { $0.value.ends(8) }.keys.sorted() == [15])
     }
 
     @Test func `who does not go is told again`() {
         var stop = Self.supervision()
         let found = Self.steps(&stop, seconds: 0...8) { _ in
-            Look(control: .inProduction, walSenders: [Self.stuck, Self.quiet])
+            Look(controlFileState: .inProduction, walSenders: [Self.stuck, Self.quiet])
         }
         #expect(found.filter { $0.value.ends(7) }.keys.sorted() == [5, 6, 7, 8])
     }
@@ -82,17 +82,17 @@ import Testing
     @Test func `the checkpoint takes as long as the disk takes, and counts from its end`() {
         var stop = Self.supervision()
         let found = Self.steps(&stop, seconds: 0...97) { second in
-            Look(control: second < 90 ? .shuttingDown : .shutDown, walSenders: [Self.quiet])
+            Look(controlFileState: second < 90 ? .shuttingDown : .shutDown, walSenders: [Self.quiet])
         }
-        #expect(found == [95: .terminateSenders([8]), 96: .terminateSenders([8]), 97: .terminateSenders([8])])
+        #expect(found == [95: .terminateWALSenders([8]), 96: .terminateWALSenders([8]), 97: .terminateWALSenders([8])])
     }
 
     @Test func `clients that ignore a fast stop are waited for no longer than a ttl`() {
         var stop = Self.supervision() { $0.ttl = .seconds(20) }
-        let found = Self.steps(&stop, seconds: 0...30) { _ in Look(control: .inProduction, clientCount: 1) }
+        let found = Self.steps(&stop, seconds: 0...30) { _ in Look(controlFileState: .inProduction, clientCount: 1) }
         #expect(
             found == [
-                20: .stopImmediately(.clients), 25: .kill(.immediateStopIgnored), 26: .kill(.immediateStopIgnored),
+                20: .stopImmediately(.clientsStillConnected), 25: .kill(.immediateStopIgnored), 26: .kill(.immediateStopIgnored),
                 27: .kill(.immediateStopIgnored), 28: .kill(.immediateStopIgnored), 29: .kill(.immediateStopIgnored),
                 30: .kill(.immediateStopIgnored),
             ])
@@ -104,60 +104,60 @@ import Testing
             $0.synchronousMode = .on
         }
         var stop = Self.supervision(change: sync)
-        let found = Self.steps(&stop, seconds: 0...6) { _ in Look(control: .shuttingDown) }
-        #expect(found == [3: .stopImmediately(.stopTimeout), 6: .kill(.stopTimeout)])
+        let found = Self.steps(&stop, seconds: 0...6) { _ in Look(controlFileState: .shuttingDown) }
+        #expect(found == [3: .stopImmediately(.primaryStopTimeoutExpired), 6: .kill(.primaryStopTimeoutExpired)])
         var standby = Self.supervision(isPrimary: false, change: sync)
-        #expect(Self.steps(&standby, seconds: 0...9) { _ in Look(control: .shuttingDown) }.isEmpty)
+        #expect(Self.steps(&standby, seconds: 0...9) { _ in Look(controlFileState: .shuttingDown) }.isEmpty)
         var asynchronous = Self.supervision() { $0.primaryStopTimeout = .seconds(3) }
-        #expect(Self.steps(&asynchronous, seconds: 0...9) { _ in Look(control: .shuttingDown) }.isEmpty)
+        #expect(Self.steps(&asynchronous, seconds: 0...9) { _ in Look(controlFileState: .shuttingDown) }.isEmpty)
         var zero = Self.supervision() {
             sync(&$0)
             $0.primaryStopTimeout = .zero
         }
-        #expect(Self.steps(&zero, seconds: 0...9) { _ in Look(control: .shuttingDown) }.isEmpty)
+        #expect(Self.steps(&zero, seconds: 0...9) { _ in Look(controlFileState: .shuttingDown) }.isEmpty)
     }
 
     @Test func `an archive command that hangs is waited for until everything else is done, and a minute`() {
         var stop = Self.supervision()
         var found = Self.steps(&stop, seconds: 0...100) { second in
-            Look(control: second < 20 ? .shuttingDown : .shutDown, archivingFile: second < 10 ? "A" : "B")
+            Look(controlFileState: second < 20 ? .shuttingDown : .shutDown, archivingFile: second < 10 ? "A" : "B")
         }
-        #expect(found.removeValue(forKey: 70) == .stopImmediately(.archive))
+        #expect(found.removeValue(forKey: 70) == .stopImmediately(.archiveCommandStalled))
         #expect(found.keys.min() == 75, "an immediate stop has its five seconds")
         var busy = Self.supervision()
         let long = Self.steps(&busy, seconds: 0...200) { second in
-            Look(control: .shutDown, archivingFile: "\(second / 50)")
+            Look(controlFileState: .shutDown, archivingFile: "\(second / 50)")
         }
         #expect(long.isEmpty, "it gets on")
     }
 
     @Test func `a frozen server is killed: it could go on any moment`() {
         var stop = Self.supervision()
-        let frozen = Look(control: .inProduction, clientCount: 2, isFrozen: true)
+        let frozen = Look(controlFileState: .inProduction, clientCount: 2, isFrozen: true)
         #expect(Self.steps(&stop, seconds: 0...4) { _ in frozen }.isEmpty)
-        #expect(stop.step(frozen, at: .start + .seconds(5)) == .kill(.frozen))
+        #expect(stop.nextStep(for: frozen, at: .start + .seconds(5)) == .kill(.processesFrozen))
         var immediate = Self.supervision(.immediate)
-        #expect(immediate.step(frozen, at: .start) == .kill(.frozen))
+        #expect(immediate.nextStep(for: frozen, at: .start) == .kill(.processesFrozen))
     }
 
     @Test func `nothing takes longer than a start may`() {
         var stop = Self.supervision()
-        let found = Self.steps(&stop, seconds: 290...301) { _ in Look(control: .inProduction) }
-        #expect(found == [300: .stopImmediately(.tooLong)])
+        let found = Self.steps(&stop, seconds: 290...301) { _ in Look(controlFileState: .inProduction) }
+        #expect(found == [300: .stopImmediately(.overallTimeoutExpired)])
         var short = Self.supervision() { $0.primaryStartTimeout = .zero }
-        #expect(Self.steps(&short, seconds: 50...61) { _ in Look(control: nil) } == [60: .stopImmediately(.tooLong)])
+        #expect(Self.steps(&short, seconds: 50...61) { _ in Look(controlFileState: nil) } == [60: .stopImmediately(.overallTimeoutExpired)])
     }
 
     @Test func `an immediate stop has five seconds`() {
         var stop = Self.supervision(.immediate)
         #expect(
-            Self.steps(&stop, seconds: 0...5) { _ in Look(control: .inProduction) } == [5: .kill(.immediateStopIgnored)]
+            Self.steps(&stop, seconds: 0...5) { _ in Look(controlFileState: .inProduction) } == [5: .kill(.immediateStopIgnored)]
         )
     }
 }
 
 extension StopSupervision.Step {
     fileprivate func ends(_ pid: Int32) -> Bool {
-        if case .terminateSenders(let pids) = self { pids.contains(pid) } else { false }
+        if case .terminateWALSenders(let pids) = self { pids.contains(pid) } else { false }
     }
 }

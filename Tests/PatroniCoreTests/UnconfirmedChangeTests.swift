@@ -14,23 +14,23 @@ import Testing
         "slots": ["x": ["type": "physical"]],
     ]
 
-    private func change(until: WallTime? = nil) -> UnconfirmedChange {
-        UnconfirmedChange(from: old, to: new, deadline: until ?? noon)
+    private func change(until: WallTime? = nil) -> UnconfirmedConfigurationChange {
+        UnconfirmedConfigurationChange(from: old, to: new, confirmationDeadline: until ?? noon)
     }
 
     @Test func `it is remembered value by value and read back from the store`() throws {
         let names = ["ttl", "postgresql.parameters.work_mem", "postgresql.parameters.a.b", "slots.x.type"]
         #expect(change().settingChanges.map(\.name) == names)
         let stored = try #require(try JSON.parse(JSON.object(change().added(to: new)).text()).object)
-        #expect(UnconfirmedChange(in: stored) == change())
-        #expect(UnconfirmedChange.confirmed(in: stored) == new)
-        #expect(UnconfirmedChange(in: new) == nil)
+        #expect(UnconfirmedConfigurationChange(in: stored) == change())
+        #expect(UnconfirmedConfigurationChange.removingRollbackRecord(from: stored) == new)
+        #expect(UnconfirmedConfigurationChange(in: new) == nil)
     }
 
     @Test func `undone, all is as it was`() {
-        let undoing = change().undo(in: change().added(to: new))
-        #expect(undoing.values == old)
-        #expect(undoing.kept.isEmpty)
+        let undoing = change().rollback(appliedTo: change().added(to: new))
+        #expect(undoing.restoredConfiguration == old)
+        #expect(undoing.supersededChanges.isEmpty)
     }
 
     @Test func `what others have changed since stays, in the same place and elsewhere`() {
@@ -38,38 +38,38 @@ import Testing
         current["ttl"] = 45
         current["loop_wait"] = 5
         current.set("1GB", at: ["postgresql", "parameters", "shared_buffers"])
-        let undoing = change().undo(in: current)
-        #expect(undoing.kept.map(\.name) == ["ttl"])
-        #expect(undoing.values["ttl"] == 45 && undoing.values["loop_wait"] == 5)
+        let undoing = change().rollback(appliedTo: current)
+        #expect(undoing.supersededChanges.map(\.name) == ["ttl"])
+        #expect(undoing.restoredConfiguration["ttl"] == 45 && undoing.restoredConfiguration["loop_wait"] == 5)
         #expect(
-            undoing.values["postgresql"]?["parameters"] == ["work_mem": "4MB", "a.b": 1, "shared_buffers": "1GB"])
-        #expect(undoing.report.hasSuffix("changed again since, so left as it is: ttl"))
+            undoing.restoredConfiguration["postgresql"]?["parameters"] == ["work_mem": "4MB", "a.b": 1, "shared_buffers": "1GB"])
+        #expect(undoing.summaryMessage.hasSuffix("changed again since, so left as it is: ttl"))
     }
 
     @Test func `whoever has gone back by hand is not contradicted`() {
         var current = change().added(to: new)
         current["ttl"] = 30
-        let undoing = change().undo(in: current)
-        #expect(undoing.values == old && undoing.kept.isEmpty && !undoing.undone.map(\.name).contains("ttl"))
+        let undoing = change().rollback(appliedTo: current)
+        #expect(undoing.restoredConfiguration == old && undoing.supersededChanges.isEmpty && !undoing.revertedChanges.map(\.name).contains("ttl"))
     }
 
     @Test func `a null and an empty table are values`() {
         let before: JSONObject = ["a": .null, "b": [:]]
         let after: JSONObject = ["a": 1, "b": ["c": 1], "d": .null]
-        let change = UnconfirmedChange(from: before, to: after, deadline: noon)
-        #expect(UnconfirmedChange(in: change.added(to: after))?.undo(in: after).values == before)
+        let change = UnconfirmedConfigurationChange(from: before, to: after, confirmationDeadline: noon)
+        #expect(UnconfirmedConfigurationChange(in: change.added(to: after))?.rollback(appliedTo: after).restoredConfiguration == before)
     }
 
     @Test func `the leader goes back in time, the others later, for nobody may be able to lead`() {
         let stored = change().added(to: new)
-        func step(_ seconds: Int, leads: Bool) -> UnconfirmedChange.Step {
-            UnconfirmedChange.step(stored, at: noon + .seconds(seconds), isLeader: leads, loopWait: .seconds(10))
+        func step(_ seconds: Int, leads: Bool) -> UnconfirmedConfigurationChange.Step {
+            UnconfirmedConfigurationChange.nextStep(for: stored, at: noon + .seconds(seconds), isLeader: leads, loopWait: .seconds(10))
         }
-        #expect(step(-7, leads: true) == .wait(.seconds(7)))
-        #expect(step(0, leads: true) == .undo(change().undo(in: stored)))
-        #expect(step(0, leads: false) == .wait(.seconds(25)))
-        #expect(step(25, leads: false) == .undo(change().undo(in: stored)))
-        #expect(UnconfirmedChange.step(new, at: noon, isLeader: true, loopWait: .seconds(10)) == .nothing)
+        #expect(step(-7, leads: true) == .waitForConfirmation(.seconds(7)))
+        #expect(step(0, leads: true) == .rollBack(change().rollback(appliedTo: stored)))
+        #expect(step(0, leads: false) == .waitForConfirmation(.seconds(25)))
+        #expect(step(25, leads: false) == .rollBack(change().rollback(appliedTo: stored)))
+        #expect(UnconfirmedConfigurationChange.nextStep(for: new, at: noon, isLeader: true, loopWait: .seconds(10)) == .noPendingChange)
     }
 
     // MARK: races
@@ -88,11 +88,11 @@ import Testing
             switch self {
             case .leader, .standby:
                 guard
-                    case .undo(let undoing) = UnconfirmedChange.step(
-                        values, at: time, isLeader: self == .leader, loopWait: .seconds(10))
+                    case .rollBack(let undoing) = UnconfirmedConfigurationChange.nextStep(
+                        for: values, at: time, isLeader: self == .leader, loopWait: .seconds(10))
                 else { return nil }
-                return undoing.values
-            case .confirming: return UnconfirmedChange(in: values).map { _ in UnconfirmedChange.confirmed(in: values) }
+                return undoing.restoredConfiguration
+            case .confirming: return UnconfirmedConfigurationChange(in: values).map { _ in UnconfirmedConfigurationChange.removingRollbackRecord(from: values) }
             case .other:
                 var values = values
                 values["loop_wait"] = 5

@@ -9,12 +9,12 @@ import Testing
 @Suite struct UnmanagedSlotTests {
     private struct Rounds {
         var slots = UnmanagedSlots()
-        var server = UnmanagedSlots.Server(postmaster: 1, version: 150_000, isFollower: false)
+        var server = UnmanagedSlots.Server(postmasterPID: 1, version: 150_000, isFollower: false)
         var wanted = DesiredSlots()
         var now = Moment(nanoseconds: 0)
 
         @discardableResult
-        mutating func review(_ existing: ExistingSlot..., after seconds: Int = 1) -> UnmanagedSlots.Review {
+        mutating func review(_ existing: ExistingSlot..., after seconds: Int = 1) -> UnmanagedSlots.ReviewResult {
             now = now + .seconds(seconds)
             return slots.review(existing, desired: wanted, on: server, grace: .seconds(30), at: now)
         }
@@ -40,7 +40,7 @@ import Testing
         var rounds = Rounds()
         rounds.review()
         rounds.review(capture)
-        if isRestart { rounds.server.postmaster = 2 } else { rounds.slots.enterMaintenanceMode() }
+        if isRestart { rounds.server.postmasterPID = 2 } else { rounds.slots.enterMaintenanceMode() }
         let notice = rounds.review(capture)
         #expect(notice.droppableSlots.isEmpty && notice.warnings.first?.hasSuffix("within 30 s") == true)
         #expect(rounds.review(capture, after: 29) == .init())
@@ -70,10 +70,10 @@ import Testing
         var rounds = Rounds()
         rounds.review(slot)
         #expect(rounds.review(slot, after: 1_000_000).droppableSlots.isEmpty)
-        rounds.server = .init(postmaster: 2, version: 160_000, isFollower: true)
+        rounds.server = .init(postmasterPID: 2, version: 160_000, isFollower: true)
         rounds.review(slot)
         #expect(rounds.review(slot).droppableSlots.isEmpty)
-        rounds.server = .init(postmaster: 3, version: 150_000, isFollower: true)
+        rounds.server = .init(postmasterPID: 3, version: 150_000, isFollower: true)
         rounds.review(slot)
         #expect(rounds.review(slot).droppableSlots == [slot.name])
     }

@@ -19,7 +19,7 @@ import Testing
         switch attempts.next(at: at(seconds), isCancelled: isCancelled) {
         case .findServers(let end): "find until \(end.nanoseconds / 1_000_000)"
         case .send(let server, let end): "\(server) until \(end.nanoseconds / 1_000_000)"
-        case .wait(let pause, let least):
+        case .waitBeforeNextRound(let pause, let least):
             "wait \(pause.inNanoseconds / 1_000_000), at least \(least.inNanoseconds / 1_000_000)"
         case .giveUp(let failure): "give up: \(failure?.explanation ?? "no time")"
         }
@@ -63,10 +63,10 @@ import Testing
         var attempts = RetrySchedule<String>(attemptsPerServer: [1], by: at(10))
         attempts.beginRound(["a", "b", "c"], at: at(0))
         _ = step(&attempts, 0)
-        attempts.record(.unknown(failure("a is silent")))
+        attempts.record(.outcomeUnknown(failure("a is silent")))
         #expect(attempts.mightHaveBeenApplied)
         _ = step(&attempts, 1)
-        attempts.record(.refused(failure("b wants a password")))
+        attempts.record(.permanentlyRejected(failure("b wants a password")))
         #expect(step(&attempts, 1) == "give up: b wants a password")
         #expect(attempts.mightHaveBeenApplied)
     }
@@ -77,7 +77,7 @@ import Testing
         _ = step(&attempts, 0)
         attempts.record(.notApplied(failure("a refuses connections")))
         #expect(step(&attempts, 1.8) == "b until 2000")
-        attempts.record(.unknown(failure("b did not answer in time")))
+        attempts.record(.outcomeUnknown(failure("b did not answer in time")))
         // The round is over all the same: its servers are doubted.
         #expect(step(&attempts, 2).hasPrefix("wait"))
         #expect(step(&attempts, 2) == "give up: a refuses connections")

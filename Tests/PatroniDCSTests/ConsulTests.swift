@@ -119,9 +119,9 @@ import Testing
     }
 
     @Test func `a cluster's name becomes one that DNS takes`() {
-        #expect(ConsulServiceEntry.name(for: "My Cluster_1.b") == "my-cluster-1-b")
-        #expect(ConsulServiceEntry.name(for: "a$b") == "au0036b")
-        #expect(ConsulServiceEntry.name(for: String(repeating: "x", count: 300)).count == 230)
+        #expect(ConsulServiceEntry.dnsLabel(forScope: "My Cluster_1.b") == "my-cluster-1-b")
+        #expect(ConsulServiceEntry.dnsLabel(forScope: "a$b") == "au0036b")
+        #expect(ConsulServiceEntry.dnsLabel(forScope: String(repeating: "x", count: 300)).count == 230)
     }
 
     @Test func `a missing token is named, and a new one counts after a reload`() async throws {

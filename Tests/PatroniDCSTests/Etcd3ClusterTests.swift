@@ -34,7 +34,7 @@ import Testing
             #expect(
                 await a.writeFailover(FailoverRequest(leader: "a", candidate: nil), ifVersion: nil, by: bench.soon())
                     .isWritten)
-            #expect(await news.heard(.failover))
+            #expect(await news.heard(.failoverKey))
             if signal == SIGKILL { try servers.start(number) } else { servers.end(number, SIGCONT) }
             try await servers.waitUntilHealthy(number)
             #expect(await a.renewLeader(by: bench.briefly(8)).outcome == .held)
@@ -93,7 +93,7 @@ import Testing
         let (a, b) = (try await bench.store("a"), try await bench.store("b"))
         _ = try await b.readCluster(by: bench.soon())
         let news = try await bench.listen(to: b, and: a)
-        let backend = try #require((b as? PathDCS)?.backend as? LeasedKeys)
+        let backend = try #require((b as? PathBasedDCSClient)?.backend as? SessionKeyBackend)
         // As if the connection had been away for long: the copy stays at its revision while history moves on.
         await backend.stopWatching()
         for number in 0..<5 {
@@ -106,7 +106,7 @@ import Testing
         #expect(await news.heard(.eventsMissed))
         #expect(try await b.readCluster(by: bench.soon()).configuration?.values == ["n": 4])
         _ = await a.writeConfiguration(["n": 9], ifVersion: nil, by: bench.soon())
-        #expect(await news.heard(.configuration))
+        #expect(await news.heard(.configurationKey))
         await a.close()
         await b.close()
     }
@@ -130,7 +130,7 @@ import Testing
         #expect(
             await good.writeFailover(FailoverRequest(leader: "a", candidate: nil), ifVersion: nil, by: bench.soon())
                 .isWritten)
-        #expect(await news.heard(.failover))
+        #expect(await news.heard(.failoverKey))
         for credentials in [Credentials(username: "root", password: "wrong"), nil] {
             let bad = try await store(credentials)
             let deadline = bench.soon()

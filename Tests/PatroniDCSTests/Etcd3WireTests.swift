@@ -23,19 +23,19 @@ import Testing
     @Test func keysStandUnderTheNamespaceAndTheScope() {
         #expect(path.absolute(ClusterKey.leader) == "/service/batman/leader")
         #expect(path.absolute(ClusterKey.member("m1")) == "/service/batman/members/m1")
-        let range = EtcdRequest.range(path, isSerializable: true)
+        let range = EtcdRequest.readAllKeys(under: path, isSerializable: true)
         #expect(plain(range, "key") == "/service/batman/")
         #expect(plain(range, "range_end") == "/service/batman0")
         #expect(range["serializable"] == true)
-        #expect(EtcdRequest.range(path, isSerializable: false)["serializable"] == nil)
+        #expect(EtcdRequest.readAllKeys(under: path, isSerializable: false)["serializable"] == nil)
     }
 
     @Test func aConditionalWriteIsOneTransaction() {
         let full = "/service/batman/leader"
         let key = Base64.encode(full)
         let text = EtcdRequest.transaction(
-            if: EtcdRequest.compare(full, .absent),
-            then: [["request_put": .object(EtcdRequest.put(full, "m1", lease: "77"))]],
+            if: EtcdRequest.compare(full, .keyAbsent),
+            then: [["request_put": .object(EtcdRequest.put(full, value: "m1", lease: "77"))]],
             otherwise: ["request_range": .object(EtcdRequest.key(full))]
         ).text()
         #expect(
@@ -43,9 +43,9 @@ import Testing
                 == #"{"compare":[{"key":"\#(key)","target":"CREATE","create_revision":"0"}],"#
                 + #""success":[{"request_put":{"key":"\#(key)","value":"bTE=","lease":"77"}}],"#
                 + #""failure":[{"request_range":{"key":"\#(key)"}}]}"#)
-        #expect(EtcdRequest.compare(full, .version(KeyVersion(5)))?["mod_revision"] == "5")
-        #expect(EtcdRequest.compare(full, .version(KeyVersion(5)))?["target"] == "MOD")
-        #expect(EtcdRequest.compare(full, .value("m1"))?["target"] == "VALUE")
+        #expect(EtcdRequest.compare(full, .versionEquals(KeyVersion(5)))?["mod_revision"] == "5")
+        #expect(EtcdRequest.compare(full, .versionEquals(KeyVersion(5)))?["target"] == "MOD")
+        #expect(EtcdRequest.compare(full, .valueEquals("m1"))?["target"] == "VALUE")
     }
 
     @Test func zerosThatEtcdLeavesOutAreRead() throws {
@@ -103,7 +103,7 @@ import Testing
                     switch message {
                     case .created: events.append("created")
                     case .events(let list):
-                        events += list.map { "\($0.key)=\($0.stored?.value ?? "gone")@\($0.revision)" }
+                        events += list.map { "\($0.key)=\($0.newState?.value ?? "gone")@\($0.revision)" }
                     case .ended(_, let isCompacted): events.append("ended \(isCompacted)")
                     default: events.append("?")
                     }
@@ -118,7 +118,7 @@ import Testing
         let bench = try await StoreBench(.etcd3)
         let a = try await bench.store("m1")
         let position = LSN(number: 67_110_000)
-        let status = ClusterStatus(position: position, slots: ["b": position, "a": position].compactMapValues { $0 })
+        let status = ClusterStatus(leaderLSN: position, slots: ["b": position, "a": position].compactMapValues { $0 })
         #expect(await a.acquireLeader(by: bench.soon()).outcome == .held)
         #expect(await a.writeStatus(status, by: bench.soon()).isWritten)
         #expect(await a.writeFailsafe(["m2": "http://b", "m1": "http://a"], by: bench.soon()).isWritten)
@@ -127,7 +127,7 @@ import Testing
         #expect(await a.publishMember(["conn_url": "postgres://h:1/p", "n": 1], by: bench.soon()).isWritten)
         let servers = try await EtcdServers.shared.value
         let cluster = ClusterPath(ClusterID(namespace: "service", scope: bench.scope))
-        let answer = try await servers.call("kv/range", EtcdRequest.range(cluster, isSerializable: false))
+        let answer = try await servers.call("kv/range", EtcdRequest.readAllKeys(under: cluster, isSerializable: false))
         let keys = (answer["kvs"]?.array ?? []).compactMap(EtcdKey.init)
         let texts = Dictionary(uniqueKeysWithValues: keys.map { ($0.path, $0.value) })
         let prefix = "/service/\(bench.scope)/"
@@ -152,7 +152,7 @@ import Testing
         let a = try await bench.store("m1")
         #expect(await a.raw("members/old", #"{"conn_url":"x","version":"2.0.2"}"#, by: bench.soon()).isWritten)
         _ = try await a.readCluster(by: bench.soon())
-        #expect(await a.writeStatus(ClusterStatus(position: LSN(number: 7)), by: bench.soon()).isWritten)
+        #expect(await a.writeStatus(ClusterStatus(leaderLSN: LSN(number: 7)), by: bench.soon()).isWritten)
         let servers = try await EtcdServers.shared.value
         let answer = try await servers.call("kv/range", EtcdRequest.key("/service/\(bench.scope)/optime/leader"))
         #expect(answer["kvs"]?.array?.first.flatMap(EtcdKey.init)?.value == "7")

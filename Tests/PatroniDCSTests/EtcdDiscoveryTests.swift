@@ -29,7 +29,7 @@ import Testing
             "\(program) --keep-in-foreground --conf-file=/dev/null --pid-file= --port=\(port) --no-resolv --no-hosts"
                 + " --listen-address=127.0.0.1 --bind-interfaces --user= " + hosts.joined(separator: " "))
         defer { server.end(9) }
-        let find: EtcdDiscovery.Resolver = { ServiceRecord.find($0, nameServerPort: port) }
+        let find: EtcdDiscovery.Resolver = { SRVRecord.find($0, nameServerPort: port) }
         let end = SystemTime().now + .seconds(60)
         while find("_ready._tcp.here").isEmpty, SystemTime().now < end { try await Task.sleep(for: .milliseconds(20)) }
         try await body(find)
@@ -37,7 +37,7 @@ import Testing
 
     private func settings(_ suffix: String? = nil) -> Etcd3Settings {
         var settings = Etcd3Settings(endpoints: [Endpoint(host: "127.0.0.1", port: 1)])
-        settings.discovery = ServiceDomain(name: "here", suffix: suffix)
+        settings.srvDiscoveryDomain = SRVDiscoveryDomain(name: "here", suffix: suffix)
         return settings
     }
 
@@ -72,7 +72,7 @@ import Testing
                 settings: settings(), seed: 1, time: time, logger: Logger(label: "test"),
                 discovery: EtcdDiscovery(settings(), time: time, resolver: find))
             _ = try await gateway.call("kv/range", ["key": "eA=="], by: time.now + .seconds(30))
-            #expect(await gateway.hosts.current.hasSuffix(":\(server.endpoint.port)"))
+            #expect(await gateway.hosts.currentURL.hasSuffix(":\(server.endpoint.port)"))
             await gateway.close()
         }
     }

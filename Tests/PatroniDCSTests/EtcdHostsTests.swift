@@ -11,9 +11,9 @@ import Testing
 
     @Test func theOneThatWorksIsAskedFirst() {
         var hosts = hosts("a", "b", "c")
-        #expect(hosts.inOrder == ["http://a:1", "http://b:1", "http://c:1"])
+        #expect(hosts.urlsStartingWithCurrent == ["http://a:1", "http://b:1", "http://c:1"])
         hosts.prefer("http://b:1")
-        #expect(hosts.inOrder == ["http://b:1", "http://c:1", "http://a:1"])
+        #expect(hosts.urlsStartingWithCurrent == ["http://b:1", "http://c:1", "http://a:1"])
         #expect(hosts.serverSwitchCount == 1)
         hosts.prefer("http://b:1")
         #expect(hosts.serverSwitchCount == 1)
@@ -22,24 +22,24 @@ import Testing
     @Test func `what DNS names takes the place of what was configured, not of what the servers announced`() {
         var hosts = hosts("a")
         hosts.useDiscovered(["http://x:1", "http://y:1"])
-        #expect(hosts.inOrder == ["http://x:1", "http://y:1"])
+        #expect(hosts.urlsStartingWithCurrent == ["http://x:1", "http://y:1"])
         hosts.useAdvertised(["http://z:1"])
         hosts.useDiscovered(["http://w:1"])
-        #expect(Set(hosts.inOrder) == ["http://w:1", "http://z:1"])
+        #expect(Set(hosts.urlsStartingWithCurrent) == ["http://w:1", "http://z:1"])
         hosts.useDiscovered([])
-        #expect(Set(hosts.inOrder) == ["http://w:1", "http://z:1"])
+        #expect(Set(hosts.urlsStartingWithCurrent) == ["http://w:1", "http://z:1"])
     }
 
     @Test func announcedServersReplaceTheListAndTheConfiguredComeBackInNeed() {
         var hosts = hosts("a")
         hosts.useAdvertised(["http://x:1/", "http://y:1", "unix://z", "http://x:1"])
-        #expect(hosts.inOrder == ["http://a:1", "http://x:1", "http://y:1"])
+        #expect(hosts.urlsStartingWithCurrent == ["http://a:1", "http://x:1", "http://y:1"])
         hosts.prefer("http://y:1")
         hosts.useAdvertised(["http://x:1", "http://y:1"])
-        #expect(hosts.inOrder == ["http://y:1", "http://x:1"])
+        #expect(hosts.urlsStartingWithCurrent == ["http://y:1", "http://x:1"])
         hosts.useAdvertised([])
-        #expect(hosts.inOrder.count == 2)
+        #expect(hosts.urlsStartingWithCurrent.count == 2)
         hosts.scheduleRediscovery()
-        #expect(Set(hosts.inOrder) == ["http://a:1", "http://x:1", "http://y:1"])
+        #expect(Set(hosts.urlsStartingWithCurrent) == ["http://a:1", "http://x:1", "http://y:1"])
     }
 }

@@ -29,8 +29,8 @@ import Testing
             #expect(await leader.acquireLeader(by: bench.soon()).outcome == .held)
             for store in [leader, replica] {
                 _ = try await store.readCluster(by: bench.soon())
-                let backend = try #require((store as? PathDCS)?.backend as? LeasedKeys)
-                while await !backend.isStreaming { await bench.pause(0.01) }
+                let backend = try #require((store as? PathBasedDCSClient)?.backend as? SessionKeyBackend)
+                while await !backend.isWatchOpen { await bench.pause(0.01) }
             }
             // The first turns write what is new.
             for _ in 0..<2 { try await turn() }
@@ -41,7 +41,7 @@ import Testing
             #expect(try await leader.readCluster(by: bench.soon()).leader?.name == "a")
             #expect(await leader.renewLeader(by: bench.soon()).outcome == .held)
             #expect(await leader.publishMember(["n": "a"], by: bench.soon()).isWritten)
-            #expect(await leader.writeStatus(ClusterStatus(position: LSN(7)), by: bench.soon()).isWritten)
+            #expect(await leader.writeStatus(ClusterStatus(leaderLSN: LSN(7)), by: bench.soon()).isWritten)
             #expect(try await replica.readCluster(by: bench.soon()).leader?.name == "a")
             #expect(await replica.publishMember(["n": "b"], by: bench.soon()).isWritten)
         }
@@ -73,9 +73,9 @@ import Testing
 
     @Test func othersInTheSameEtcdCostASmallQuestionAndNoRead() async throws {
         let pair = try await Pair()
-        let backend = try #require((pair.replica as? PathDCS)?.backend as? LeasedKeys)
+        let backend = try #require((pair.replica as? PathBasedDCSClient)?.backend as? SessionKeyBackend)
         for _ in 0..<3 {
-            try await pair.servers.call("kv/put", EtcdRequest.put("/somebody/else", "x", lease: nil))
+            try await pair.servers.call("kv/put", EtcdRequest.put("/somebody/else", value: "x", lease: nil))
             await pair.bench.pause(2)
             let before = try await pair.servers.requests()
             _ = try await pair.replica.readCluster(by: pair.bench.soon())
@@ -90,7 +90,7 @@ import Testing
     @Test func aWatchThatDiesSilentlyIsNoticedAtTheNextRenewal() async throws {
         let pair = try await Pair()
         let bench = pair.bench
-        let backend = try #require((pair.replica as? PathDCS)?.backend as? LeasedKeys)
+        let backend = try #require((pair.replica as? PathBasedDCSClient)?.backend as? SessionKeyBackend)
         await backend.deafen()
         let news = NewsReader(pair.replica)
         #expect(await pair.leader.writeConfiguration(["n": 1], ifVersion: nil, by: bench.soon()).isWritten)
@@ -99,7 +99,7 @@ import Testing
         // And the stream is made anew.
         let request = FailoverRequest(leader: "a", candidate: nil)
         #expect(await pair.leader.writeFailover(request, ifVersion: nil, by: bench.soon()).isWritten)
-        #expect(await news.heard(.failover))
+        #expect(await news.heard(.failoverKey))
         // Whatever decides who leads doesn't wait for that.
         await backend.deafen()
         #expect(await pair.leader.writeConfiguration(["n": 2], ifVersion: nil, by: bench.soon()).isWritten)
@@ -109,7 +109,7 @@ import Testing
 
     @Test(arguments: [true, false]) func aLeaderWhoseKeyIsGoneLearnsItFromItsRenewal(isDeaf: Bool) async throws {
         let pair = try await Pair()
-        let backend = try #require((pair.leader as? PathDCS)?.backend as? LeasedKeys)
+        let backend = try #require((pair.leader as? PathBasedDCSClient)?.backend as? SessionKeyBackend)
         if isDeaf { await backend.deafen() }
         try await pair.servers.call(
             "kv/deleterange", EtcdRequest.key("/service/\(pair.bench.scope)/leader"))
@@ -126,12 +126,12 @@ import Testing
         logger.logLevel = .critical
         let gateway = try EtcdGateway(settings: servers.settings, seed: 0, time: time, logger: logger)
         let path = ClusterPath(ClusterID(namespace: "service", scope: bench.scope))
-        let backend = LeasedKeys(
+        let backend = SessionKeyBackend(
             EtcdServer(gateway: gateway, path: path, logger: logger), timings: DCSTimings(), time: time,
             logger: logger)
-        let store = PathDCS(backend, member: "b")
+        let store = PathBasedDCSClient(backend, member: "b")
         _ = try await store.readCluster(by: time.now + .seconds(60))
-        while await !backend.isStreaming { await bench.pause(0.01) }
+        while await !backend.isWatchOpen { await bench.pause(0.01) }
         _ = try await store.readCluster(by: time.now + .seconds(60))
         await backend.deafen()
         #expect(await other.writeConfiguration(["n": 1], ifVersion: nil, by: bench.soon()).isWritten)
@@ -144,11 +144,11 @@ import Testing
     }
 }
 
-extension LeasedKeys {
+extension SessionKeyBackend {
     /// The stream says nothing any more, and nobody knows.
     func deafen() {
         watchTask?.cancel()
-        streamNumber += 1
+        watchStreamNumber += 1
     }
 }
 

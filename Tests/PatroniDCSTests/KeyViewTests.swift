@@ -19,16 +19,16 @@ import Testing
         _ = view.replace(["leader": key("a", 3)], at: 5, isNewest: false)
         // Read, but nobody watches.
         #expect(!view.isFresh(moment(0), within: .seconds(5)))
-        view.confirm(moment(1))
+        view.markConfirmedComplete(at: moment(1))
         #expect(view.isFresh(moment(6), within: .seconds(5)))
         #expect(!view.isFresh(moment(6.1), within: .seconds(5)))
         // After a standstill old events are waiting: they prove nothing.
         _ = view.apply([KeyEvent("leader", 7, key("b", 7))])
         #expect(!view.isFresh(moment(6.1), within: .seconds(5)))
-        view.confirm(moment(6))
+        view.markConfirmedComplete(at: moment(6))
         #expect(view.isFresh(moment(11), within: .seconds(5)))
         // An answer that took long is not the newest one.
-        view.confirm(moment(2))
+        view.markConfirmedComplete(at: moment(2))
         #expect(view.isFresh(moment(11), within: .seconds(5)))
         view.markUnconfirmed()
         #expect(!view.isFresh(moment(11), within: .seconds(5)))
@@ -48,7 +48,7 @@ import Testing
     @Test func ownWritesThatHaveNotArrivedMakeItStale() {
         var view = KeyCache()
         _ = view.replace([:], at: 5, isNewest: false)
-        view.confirm(moment(0))
+        view.markConfirmedComplete(at: moment(0))
         view.recordWrite(7)
         #expect(view.lacksOwnWrites)
         #expect(!view.isFresh(moment(0), within: .seconds(5)))
@@ -85,6 +85,6 @@ import Testing
         var view = KeyCache()
         _ = view.replace([:], at: 1, isNewest: false)
         #expect(view.apply([KeyEvent("config", 2, key("{}", 2))]).isEmpty)
-        #expect(view.apply([KeyEvent("config", 3, key("{\"a\":1}", 3))]) == [.configuration])
+        #expect(view.apply([KeyEvent("config", 3, key("{\"a\":1}", 3))]) == [.configurationKey])
     }
 }

@@ -47,7 +47,7 @@ import Testing
         await bench.pause(0.5)
         for number in 5..<8 {
             let before = server.lastRequest
-            let status = ClusterStatus(position: LSN(number: Int64(number)), retainedSlots: ["b"])
+            let status = ClusterStatus(leaderLSN: LSN(number: Int64(number)), retainedSlots: ["b"])
             #expect(await a.renewLeader(reporting: status, by: bench.soon()).outcome == .held)
             #expect(await a.writeStatus(status, by: bench.soon()).isWritten)
             let writes = server.requests(RequestPattern(method: "PATCH"), after: before)
@@ -61,7 +61,7 @@ import Testing
         let (bench, server, a) = try await leading()
         server.add(.loseAnswer, on: .patch("configmaps", "\(bench.scope)-leader"), times: 1)
         #expect(
-            await a.renewLeader(reporting: ClusterStatus(position: LSN(number: 9)), by: bench.soon()).outcome == .held)
+            await a.renewLeader(reporting: ClusterStatus(leaderLSN: LSN(number: 9)), by: bench.soon()).outcome == .held)
         #expect(try server.annotation("optime", of: "configmaps", "\(bench.scope)-leader") == "9")
         await a.close()
     }
@@ -74,7 +74,7 @@ import Testing
         let other: JSON = ["metadata": ["annotations": ["leader": "b", "renewTime": "now"]]]
         server.add(.changedBefore(other), on: .patch("endpoints", bench.scope), times: 1)
         #expect(await a.renewLeader(by: bench.soon()).outcome == .lostTo("b"))
-        #expect(await a.writeStatus(ClusterStatus(position: LSN(number: 9)), by: bench.soon()) == .conflict)
+        #expect(await a.writeStatus(ClusterStatus(leaderLSN: LSN(number: 9)), by: bench.soon()) == .conflict)
         #expect(try server.annotation("leader", of: "endpoints", bench.scope) == "b")
         await a.close()
     }
@@ -103,7 +103,7 @@ import Testing
         server.expireWatches()
         #expect(await news.heard(.eventsMissed))
         _ = await a.writeFailover(FailoverRequest(leader: "a", candidate: nil), ifVersion: nil, by: bench.soon())
-        #expect(await news.heard(.failover))
+        #expect(await news.heard(.failoverKey))
         await a.close()
         await b.close()
     }
@@ -140,7 +140,7 @@ import Testing
 
     @Test func whatIsSentIsWhatPatroniSends() async throws {
         let (bench, server, a) = try await leading(.endpoints)
-        #expect(await a.writeStatus(ClusterStatus(position: LSN(number: 7)), by: bench.soon()).isWritten)
+        #expect(await a.writeStatus(ClusterStatus(leaderLSN: LSN(number: 7)), by: bench.soon()).isWritten)
         let sent = try #require(server.requests(.patch("endpoints", bench.scope)).last)
         let body = try JSON.parse(sent.body)
         let annotations = try #require(body["metadata"]?["annotations"]?.object)
@@ -230,10 +230,10 @@ import Testing
             Issue.record("the bench does not use Kubernetes")
             return
         }
-        old.leaderObject = .auto
+        old.leaderLockObjectType = .configMapOrEndpoints
         old.legacyLockObject = nil
         var new = old
-        new.leaderObject = .lease
+        new.leaderLockObjectType = .lease
         let before = try await bench.store("old", .kubernetes(old))
         let during = try await bench.store("during")
         let after = try await bench.store("after", .kubernetes(new))
@@ -243,11 +243,11 @@ import Testing
         #expect(await during.acquireLeader(by: bench.soon()).outcome == .held)
         #expect(await before.acquireLeader(by: bench.soon()).outcome == .lostTo("during"))
         #expect(await after.acquireLeader(by: bench.soon()).outcome == .lostTo("during"))
-        #expect(await during.writeStatus(ClusterStatus(position: LSN(number: 5)), by: bench.soon()).isWritten)
+        #expect(await during.writeStatus(ClusterStatus(leaderLSN: LSN(number: 5)), by: bench.soon()).isWritten)
         for store in [before, during, after] {
             let cluster = try await store.readCluster(by: bench.soon())
             #expect(cluster.leader?.name == "during")
-            #expect(cluster.status.position == LSN(number: 5))
+            #expect(cluster.status.leaderLSN == LSN(number: 5))
         }
         #expect(await during.releaseLeader(position: nil, by: bench.soon()).isWritten)
         #expect(await after.acquireLeader(by: bench.soon()).outcome == .held)
@@ -269,10 +269,10 @@ import Testing
         let environment = [
             "KUBERNETES_SERVICE_HOST": server.service.host, "KUBERNETES_SERVICE_PORT": "\(server.service.port)",
         ]
-        let access = try KubernetesAccess.find(settings, environment: environment, directory: FilePath(folder))
+        let access = try KubernetesConnectionSettings.find(settings, environment: environment, directory: FilePath(folder))
         #expect(access.namespace == server.namespace)
         let gateway = try KubernetesGateway(
-            access: access, bypasses: bypasses, retriableStatuses: [500, 503, 504], seed: 0, time: SystemTime(),
+            access: access, bypasses: bypasses, retriableStatuses: [500, 503, 504], serverSelectionSeed: 0, time: SystemTime(),
             logger: logger)
         let store = KubernetesDCS(
             gateway: gateway, settings: settings, cluster: ClusterID(namespace: "", scope: server.cluster),
@@ -311,10 +311,10 @@ import Testing
         let deadline = soon()
         let slow = Task { try await gateway.call(call, by: deadline) }
         for _ in 0..<20000 where server.timesMet(fault) == 0 { try await Task.sleep(for: .milliseconds(2)) }
-        await gateway.refreshServers(age: .zero, by: soon())
-        let chosen = try #require(await gateway.servers.current.address)
+        await gateway.refreshServers(ifOlderThan: .zero, by: soon())
+        let chosen = try #require(await gateway.servers.current.addressOverride)
         _ = try await slow.value
-        #expect(await gateway.servers.current.address == chosen)
+        #expect(await gateway.servers.current.addressOverride == chosen)
         await store.close()
         await server.stop()
     }
@@ -324,20 +324,20 @@ import Testing
         options.nodes = 2
         let server = try await KubernetesTestServer.start(options)
         let (store, _) = try await inPod(server, "patronidemo-0", bypasses: true)
-        await store.gateway.refreshServers(age: .zero, by: soon())
-        let current = try #require(await store.gateway.servers.current.address)
+        await store.gateway.refreshServers(ifOlderThan: .zero, by: soon())
+        let current = try #require(await store.gateway.servers.current.addressOverride)
         #expect(await store.acquireLeader(by: soon()).outcome == .held)
         _ = try await store.readCluster(by: soon())
         let number = try #require(server.nodes.firstIndex { $0.host == current })
         await server.kill(node: number)
         #expect(await store.renewLeader(by: soon()).outcome == .held)
-        #expect(await store.gateway.servers.current.address == server.nodes[1 - number].host)
+        #expect(await store.gateway.servers.current.addressOverride == server.nodes[1 - number].host)
         #expect(try await store.readCluster(by: soon()).leader?.name == "patronidemo-0")
         // One that is no longer listed is left.
         try await server.restart(node: number)
         server.list([number])
-        await store.gateway.refreshServers(age: .zero, by: soon())
-        #expect(await store.gateway.servers.current.address == current)
+        await store.gateway.refreshServers(ifOlderThan: .zero, by: soon())
+        #expect(await store.gateway.servers.current.addressOverride == current)
         #expect(await store.renewLeader(by: soon()).outcome == .held)
         await store.close()
         await server.stop()
@@ -348,8 +348,8 @@ import Testing
         server.take("get", "endpoints", name: "kubernetes")
         server.take("get", "endpointslices", name: "kubernetes")
         let (store, _) = try await inPod(server, "patronidemo-0", bypasses: true)
-        await store.gateway.refreshServers(age: .zero, by: soon())
-        if case .refused = await store.gateway.servers.bypass {} else { Issue.record("the refusal was not noticed") }
+        await store.gateway.refreshServers(ifOlderThan: .zero, by: soon())
+        if case .suspended = await store.gateway.servers.serviceBypassState {} else { Issue.record("the refusal was not noticed") }
         #expect(await store.acquireLeader(by: soon()).outcome == .held)
         await store.close()
         await server.stop()

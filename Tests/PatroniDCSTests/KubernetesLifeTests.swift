@@ -106,15 +106,15 @@ import Testing
             try #require(KubernetesObject(["metadata": ["name": "x", "resourceVersion": .string("\(version)")]]))
         }
         var cache = KubernetesCache()
-        cache.set(try object(90))
+        cache.dcsIfNewer(try object(90))
         let asked = cache.changeCount
         // A watch was faster than the answer.
-        cache.set(try object(95))
-        let wasOld = !cache.applyResponse(try object(92), since: asked)
+        cache.dcsIfNewer(try object(95))
+        let wasOld = !cache.applyResponse(try object(92), changeCountAtRequest: asked)
         #expect(wasOld && cache["x"]?.version == KeyVersion(95))
-        let wentBack = cache.applyResponse(try object(20), since: cache.changeCount)
+        let wentBack = cache.applyResponse(try object(20), changeCountAtRequest: cache.changeCount)
         #expect(wentBack && cache["x"]?.version == KeyVersion(20))
-        let isSame = !cache.applyResponse(try object(20), since: cache.changeCount)
+        let isSame = !cache.applyResponse(try object(20), changeCountAtRequest: cache.changeCount)
         #expect(isSame)
     }
 
@@ -180,7 +180,7 @@ import Testing
         let files = [("/a/one", Self.first), ("/b/two", Self.second)].map {
             (path: FilePath($0), bytes: Array($1.utf8))
         }
-        let access = try Kubeconfig.access(files, context: "unknown")
+        let access = try Kubeconfig.connectionSettings(from: files, context: "unknown")
         #expect(access.server.url == "https://one:1")
         #expect(access.namespace == "n")
         #expect(access.tls.caFile == "/a/ca.crt")
@@ -194,9 +194,9 @@ import Testing
     @Test func `an empty tls-server-name is none`() throws {
         let named = Self.first.replacing("ca.crt", with: "ca.crt, tls-server-name: ''")
         let files = [("/a/one", named), ("/b/two", Self.second)].map { (path: FilePath($0), bytes: Array($1.utf8)) }
-        let access = try Kubeconfig.access(files, context: "x")
+        let access = try Kubeconfig.connectionSettings(from: files, context: "x")
         #expect(access.server.url == "https://one:1")
-        #expect(access.certificateName == "kubernetes.default.svc")
+        #expect(access.expectedCertificateName == "kubernetes.default.svc")
     }
 
     @Test func `of several kubeconfig files some may be missing`() throws {
@@ -205,12 +205,12 @@ import Testing
         try AtomicFile.write(FilePath("\(folder)/one"), Self.first)
         try AtomicFile.write(FilePath("\(folder)/two"), Self.second)
         var settings = KubernetesSettings(labels: [])
-        settings.context = "x"
-        let found = try KubernetesAccess.find(
+        settings.kubeconfigContext = "x"
+        let found = try KubernetesConnectionSettings.find(
             settings, environment: ["KUBECONFIG": "\(folder)/none:\(folder)/one:\(folder)/two"], directory: "/nowhere")
         #expect(found.tls.caFile?.string == "\(folder)/ca.crt")
         #expect(throws: DCSError.self) {
-            try KubernetesAccess.find(
+            try KubernetesConnectionSettings.find(
                 settings, environment: ["KUBECONFIG": "\(folder)/none"], directory: "/nowhere")
         }
     }

@@ -59,8 +59,8 @@ import Testing
 
     private func claim(_ name: String, over last: [String: String]?) -> [String: String?] {
         let time = WallTime(microseconds: 1_795_224_791_123_456)
-        let written = LeaderRecord.claim(
-            by: name, over: last.map { LeaderRecord($0) }, ttl: .seconds(20), at: time)
+        let written = LeaderRecord.lockAnnotations(
+            holder: name, replacing: last.map { LeaderRecord($0) }, ttl: .seconds(20), at: time)
         return Dictionary(uniqueKeysWithValues: written.map { ($0.name, $0.value) })
     }
 
@@ -90,13 +90,13 @@ import Testing
                 .contains { $0.resource == "endpoints" }
         }
         #expect(!needsEndpoints())
-        settings.leaderObject = .lease
+        settings.leaderLockObjectType = .lease
         #expect(needsEndpoints())
     }
 
     @Test func aLeaseSaysTheSameAsAnnotations() {
         let time = WallTime(microseconds: 1_795_224_791_000_000)
-        let written = LeaderRecord.claim(by: "a", over: nil, ttl: .seconds(20), at: time)
+        let written = LeaderRecord.lockAnnotations(holder: "a", replacing: nil, ttl: .seconds(20), at: time)
         let (spec, rest) = LeaseSpec.split(written + [KubernetesMetadataEntry("optime", "5")])
         #expect(rest == [KubernetesMetadataEntry("optime", "5")])
         #expect(spec["holderIdentity"] == "a")
@@ -112,31 +112,31 @@ import Testing
 
     @Test func theNewerVersionWinsWhateverComesFirst() {
         var cache = KubernetesCache()
-        let sets = [5, 4, 5, 10].map { cache.set(object("x", $0, ["v": "\($0)"])) }
+        let sets = [5, 4, 5, 10].map { cache.dcsIfNewer(object("x", $0, ["v": "\($0)"])) }
         #expect(sets == [true, false, false, true])
         #expect(cache["x"]?.annotations["v"] == "10")
         let removals = [9, 11].map { cache.remove("x", at: KeyVersion($0)) }
         #expect(removals == [false, true])
         // A late answer does not bring it back, a new object of the name does.
-        let later = [10, 12].map { cache.set(object("x", $0)) }
+        let later = [10, 12].map { cache.dcsIfNewer(object("x", $0)) }
         #expect(later == [false, true])
     }
 
     @Test func aListShowsWhatIsGoneButNotWhatCameSince() throws {
         var cache = KubernetesCache()
-        cache.set(object("old", 3))
+        cache.dcsIfNewer(object("old", 3))
         let asked = cache.changeCount
-        cache.set(object("own", 9))
+        cache.dcsIfNewer(object("own", 9))
         let list = try #require(KubernetesList(["metadata": ["resourceVersion": "7"], "items": []]))
-        let showsNews = cache.replace(with: list, since: asked)
+        let showsNews = cache.replace(with: list, changeCountAtRequest: asked)
         #expect(showsNews)
         #expect(cache["old"] == nil)
         #expect(cache["own"]?.version == KeyVersion(9))
-        #expect(cache.version == KeyVersion(7))
-        let showsNoMore = !cache.replace(with: list, since: asked)
+        #expect(cache.watchResumeVersion == KeyVersion(7))
+        let showsNoMore = !cache.replace(with: list, changeCountAtRequest: asked)
         #expect(showsNoMore)
         // A store made anew counts from the beginning: the list is right.
-        cache.replace(with: list, since: cache.changeCount)
+        cache.replace(with: list, changeCountAtRequest: cache.changeCount)
         #expect(cache["own"] == nil)
     }
 
@@ -183,34 +183,34 @@ import Testing
         var settings = KubernetesSettings(labels: [KubernetesLabel("application", "patroni")])
         var names = KubernetesNames(ClusterID(namespace: "", scope: "demo"), settings: settings)
         #expect(names.lockName == "demo-leader")
-        #expect([names.configuration, names.failover, names.sync] == ["demo-config", "demo-failover", "demo-sync"])
+        #expect([names.configurationObjectName, names.failoverObjectName, names.syncObjectName] == ["demo-config", "demo-failover", "demo-sync"])
         #expect(names.selector == "application=patroni,cluster-name=demo")
         #expect(names.lockResource == .configmaps)
         settings.usesEndpoints = true
-        names = KubernetesNames(ClusterID(namespace: "", scope: "demo", group: 2), settings: settings)
+        names = KubernetesNames(ClusterID(namespace: "", scope: "demo", citusGroup: 2), settings: settings)
         #expect(names.lockName == "demo-2")
-        #expect(names.sync == "demo-2-sync")
+        #expect(names.syncObjectName == "demo-2-sync")
         // The group is on the objects, and not in the question.
         #expect(names.selector == "application=patroni,cluster-name=demo")
         #expect(names.labels.last == KubernetesLabel("citus-group", "2"))
-        #expect(!names.belongsToGroup(object("p", 1, labels: ["citus-group": "0"])))
-        #expect(names.belongsToGroup(object("p", 1, labels: ["citus-group": "2"])))
+        #expect(!names.belongsToCitusGroup(object("p", 1, labels: ["citus-group": "0"])))
+        #expect(names.belongsToCitusGroup(object("p", 1, labels: ["citus-group": "2"])))
     }
 
     @Test func subsetsAreRewrittenOnlyWhenTheyAreWrong() {
-        let subsets = EndpointSubsets(namespace: "n", name: "a", ip: "10.0.0.1", ports: [.init()], pod: object("a", 7))
-        let written = subsets.patch(over: nil)
+        let subsets = EndpointSubsets(namespace: "n", podName: "a", ip: "10.0.0.1", ports: [.init()], pod: object("a", 7))
+        let written = subsets.replacementIfOutdated(nil)
         #expect(written?.array?.first?["addresses"]?.array?.first?["targetRef"]?["resourceVersion"] == "7")
         let stored: JSON = [["addresses": [["ip": "10.0.0.1"]], "ports": [["port": 5432, "protocol": "TCP"]]]]
-        #expect(subsets.patch(over: stored) == nil)
+        #expect(subsets.replacementIfOutdated(stored) == nil)
         var other = subsets
         other.ip = "10.0.0.2"
-        #expect(other.patch(over: stored) != nil)
+        #expect(other.replacementIfOutdated(stored) != nil)
         other = subsets
         other.ports = [.init(port: 5433)]
-        #expect(other.patch(over: stored) != nil)
+        #expect(other.replacementIfOutdated(stored) != nil)
         other.ports = [.init(name: "x", port: 5432), .init(name: "y", port: 5433)]
-        #expect(other.patch(over: stored) != nil)
+        #expect(other.replacementIfOutdated(stored) != nil)
     }
 
     @Test func anAPIServerIsKeptWhileItIsListedAndLeftWhenItIsNot() {
@@ -219,17 +219,17 @@ import Testing
         #expect(servers.isRefreshDue(at: at(0), after: .seconds(9)))
         let both = [KubernetesServers.Address(ip: "1.1.1.1", port: 6443), .init(ip: "2.2.2.2", port: 6443)]
         servers.update(both, certificateName: "kubernetes.default.svc", startingAt: 3, at: at(0))
-        #expect(servers.current.address == "2.2.2.2")
+        #expect(servers.current.addressOverride == "2.2.2.2")
         #expect(servers.current.url == "https://kubernetes.default.svc:6443")
-        #expect(servers.inOrder.map(\.displayAddress) == ["2.2.2.2", "1.1.1.1", service.url])
+        #expect(servers.serversInRetryOrder.map(\.displayAddress) == ["2.2.2.2", "1.1.1.1", service.url])
         #expect(!servers.isRefreshDue(at: at(8), after: .seconds(9)))
         servers.update(both.reversed(), certificateName: "kubernetes.default.svc", startingAt: 4, at: at(10))
-        #expect(servers.current.address == "2.2.2.2")
+        #expect(servers.current.addressOverride == "2.2.2.2")
         servers.update([both[0]], certificateName: "kubernetes.default.svc", startingAt: 3, at: at(20))
-        #expect(servers.current.address == "1.1.1.1")
+        #expect(servers.current.addressOverride == "1.1.1.1")
         // An empty list is no news; a refusal is, once, and is asked about again later.
         servers.update([], certificateName: "x", startingAt: 0, at: at(30))
-        #expect(servers.current.address == "1.1.1.1")
+        #expect(servers.current.addressOverride == "1.1.1.1")
         let isNews = [40, 50].map { servers.suspendBypass(at: at($0)) }
         #expect(isNews == [true, false])
         #expect(servers.current == service)
@@ -260,21 +260,21 @@ import Testing
     @Test func servicesAreTurnedOnlyWhenNoClientCanFallThrough() {
         let migration = LabelMigration(KubernetesSettings(labels: []), temporaryLabel: "tmp")
         let services = [
-            SelectingService(name: "demo", selector: ["cluster-name": "demo", "role": "master"]),
-            SelectingService(name: "demo-repl", selector: ["cluster-name": "demo", "role": "replica"]),
-            SelectingService(name: "demo-config", selector: [:]),
+            ServiceWithSelector(name: "demo", selector: ["cluster-name": "demo", "role": "master"]),
+            ServiceWithSelector(name: "demo-repl", selector: ["cluster-name": "demo", "role": "replica"]),
+            ServiceWithSelector(name: "demo-config", selector: [:]),
         ]
-        let turns = migration.selectorChanges(.toTemporary, services)
+        let turns = migration.selectorChanges(.switchToTemporaryLabel, services)
         #expect(turns.map(\.service) == ["demo", "demo-repl"])
-        #expect(turns.map(\.value) == ["primary", "replica"])
+        #expect(turns.map(\.addedLabelValue) == ["primary", "replica"])
         let before = [("a", ["role": "master"]), ("b", ["role": "replica", "tmp": "replica"])]
-        #expect(migration.obstacles(.toTemporary, pods: before).count == 2)
+        #expect(migration.reasonsStepIsUnsafe(.switchToTemporaryLabel, pods: before).count == 2)
         let ready = [("a", ["role": "master", "tmp": "primary"]), ("b", ["role": "replica", "tmp": "replica"])]
-        #expect(migration.obstacles(.toTemporary, pods: ready).isEmpty)
+        #expect(migration.reasonsStepIsUnsafe(.switchToTemporaryLabel, pods: ready).isEmpty)
         // The values have not changed yet: too early to turn back.
-        #expect(!migration.obstacles(.toRole, pods: ready).isEmpty)
+        #expect(!migration.reasonsStepIsUnsafe(.switchToRoleLabel, pods: ready).isEmpty)
         let done = [("a", ["role": "primary", "tmp": "primary"]), ("b", ["role": "replica", "tmp": "replica"])]
-        #expect(migration.obstacles(.toRole, pods: done).isEmpty)
+        #expect(migration.reasonsStepIsUnsafe(.switchToRoleLabel, pods: done).isEmpty)
         let turned = services.map { service in
             var service = service
             if let value = service.selector.removeValue(forKey: "role") {
@@ -282,10 +282,10 @@ import Testing
             }
             return service
         }
-        let back = migration.selectorChanges(.toRole, turned)
-        #expect(back.map(\.value) == ["primary", "replica"])
-        #expect(back.allSatisfy { $0.name == "role" && $0.removedLabel == "tmp" })
-        #expect(migration.selectorChanges(.toTemporary, turned).isEmpty)
+        let back = migration.selectorChanges(.switchToRoleLabel, turned)
+        #expect(back.map(\.addedLabelValue) == ["primary", "replica"])
+        #expect(back.allSatisfy { $0.addedLabel == "role" && $0.removedLabel == "tmp" })
+        #expect(migration.selectorChanges(.switchToTemporaryLabel, turned).isEmpty)
     }
 
     // MARK: answers
@@ -299,9 +299,9 @@ import Testing
                 return answer.isSuccess ? "answer" : "refused"
             } catch {
                 return switch error {
-                case .refused: "never"
+                case .permanentlyRejected: "never"
                 case .notApplied(_, let wait): "again false \(wait?.wholeSeconds ?? -1)"
-                case .unknown(_, let wait): "again true \(wait?.wholeSeconds ?? -1)"
+                case .outcomeUnknown(_, let wait): "again true \(wait?.wholeSeconds ?? -1)"
                 }
             }
         }

@@ -114,7 +114,7 @@ struct KubernetesReconcileTests {
         let setup = try await Setup(.lease)
         guard case .kubernetes(var settings) = setup.bench.settings else { throw CancellationError() }
         settings.usesEndpoints = true
-        settings.leaderObject = .auto
+        settings.leaderLockObjectType = .configMapOrEndpoints
         settings.podIP = "10.77.0.12"
         let former = try await setup.bench.store("former", .kubernetes(settings))
         #expect(await former.acquireLeader(by: setup.bench.soon()).outcome == .held)
@@ -124,7 +124,7 @@ struct KubernetesReconcileTests {
         }
         #expect(try !isEmpty())
 
-        settings.leaderObject = .lease
+        settings.leaderLockObjectType = .lease
         settings.podIP = "10.77.0.11"
         let leader = try await setup.bench.store("b", .kubernetes(settings))
         _ = try await leader.readCluster(by: setup.bench.soon())

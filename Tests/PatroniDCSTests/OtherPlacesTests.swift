@@ -27,16 +27,16 @@ import Testing
         return all
     }
 
-    private func look(_ bench: StoreBench, _ configuration: AgentConfiguration) async throws -> [AlternateLocation] {
+    private func look(_ bench: StoreBench, _ configuration: AgentConfiguration) async throws -> [AlternateDCSLocation] {
         let environment = try bench.kubernetes?.environment("administrator") ?? [:]
-        return await OtherLocationScanner(configuration, time: bench.time, environment: environment).scan()
+        return await AlternateLocationScanner(configuration, time: bench.time, environment: environment).scan()
     }
 
     /// The places that have the cluster.
-    private func found(_ places: [AlternateLocation]) -> [AlternateLocation.Kind] {
+    private func found(_ places: [AlternateDCSLocation]) -> [AlternateDCSLocation.Kind] {
         places.filter { place in
             guard case .cluster(let cluster) = place.searchResult else { return false }
-            return cluster.initialize.identifier == Self.identifier
+            return cluster.initialize.systemIdentifier == Self.identifier
         }.map(\.kind)
     }
 
@@ -50,7 +50,7 @@ import Testing
             _ = try await store.readCluster(by: bench.soon())
             #expect(await store.writeInitialize(identifier, by: bench.soon()).isWritten)
             let places = try await look(bench, configuration(bench, group: group))
-            #expect(found(places) == [kept.map(AlternateLocation.Kind.group) ?? .withoutGroup], "\(places.map(\.name))")
+            #expect(found(places) == [kept.map(AlternateDCSLocation.Kind.citusGroup) ?? .withoutCitusGroup], "\(places.map(\.name))")
             // Where the configuration leads is no other place.
             #expect(try await found(look(bench, configuration(bench, group: kept))).isEmpty)
             await store.close()
@@ -64,12 +64,12 @@ import Testing
         #expect(await store.writeInitialize(identifier, by: old.soon()).isWritten)
         await store.close()
         let inUse = configuration(old, new.settings, group: 1, others: [old.settings])
-        #expect(try await found(look(old, inUse)) == [.dcs("etcd3", inUse: "embedded")])
+        #expect(try await found(look(old, inUse)) == [.otherDCSSection("etcd3", inUse: "embedded")])
 
         let nowhere = Etcd3Settings(endpoints: [Endpoint(host: "127.0.0.1", port: try freePort())])
         let places = try await look(old, configuration(old, new.settings, others: [.etcd3(nowhere)]))
         let silent = places.filter { if case .unreachable = $0.searchResult { true } else { false } }
-        #expect(silent.first?.kind == .dcs("etcd3", inUse: "embedded"))
+        #expect(silent.first?.kind == .otherDCSSection("etcd3", inUse: "embedded"))
         #expect(silent.first?.name.hasPrefix("etcd3 (127.0.0.1:") == true)
     }
 
@@ -84,6 +84,6 @@ import Testing
             return
         }
         settings.usesEndpoints = false
-        #expect(try await found(look(bench, configuration(bench, .kubernetes(settings)))) == [.otherKubernetesObjects])
+        #expect(try await found(look(bench, configuration(bench, .kubernetes(settings)))) == [.otherUseEndpointsValue])
     }
 }

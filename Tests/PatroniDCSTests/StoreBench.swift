@@ -79,7 +79,7 @@ final class StoreBench: Sendable {
             settings = .kubernetes(
                 bench.settings {
                     $0.usesEndpoints = kind == .endpoints || kind == .leaseAndEndpoints
-                    if kind == .lease || kind == .leaseAndEndpoints { $0.leaderObject = .lease }
+                    if kind == .lease || kind == .leaseAndEndpoints { $0.leaderLockObjectType = .lease }
                     if kind == .leaseAndEndpoints { $0.legacyLockObject = .endpoints }
                 })
         case .consul:
@@ -119,7 +119,7 @@ final class StoreBench: Sendable {
 
     /// All groups of a Citus cluster.
     func groups() throws -> any CitusGroupReader {
-        try DCSFactory.groups(
+        try DCSFactory.makeCitusGroupReader(
             configuration: configuration("administrator", settings, group: 0), time: time,
             logger: Logger(label: "test"),
             environment: try kubernetes?.environment("administrator") ?? [:])
@@ -174,9 +174,9 @@ final class StoreBench: Sendable {
     /// Somebody who hears a store's news, from now on: its watch stands as soon as it has heard of what `other` writes.
     func listen(to store: any DCSClient, and other: any DCSClient) async throws -> NewsReader {
         let news = NewsReader(store)
-        for number in 0..<100 where !news.news.contains(.configuration) {
+        for number in 0..<100 where !news.news.contains(.configurationKey) {
             _ = await other.writeConfiguration(["listen": .int(Int64(number))], ifVersion: nil, by: soon())
-            for _ in 0..<50 where !news.news.contains(.configuration) { await pause(0.01) }
+            for _ in 0..<50 where !news.news.contains(.configurationKey) { await pause(0.01) }
         }
         news.clear()
         return news
@@ -236,7 +236,7 @@ extension DCSClient {
     /// Writes any text under a key, as a foreign program might.
     func raw(_ key: String, _ value: String, by deadline: Moment) async -> WriteOutcome {
         switch self {
-        case let store as PathDCS: await store.put(key, value, if: .always, deadline)
+        case let store as PathBasedDCSClient: await store.put(key, value, if: .always, deadline)
         case let store as KubernetesDCS: await store.raw(key, value, by: deadline)
         default: .conflict
         }
@@ -248,10 +248,10 @@ extension KubernetesDCS {
     func raw(_ key: String, _ value: String, by deadline: Moment) async -> WriteOutcome {
         switch key {
         case "config", "history", "initialize":
-            await write(names.configuration, [KubernetesMetadataEntry(key, value)], if: .always, by: deadline)
+            await write(names.configurationObjectName, [KubernetesMetadataEntry(key, value)], if: .always, by: deadline)
         case "failover":
-            await write(names.failover, [KubernetesMetadataEntry("leader", value)], if: .always, by: deadline)
-        case "sync": await write(names.sync, [KubernetesMetadataEntry("quorum", value)], if: .always, by: deadline)
+            await write(names.failoverObjectName, [KubernetesMetadataEntry("leader", value)], if: .always, by: deadline)
+        case "sync": await write(names.syncObjectName, [KubernetesMetadataEntry("quorum", value)], if: .always, by: deadline)
         case "status", "failsafe":
             await annotateLeaderObjects(
                 [KubernetesMetadataEntry(key == "status" ? "optime" : key, value)], by: deadline)

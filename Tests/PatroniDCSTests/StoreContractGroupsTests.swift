@@ -36,7 +36,7 @@ import Testing
     }
 
     @Test func onlyNumbersAreGroups() {
-        #expect(["0", "7", "10"].map(CitusGroup.number) == [0, 7, 10])
-        #expect(["", "01", "-1", "+1", "members", "1a"].allSatisfy { CitusGroup.number($0) == nil })
+        #expect(["0", "7", "10"].map(CitusGroup.parseGroupNumber) == [0, 7, 10])
+        #expect(["", "01", "-1", "+1", "members", "1a"].allSatisfy { CitusGroup.parseGroupNumber($0) == nil })
     }
 }

@@ -38,15 +38,15 @@ import Testing
     @Test(arguments: StoreKind.allCases) func aTimelineIsGivenOutOnce(kind: StoreKind) async throws {
         let bench = try await StoreBench(kind)
         let (a, b) = (try await bench.store("a"), try await bench.store("b"))
-        #expect(try await b.readLatestCluster(by: bench.soon()).claimedTimeline == nil)
+        #expect(try await b.readLatestCluster(by: bench.soon()).newestReservedTimeline == nil)
         #expect(await a.claimTimeline(Timeline(2), after: nil, by: bench.soon()).isWritten)
         #expect(await b.claimTimeline(Timeline(2), after: nil, by: bench.soon()) == .conflict)
-        #expect(try await b.readLatestCluster(by: bench.soon()).claimedTimeline == Timeline(2))
+        #expect(try await b.readLatestCluster(by: bench.soon()).newestReservedTimeline == Timeline(2))
         #expect(await b.claimTimeline(Timeline(3), after: Timeline(2), by: bench.soon()).isWritten)
         // What a has read is older.
         #expect(await a.claimTimeline(Timeline(3), after: Timeline(2), by: bench.soon()) == .conflict)
         #expect(await a.claimTimeline(Timeline(1), after: Timeline(2), by: bench.soon()) == .conflict)
-        #expect(try await a.readLatestCluster(by: bench.soon()).claimedTimeline == Timeline(3))
+        #expect(try await a.readLatestCluster(by: bench.soon()).newestReservedTimeline == Timeline(3))
         #expect(await a.claimTimeline(Timeline(4), after: Timeline(3), by: bench.soon()).isWritten)
         // A number from elsewhere, which TimelineClaim passes over, must not end all promotions.
         #expect(await a.claimTimeline(Timeline(4_000_000_000), after: Timeline(4), by: bench.soon()).isWritten)
@@ -91,10 +91,10 @@ import Testing
         #expect(await a.writeInitialize(identifier, by: bench.soon()).isWritten)
         #expect(try await bench.sees(a) { $0.configuration == nil })
         let restored = await a.restoreConfiguration(["ttl": 30], by: bench.soon())
-        #expect(try await bench.sees(b) { $0.configuration?.values == ["ttl": 30] && $0.initialize.identifier != nil })
+        #expect(try await bench.sees(b) { $0.configuration?.values == ["ttl": 30] && $0.initialize.systemIdentifier != nil })
         let read = try await b.readCluster(by: bench.soon())
         #expect(restored == .written(read.configuration?.version))
-        #expect(read.initialize.identifier == identifier)
+        #expect(read.initialize.systemIdentifier == identifier)
         #expect(await b.raw(ClusterKey.configuration, "settings?", by: bench.soon()).isWritten)
         #expect(try await bench.sees(a) { $0.configuration == nil })
         #expect(await a.restoreConfiguration(["ttl": 30], by: bench.soon()).isWritten)
@@ -205,11 +205,11 @@ import Testing
         let a = try await bench.store("a")
         let slots = ["s": LSN(number: 3)].compactMapValues { $0 }
         let first = await a.writeStatus(
-            ClusterStatus(position: LSN(number: 5), slots: slots, retainedSlots: ["b"]), by: bench.soon())
-        #expect(await a.writeStatus(ClusterStatus(position: LSN(number: 5)), by: bench.soon()) == first)
-        #expect(await a.writeStatus(ClusterStatus(position: LSN(number: 6)), by: bench.soon()) != first)
+            ClusterStatus(leaderLSN: LSN(number: 5), slots: slots, retainedSlots: ["b"]), by: bench.soon())
+        #expect(await a.writeStatus(ClusterStatus(leaderLSN: LSN(number: 5)), by: bench.soon()) == first)
+        #expect(await a.writeStatus(ClusterStatus(leaderLSN: LSN(number: 6)), by: bench.soon()) != first)
         let read = try await a.readCluster(by: bench.soon()).status
-        #expect(read == ClusterStatus(position: LSN(number: 6), slots: slots, retainedSlots: ["b"]))
+        #expect(read == ClusterStatus(leaderLSN: LSN(number: 6), slots: slots, retainedSlots: ["b"]))
         await a.close()
     }
 
@@ -219,7 +219,7 @@ import Testing
         #expect(await a.acquireLeader(by: bench.soon()).outcome == .held)
         let slots = ["s": LSN(number: 3)].compactMapValues { $0 }
         for number in 5..<8 {
-            let status = ClusterStatus(position: LSN(number: Int64(number)), slots: slots, retainedSlots: ["b"])
+            let status = ClusterStatus(leaderLSN: LSN(number: Int64(number)), slots: slots, retainedSlots: ["b"])
             _ = try await a.readCluster(by: bench.soon())
             #expect(await a.renewLeader(reporting: status, by: bench.soon()).outcome == .held)
             #expect(await a.writeStatus(status, by: bench.soon()).isWritten)
@@ -252,20 +252,20 @@ import Testing
         _ = try await b.readCluster(by: bench.soon())
         let news = try await bench.listen(to: b, and: a)
         _ = await a.writeConfiguration(["x": 2], ifVersion: nil, by: bench.soon())
-        #expect(await news.heard(.configuration))
+        #expect(await news.heard(.configurationKey))
         _ = await a.writeFailover(FailoverRequest(leader: "a", candidate: nil), ifVersion: nil, by: bench.soon())
-        #expect(await news.heard(.failover))
+        #expect(await news.heard(.failoverKey))
         _ = await a.writeSync(SyncState(leader: "a", standbys: []), ifVersion: nil, by: bench.soon())
-        #expect(await news.heard(.sync))
-        _ = await a.writeStatus(ClusterStatus(position: LSN(number: 1)), by: bench.soon())
-        #expect(await news.heard(.status))
+        #expect(await news.heard(.syncOrSuccessorsKey))
+        _ = await a.writeStatus(ClusterStatus(leaderLSN: LSN(number: 1)), by: bench.soon())
+        #expect(await news.heard(.statusKey))
         _ = await a.publishMember(["state": "running"], by: bench.soon())
         #expect(await news.heard(.member("a")))
         _ = await a.claimInitialize(by: bench.soon())
-        #expect(await news.heard(.initialize))
+        #expect(await news.heard(.initializeKey))
         var seen: [DCSChange] = []
         for change in news.news where seen.last != change { seen.append(change) }
-        #expect(seen == [.configuration, .failover, .sync, .status, .member("a"), .initialize])
+        #expect(seen == [.configurationKey, .failoverKey, .syncOrSuccessorsKey, .statusKey, .member("a"), .initializeKey])
         await a.close()
         await b.close()
     }
@@ -282,8 +282,8 @@ import Testing
         #expect(cluster.configuration == nil)
         #expect(!cluster.warnings.isEmpty)
         #expect(await a.acquireLeader(by: bench.soon()).outcome == .held)
-        #expect(await a.writeStatus(ClusterStatus(position: LSN(number: 1)), by: bench.soon()).isWritten)
-        #expect(try await a.readCluster(by: bench.soon()).status.position == LSN(number: 1))
+        #expect(await a.writeStatus(ClusterStatus(leaderLSN: LSN(number: 1)), by: bench.soon()).isWritten)
+        #expect(try await a.readCluster(by: bench.soon()).status.leaderLSN == LSN(number: 1))
         await a.close()
     }
 
@@ -296,7 +296,7 @@ import Testing
         #expect(ClusterPath(ClusterID(namespace: "", scope: "ab")).prefix == "/ab/")
         // Every Citus group has keys of its own.
         #expect(
-            ClusterPath(ClusterID(namespace: "service", scope: "ab", group: 0)).absolute("leader")
+            ClusterPath(ClusterID(namespace: "service", scope: "ab", citusGroup: 0)).absolute("leader")
                 == "/service/ab/0/leader"
         )
         await a.close()

@@ -26,7 +26,7 @@ import Testing
         } else {
             Issue.record("\(renewal)")
         }
-        let write = await a.writeStatus(ClusterStatus(position: LSN(number: 1)), by: bench.soon(0.5))
+        let write = await a.writeStatus(ClusterStatus(leaderLSN: LSN(number: 1)), by: bench.soon(0.5))
         #expect(write.isUnknown)
         #expect(await a.writeConfiguration(["a": 1], ifVersion: nil, by: bench.soon(0.5)).isUnknown)
         #expect(await a.acquireLeader(by: bench.soon(0.5)).isUnknown)

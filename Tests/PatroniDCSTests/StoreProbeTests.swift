@@ -22,7 +22,7 @@ import Testing
         let file = "\(server.folder)/kubeconfig"
         try AtomicFile.write(FilePath(file), server.kubeconfig(of: "patronidemo-0"))
         var settings = KubernetesSettings(labels: [KubernetesLabel("application", "patroni")])
-        settings.context = "test"
+        settings.kubeconfigContext = "test"
         settings.namespace = server.namespace
         change(&settings)
         let local = Endpoint(host: "127.0.0.1", port: 1)
@@ -39,19 +39,19 @@ import Testing
     @Test func `what the manifests grant is enough for every way to keep a cluster`() async throws {
         let server = try await KubernetesTestServer.start()
         for usesEndpoints in [false, true] {
-            for leader in [KubernetesSettings.LeaderObject.auto, .lease] {
+            for leader in [KubernetesSettings.LeaderLockObjectType.configMapOrEndpoints, .lease] {
                 let rights = try await probe(server) {
                     $0.usesEndpoints = usesEndpoints
-                    $0.leaderObject = leader
+                    $0.leaderLockObjectType = leader
                     $0.bypassesAPIService = true
                 }
-                guard case .known(let missing, let all, let account) = rights else {
+                guard case .checked(let missing, let all, let account) = rights else {
                     Issue.record("\(rights)")
                     return
                 }
                 #expect(missing.isEmpty, "endpoints \(usesEndpoints), \(leader): \(missing.map(\.displayText))")
                 #expect(all.count >= 10)
-                #expect(account == KubernetesAccount(namespace: server.namespace, name: server.cluster))
+                #expect(account == KubernetesServiceAccount(namespace: server.namespace, name: server.cluster))
             }
         }
         await server.stop()
@@ -63,12 +63,12 @@ import Testing
         server.take("get", "endpoints", name: "kubernetes")
         let rights = try await probe(server) { $0.bypassesAPIService = true }
         await server.stop()
-        guard case .known(let missing, _, let account) = rights else {
+        guard case .checked(let missing, _, let account) = rights else {
             Issue.record("\(rights)")
             return
         }
         #expect(missing.map(\.displayText) == ["patch pods in patroni-lab", "get endpoints/kubernetes in default"])
-        #expect(missing.map { $0.necessity == .always } == [true, false])
+        #expect(missing.map { $0.necessity == .alwaysRequired } == [true, false])
         let manifest = KubernetesPermission.manifest(granting: missing, to: account)
         let objects = try manifest.split(separator: "---\n").map { try YAML.parse(String($0)) }
         #expect(objects.compactMap { $0["kind"]?.string } == ["Role", "RoleBinding", "Role", "RoleBinding"])
@@ -88,7 +88,7 @@ import Testing
         let server = try await KubernetesTestServer.start()
         await server.stop()
         let rights = try await probe(server, within: 10)
-        guard case .unknown(let failure) = rights else {
+        guard case .checkFailed(let failure) = rights else {
             Issue.record("\(rights)")
             return
         }

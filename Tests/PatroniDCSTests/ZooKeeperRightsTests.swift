@@ -16,24 +16,24 @@ struct ZooKeeperRightsTests {
 
     /// An administrator nobody can be, and what everybody may do.
     private static func close(_ path: String, leaving rights: Int32, _ line: ZooKeeperChannel) async throws {
-        var message = RecordWriter()
-        message.int(1)
+        var message = ZooKeeperWireWriter()
+        message.writeInt32(1)
         // setACL
-        message.int(7)
-        message.text(path)
+        message.writeInt32(7)
+        message.writeString(path)
         let grants: [(Int32, String, String)] =
             [(all, "digest", "admin:unknown")] + (rights == 0 ? [] : [(rights, "world", "anyone")])
-        message.int(Int32(grants.count))
+        message.writeInt32(Int32(grants.count))
         for (rights, scheme, name) in grants {
-            message.int(rights)
-            message.text(scheme)
-            message.text(name)
+            message.writeInt32(rights)
+            message.writeString(scheme)
+            message.writeString(name)
         }
-        message.int(-1)
+        message.writeInt32(-1)
         let answer = try await line.exchange([message.bytes], by: SystemTime().now + .seconds(60))[0]
-        var reader = RecordReader(answer)
-        _ = (try reader.int(), try reader.long())
-        #expect(try reader.int() == 0)
+        var reader = ZooKeeperWireReader(answer)
+        _ = (try reader.readInt32(), try reader.readInt64())
+        #expect(try reader.readInt32() == 0)
     }
 
     @Test func `a member leads below a root and a namespace that it may not read`() async throws {
@@ -44,8 +44,8 @@ struct ZooKeeperRightsTests {
             to: servers.endpoints[0], MessageConnector(tls: nil), by: time.now + .seconds(60), time: time)
         let admin = try #require(
             try await ZooKeeperConnection.open(line, nil, ttl: .seconds(60), servers.settings, by: bench.soon()))
-        let made = try await admin.send([.change([.create("/service", "", isEphemeral: false)])], by: bench.soon())
-        #expect(made[0].error == 0)
+        let made = try await admin.send([.transaction([.create("/service", "", isEphemeral: false)])], by: bench.soon())
+        #expect(made[0].errorCode == 0)
         try await Self.close("/service", leaving: Self.create, line)
         try await Self.close("/", leaving: 0, line)
 

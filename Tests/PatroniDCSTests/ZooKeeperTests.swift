@@ -38,23 +38,23 @@ import Testing
         #expect(await ours.publishMember(["state": "running"], by: bench.soon()).isWritten)
 
         // As Patroni does it: an ephemeral node that must not be there yet.
-        let take = ZooKeeperRequest.change([.create("\(folder)/leader", "theirs", isEphemeral: true)])
-        #expect(try await theirs.send([take], by: bench.soon())[0].error == 0)
+        let take = ZooKeeperRequest.transaction([.create("\(folder)/leader", "theirs", isEphemeral: true)])
+        #expect(try await theirs.send([take], by: bench.soon())[0].errorCode == 0)
         #expect(await ours.acquireLeader(by: bench.soon()) == .lostTo("theirs"))
         await theirs.closeSession(by: bench.soon())
         #expect(try await bench.sees(ours) { $0.leader == nil })
 
         #expect(await ours.acquireLeader(by: bench.soon()).outcome == .held)
         let others = try await stranger(ZooKeeperServers.shared.value)
-        #expect(try await others.send([take], by: bench.soon())[0].error == ZooKeeperError.exists.rawValue)
-        let leader = try await others.send([.value("\(folder)/leader")], by: bench.soon())[0]
+        #expect(try await others.send([take], by: bench.soon())[0].errorCode == ZooKeeperError.exists.rawValue)
+        let leader = try await others.send([.getValue("\(folder)/leader")], by: bench.soon())[0]
         #expect(leader.value == "ours")
-        #expect(leader.state?.ephemeralOwner != 0)
-        #expect(leader.state?.version == 0)
+        #expect(leader.nodeMetadata?.ephemeralOwner != 0)
+        #expect(leader.nodeMetadata?.version == 0)
         let config = await ours.writeConfiguration(["ttl": 30], ifVersion: nil, by: bench.soon())
-        let written = try await others.send([.value("\(folder)/config")], by: bench.soon())[0]
-        #expect(config == .written(KeyVersion(try #require(written.state).modificationZxid)))
-        #expect(written.state?.ephemeralOwner == 0)
+        let written = try await others.send([.getValue("\(folder)/config")], by: bench.soon())[0]
+        #expect(config == .written(KeyVersion(try #require(written.nodeMetadata).modificationZxid)))
+        #expect(written.nodeMetadata?.ephemeralOwner == 0)
         await others.closeSession(by: bench.soon())
         await ours.close()
     }
@@ -67,7 +67,7 @@ import Testing
         func made(_ value: JSONObject) async throws -> Int64? {
             #expect(await ours.publishMember(value, by: bench.soon()).isWritten)
             let path = "/service/\(bench.scope)/members/a"
-            return try await theirs.send([.state(path)], by: bench.soon())[0].state?.creationZxid
+            return try await theirs.send([.getMetadata(path)], by: bench.soon())[0].nodeMetadata?.creationZxid
         }
         let first = try await made(["state": "running", "xlog_location": 1])
         #expect(first != nil)
@@ -86,16 +86,16 @@ import Testing
         let folder = "/service/\(bench.scope)"
         let before = try await bench.store("a")
         #expect(await before.acquireLeader(by: bench.soon()).outcome == .held)
-        let seen = try await theirs.send([.state(folder), .state("\(folder)/leader")], by: bench.soon())
-        let creations = try #require(seen[0].state).childCreations
+        let seen = try await theirs.send([.getMetadata(folder), .getMetadata("\(folder)/leader")], by: bench.soon())
+        let creations = try #require(seen[0].nodeMetadata).childCreationCount
         func replace(_ name: String, after creations: Int64) async throws -> Int32 {
             let changes: [ZooKeeperChange] = [
                 .createSequential("\(folder)/turn-"),
-                .delete("\(folder)/turn-\(Int(creations).padded(10))", version: -1),
-                .check("\(folder)/leader", version: 0), .delete("\(folder)/leader", version: 0),
+                .delete("\(folder)/turn-\(Int(creations).zeroPadded(10))", version: -1),
+                .checkVersion("\(folder)/leader", version: 0), .delete("\(folder)/leader", version: 0),
                 .create("\(folder)/leader", name, isEphemeral: true),
             ]
-            return try await theirs.send([.change(changes)], by: bench.soon())[0].error
+            return try await theirs.send([.transaction(changes)], by: bench.soon())[0].errorCode
         }
         #expect(try await replace("b", after: creations) == 0)
         // The same version, another node.
@@ -117,9 +117,9 @@ import Testing
             servers.end(number, SIGKILL)
             #expect(await a.renewLeader(by: bench.soon()).outcome == .held)
             #expect(
-                await a.writeStatus(ClusterStatus(position: LSN(number: Int64(number + 1))), by: bench.soon())
+                await a.writeStatus(ClusterStatus(leaderLSN: LSN(number: Int64(number + 1))), by: bench.soon())
                     .isWritten)
-            #expect(try await bench.sees(b) { $0.status.position == LSN(number: Int64(number + 1)) })
+            #expect(try await bench.sees(b) { $0.status.leaderLSN == LSN(number: Int64(number + 1)) })
             try servers.start(number)
             try await servers.waitUntilServing(servers.endpoints[number])
         }
@@ -154,7 +154,7 @@ import Testing
         let servers = try await ZooKeeperServers.shared.value
         let bench = try await StoreBench(.zookeeper)
         var settings = servers.settings
-        settings.root = "/databases/\(bench.scope)"
+        settings.chrootPath = "/databases/\(bench.scope)"
         settings.authData = [.init(scheme: "digest", secret: "a:secret")]
         // What the server makes of the login, whatever that is.
         settings.aclEntries = [.init(permissions: 31, scheme: "auth", name: "")]
@@ -164,10 +164,10 @@ import Testing
         #expect(await a.renewLeader(by: bench.soon()).outcome == .held)
 
         let stranger = try await stranger(servers)
-        let path = "\(settings.root)/service/\(bench.scope)/leader"
-        await #expect(throws: RequestFailure.self) { _ = try await stranger.send([.value(path)], by: bench.soon()) }
+        let path = "\(settings.chrootPath)/service/\(bench.scope)/leader"
+        await #expect(throws: RequestFailure.self) { _ = try await stranger.send([.getValue(path)], by: bench.soon()) }
         settings.authData = []
-        settings.aclEntries = [.everybody]
+        settings.aclEntries = [.fullAccessForAnyone]
         let nobody = try await bench.store("b", .zookeeper(settings))
         guard case .unknown(let failure) = await nobody.acquireLeader(by: bench.soon()) else {
             Issue.record("a leader without the right to write")

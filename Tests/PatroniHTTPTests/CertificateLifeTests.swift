@@ -11,7 +11,7 @@ import Testing
     /// Good for so many days in all, of which so many are left.
     private func problem(days: Double, left: Double) -> String? {
         let end = Self.now + .seconds(left * 86400)
-        return CertificateValidity(start: end + .seconds(-days * 86400), end: end).problem(at: Self.now)
+        return CertificateValidity(start: end + .seconds(-days * 86400), end: end).validityWarning(at: Self.now)
     }
 
     @Test func `two weeks before the end, or in the last fifth of a short life`() {

@@ -96,7 +96,7 @@ private func deadline(_ seconds: Double) -> Moment { SystemTime().now + .seconds
         let server = try await FixedServer(
             answering: "HTTP/1.1 200 OK\r\nContent-Length: 30\r\n\r\n\(String(repeating: "x", count: 30))")
         let http = try HTTPTransport()
-        await #expect(throws: HTTPFailure.tooLarge(limit: 10)) {
+        await #expect(throws: HTTPFailure.responseTooLarge(limit: 10)) {
             _ = try await http.send(
                 HTTPRequest(.get, "http://127.0.0.1:\(server.port)/"), by: deadline(5), maximumBody: 10)
         }
@@ -109,7 +109,7 @@ private func deadline(_ seconds: Double) -> Moment { SystemTime().now + .seconds
         let failure = await #expect(throws: HTTPFailure.self) {
             _ = try await http.send(HTTPRequest(.get, "http://127.0.0.1:\(server.port)/"), by: deadline(5))
         }
-        if case .broken? = failure {} else { Issue.record("\(String(describing: failure))") }
+        if case .connectionBroken? = failure {} else { Issue.record("\(String(describing: failure))") }
         await server.stop()
     }
 

@@ -106,7 +106,7 @@ private func get(_ client: HTTPTransport, _ port: Int) async throws -> String {
         tls.caFile = FilePath(files.path("ca.crt"))
         try await withServer({ $0.tls = ServerTLSSettings(identity: identity) }) { rig in
             for host in accepted + refused {
-                let client = try HTTPTransport(tls: tls, addresses: [host: "127.0.0.1"])
+                let client = try HTTPTransport(tls: tls, addressOverrides: [host: "127.0.0.1"])
                 let request = HTTPRequest(.get, "https://\(host):\(rig.port)/at-once")
                 do throws(HTTPFailure) {
                     _ = try await client.send(request, by: SystemTime().now + .seconds(60))
@@ -126,7 +126,7 @@ private func get(_ client: HTTPTransport, _ port: Int) async throws -> String {
         tls.caFile = FilePath(files.path("ca.crt"))
         try await withServer({ $0.tls = ServerTLSSettings(identity: identity) }) { rig in
             let client = try HTTPTransport(
-                tls: tls, addresses: ["api.test": "127.0.0.1"], acceptsAddressCertificates: true)
+                tls: tls, addressOverrides: ["api.test": "127.0.0.1"], acceptsAddressCertificates: true)
             let request = HTTPRequest(.get, "https://api.test:\(rig.port)/at-once")
             #expect(try await client.send(request, by: SystemTime().now + .seconds(60)).status == 200)
         }

@@ -146,7 +146,7 @@ import Testing
 
     @Test func `headers of ours and of the operator stand in the answer, line breaks can't add more`() async throws {
         try await withServer {
-            $0.serverToken = "Patroni"
+            $0.serverHeaderValue = "Patroni"
             $0.extraHeaders = [("X-Frame-Options", "DENY"), ("X-Evil", "a\r\nSet-Cookie: b")]
         } _: { rig in
             let client = try await RawClient(rig.port)
@@ -266,7 +266,7 @@ import Testing
 
     @Test func `a head that comes too slowly ends the connection, however it trickles`() async throws {
         try await withServer {
-            $0.limits.headTimeout = .milliseconds(200)
+            $0.limits.firstRequestHeadTimeout = .milliseconds(200)
         } _: { rig in
             let client = try await RawClient(rig.port)
             try await client.send("GET / HTTP/1.1\r\nX-A: ")
@@ -290,7 +290,7 @@ import Testing
 
     @Test func `hundreds of silent connections keep nobody from being answered`() async throws {
         try await withServer {
-            $0.limits.headTimeout = .seconds(600)
+            $0.limits.firstRequestHeadTimeout = .seconds(600)
         } _: { rig in
             var silent: [RawClient] = []
             for _ in 0..<600 { silent.append(try await RawClient(rig.port)) }

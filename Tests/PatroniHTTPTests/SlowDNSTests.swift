@@ -13,7 +13,7 @@ private final class ScriptedResolver: Sendable {
     let addresses = Mutex<[String]?>(nil)
 
     func transport() throws -> HTTPTransport {
-        let hosts = HostCache { [self] host in
+        let hosts = DNSCache { [self] host in
             if host == "fast.test" { return ["127.0.0.1"] }
             while true {
                 if let found = addresses.withLock({ $0 }) { return found }
@@ -33,7 +33,7 @@ private final class ScriptedResolver: Sendable {
         _ http: HTTPTransport, _ host: String, _ rig: Rig, timeout: Duration = .seconds(60), allowance: Duration = .zero
     ) async throws -> Int {
         var request = HTTPRequest(.get, "http://\(host):\(rig.port)/at-once")
-        request.maximumDNSDelay = allowance
+        request.maximumDeadlineExtensionForDNS = allowance
         return try await http.send(request, by: SystemTime().now + timeout).status
     }
 

@@ -17,14 +17,14 @@ import Testing
     @Test func `the metadata service is asked with a token, and without where there is none`() async throws {
         let identity = ServerResponse.json(200, ["instanceId": "i-1", "region": "eu-central-1", "accountId": "5"])
         let server = PlayedServer(["PUT /latest/api/token": [.text(200, "abc")], Self.document: [identity]])
-        let instance = try await server.run { url in try await InstanceIdentity.fetch(url + "/") }
-        #expect(instance == InstanceIdentity(id: "i-1", region: "eu-central-1"))
+        let instance = try await server.run { url in try await EC2InstanceIdentity.fetch(url + "/") }
+        #expect(instance == EC2InstanceIdentity(id: "i-1", region: "eu-central-1"))
         #expect(server.requests.last == Self.document + " token abc")
         #expect(
-            try await PlayedServer([Self.document: [identity]]).run { try await InstanceIdentity.fetch($0) } == instance
+            try await PlayedServer([Self.document: [identity]]).run { try await EC2InstanceIdentity.fetch($0) } == instance
         )
-        await #expect(throws: InstanceIdentity.LookupError.self) {
-            try await PlayedServer([Self.document: [.text(200, "{}")]]).run { try await InstanceIdentity.fetch($0) }
+        await #expect(throws: EC2InstanceIdentity.LookupError.self) {
+            try await PlayedServer([Self.document: [.text(200, "{}")]]).run { try await EC2InstanceIdentity.fetch($0) }
         }
     }
 
@@ -38,9 +38,9 @@ import Testing
             if [ ! -e \(folder.path)/throttled ]; then touch \(folder.path)/throttled; echo RequestLimitExceeded >&2; exit 254; fi
             case "$*" in *describe-volumes*) printf 'vol-1\\tvol-2\\n' ;; esac
             """)
-        let tags = AWSTags(
-            instance: InstanceIdentity(id: "i-1", region: "eu-central-1"), role: "primary", cluster: "batman",
-            logger: Logger(label: "test"), executable: aws)
+        let tags = EC2TagWriter(
+            instance: EC2InstanceIdentity(id: "i-1", region: "eu-central-1"), role: "primary", cluster: "batman",
+            logger: Logger(label: "test"), awsCLIExecutable: aws)
         await tags.write()
         let asked = try FileReading.text(FilePath(folder.path + "/asked")).split(separator: "\n").map(String.init)
         let instanceTag =

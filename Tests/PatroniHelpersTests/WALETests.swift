@@ -14,27 +14,27 @@ import Testing
 
     @Test func `a list of one backup`() throws {
         let backup = try WALEBackup(list: "\(Self.names)\n\(Self.row)\n")
-        #expect(backup.size == 1000)
+        #expect(backup.expandedSizeInBytes == 1000)
         #expect(backup.startLSN == LSN("1/A000028"))
     }
 
     @Test func `none, several, and what can't be read`() {
-        #expect(throws: WALEBackup.Problem.none) { try WALEBackup(list: Self.names) }
-        #expect(throws: WALEBackup.Problem.none) { try WALEBackup(list: "") }
-        #expect(throws: WALEBackup.Problem.several(2)) {
+        #expect(throws: WALEBackup.BackupListError.noBackup) { try WALEBackup(list: Self.names) }
+        #expect(throws: WALEBackup.BackupListError.noBackup) { try WALEBackup(list: "") }
+        #expect(throws: WALEBackup.BackupListError.multipleBackups(2)) {
             try WALEBackup(list: "\(Self.names)\n\(Self.row)\n\(Self.row)")
         }
-        #expect(throws: WALEBackup.Problem.unreadable) { try WALEBackup(list: "name\nbase_1") }
-        #expect(throws: WALEBackup.Problem.unreadable) {
+        #expect(throws: WALEBackup.BackupListError.unreadable) { try WALEBackup(list: "name\nbase_1") }
+        #expect(throws: WALEBackup.BackupListError.unreadable) {
             try WALEBackup(list: "\(Self.names)\nbase_1\t\t-5\t00000002000000010000000A\t40")
         }
     }
 
     @Test func `both thresholds count`() throws {
         let backup = try WALEBackup(list: "\(Self.names)\nb\t\t10485760\t000000010000000000000002\t0")
-        #expect(backup.isWorthRestoring(behind: 1_000_000, megabytes: 1, percentage: 30))
-        #expect(!backup.isWorthRestoring(behind: 1_048_576, megabytes: 1, percentage: 30))
-        #expect(!backup.isWorthRestoring(behind: 1_000_000, megabytes: 1, percentage: 9))
+        #expect(backup.isWorthRestoring(walBytesToReplay: 1_000_000, thresholdMegabytes: 1, thresholdPercentage: 30))
+        #expect(!backup.isWorthRestoring(walBytesToReplay: 1_048_576, thresholdMegabytes: 1, thresholdPercentage: 30))
+        #expect(!backup.isWorthRestoring(walBytesToReplay: 1_000_000, thresholdMegabytes: 1, thresholdPercentage: 9))
     }
 
     @Test(arguments: [

@@ -145,11 +145,11 @@ import Testing
         defer { fencer.terminate() }
         fencer.setDeadline(time.now + .seconds(1000))
         // Awake, it leaves that to the agent.
-        fencer.expectSuspension(from: time.now + .milliseconds(50))
+        fencer.expectPostgresSuspended(from: time.now + .milliseconds(50))
         #expect(await process.waitForExit(by: time.now + .milliseconds(300)) == false)
         // A machine that stood still: the agent had no chance.
         let begun = try #require(ProcessHandle(pid: fencer.pid))
-        fencer.expectSuspension(from: time.now + .milliseconds(200))
+        fencer.expectPostgresSuspended(from: time.now + .milliseconds(200))
         _ = try begun.send(SIGSTOP)
         await time.sleep(until: time.now + .seconds(1))
         #expect(!process.hasExited)
@@ -222,7 +222,7 @@ import Testing
         let (fencer, _) = try Fencer.start(guarding: FilePath(directory.path))
         defer { fencer.terminate() }
         fencer.setPostmaster(
-            FencerSharedMemory.PostmasterIdentity(pid: stranger.pid, startTicks: (stranger.startTicks ?? 0) - 1))
+            FencerSharedMemory.PostmasterIdentity(pid: stranger.pid, startTicks: (stranger.startTicksSinceBoot ?? 0) - 1))
         #expect(await answer(of: fencer) == false)
         fencer.setDeadline(time.now)
         await time.sleep(until: time.now + .milliseconds(300))

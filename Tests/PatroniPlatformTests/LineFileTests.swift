@@ -22,7 +22,7 @@ import Testing
         let directory = String(cString: try #require(mkdtemp(&template)))
         let heard = Heard()
         let path = "\(directory)/record"
-        let file = RotatingLineFile(.init(path: FilePath(path), size: size)) { problem in
+        let file = RotatingLineFile(.init(path: FilePath(path), maximumFileSize: size)) { problem in
             heard.problems.withLock { $0.append(problem) }
         }
         defer {
@@ -69,16 +69,16 @@ import Testing
 
     @Test func `a place that can't be written is told once, and again after it worked`() throws {
         try withFile { file, path, heard in
-            file.setDestination(.init(path: "/proc/nowhere/record", size: 1000))
+            file.setDestination(.init(path: "/proc/nowhere/record", maximumFileSize: 1000))
             put(file, "lost")
             put(file, "lost", "too")
             #expect(heard.all.count == 1)
             #expect(heard.all.first?.contains("/proc/nowhere/record") == true)
-            file.setDestination(.init(path: FilePath(path), size: 1000))
+            file.setDestination(.init(path: FilePath(path), maximumFileSize: 1000))
             put(file, "kept")
             let text3 = try FileReading.text(FilePath(path))
             #expect(text3 == "kept\n")
-            file.setDestination(.init(path: "/dev/full", size: 1000))
+            file.setDestination(.init(path: "/dev/full", maximumFileSize: 1000))
             put(file, "lost")
             #expect(heard.all.count == 2)
         }

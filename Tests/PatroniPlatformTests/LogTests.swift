@@ -47,10 +47,10 @@ import Testing
     @Test func `a line of JSON has the fields that were asked for`() {
         let text = #"{"levelname": "WARNING", "text": "say \"hello\"", "lineno": 42, "nothing": null, "app": "db"}"#
         var fields = LogFields([.init("levelname"), .init("message", as: "text"), .init("lineno"), .init("nothing")])
-        fields.constants = ["app": "db"]
+        fields.constantFields = ["app": "db"]
         #expect(fields.line(Self.record(#"say "hello""#), dateFormat: nil) == text)
         #expect(
-            LogFields(in: "%(asctime)s %(levelname)-8s: %(message)s").fields.map(\.name) == [
+            LogFields(in: "%(asctime)s %(levelname)-8s: %(message)s").fields.map(\.pythonAttributeName) == [
                 "asctime", "levelname", "message",
             ])
     }
@@ -58,7 +58,7 @@ import Testing
     @Test func `levels go by the logger's name`() {
         var options = LogOptions()
         options.level = "WARNING"
-        options.loggers = ["patroni.postgresql": "DEBUG"]
+        options.levelsByLogger = ["patroni.postgresql": "DEBUG"]
         for (label, level) in [
             ("patroni", Logger.Level.warning), ("patroni.postgresql", .debug),
             ("patroni.postgresql.callback_executor", .debug), ("patroni.postgresqlx", .warning),
@@ -111,8 +111,8 @@ import Testing
 
     @Test func `a file that is full makes room for the next`() throws {
         let files = try files(lines: 300) {
-            $0.fileSize = 500
-            $0.fileCount = 2
+            $0.maximumFileSize = 500
+            $0.rotatedFileCount = 2
         }
         #expect(files.keys.sorted() == ["patroni.log", "patroni.log.1", "patroni.log.2"])
         #expect(files.values.allSatisfy { $0.utf8.count < 500 })
@@ -120,7 +120,7 @@ import Testing
     }
 
     @Test func `rotation keeps every line if the number of files is unlimited`() throws {
-        let files = try files(lines: 300) { ($0.fileSize, $0.fileCount) = (500, .max) }
+        let files = try files(lines: 300) { ($0.maximumFileSize, $0.rotatedFileCount) = (500, .max) }
         let oldestFirst = files.sorted { $0.key > $1.key }.map(\.value)
         #expect(files.count > 3)
         #expect(oldestFirst.joined() == (0..<300).map { "line \($0)\n" }.joined())

@@ -12,7 +12,7 @@ import Testing
         let process = try DetachedProcess.startOrphan("/bin/sleep", ["60"], environment: [:])
         let entry = ProcessTable.entry(process.pid)
         #expect(try process.send(SIGTERM))
-        #expect(entry?.session == process.pid && entry?.parent != SystemInfo.processID)
+        #expect(entry?.sessionID == process.pid && entry?.parentPID != SystemInfo.processID)
         #expect(await process.waitForExit(by: SystemTime().now + .seconds(30)))
     }
 

@@ -82,7 +82,7 @@ import Testing
         let script =
             "{ ls /proc/self/fd | tr '\\n' ' '; echo; grep -E 'Sig(Blk|Ign)' /proc/self/status; env; } > \(file)"
         let process = try start("sh", "-c", script + "; echo end >> \(file); sleep 60")
-        #expect(ProcessTable.entry(process.pid)?.session == process.pid)
+        #expect(ProcessTable.entry(process.pid)?.sessionID == process.pid)
         let found = await text(of: file) { $0.hasSuffix("end\n") }
         #expect(found.hasPrefix("0 1 2 3 \n"), "3 is ls reading the directory: \(found)")
         // The C library keeps signals 32 and 33 for itself.
@@ -91,14 +91,14 @@ import Testing
             #expect(signals & ~(3 << 31) == 0, "\(line)")
         }
         #expect(found.contains("\nA=b\n") && !found.contains("\nHOME="), "\(found)")
-        for member in ProcessTable.session(process.pid) { kill(member.pid, SIGKILL) }
+        for member in ProcessTable.processes(inSession: process.pid) { kill(member.pid, SIGKILL) }
         await process.waitForExit()
         // A signal takes a moment to arrive.
         let end = time.now + .seconds(100)
-        while !ProcessTable.session(process.pid).isEmpty, time.now < end {
+        while !ProcessTable.processes(inSession: process.pid).isEmpty, time.now < end {
             await time.sleep(until: time.now + .milliseconds(10))
         }
-        #expect(ProcessTable.session(process.pid).isEmpty)
+        #expect(ProcessTable.processes(inSession: process.pid).isEmpty)
     }
 
     @Test func `a program that does not exist is an error with its name`() {
@@ -110,7 +110,7 @@ import Testing
     @Test func `our own entry is right`() throws {
         let entry = try #require(ProcessTable.entry(SystemInfo.processID))
         #expect(entry.isAlive)
-        #expect(entry.parent == SystemInfo.parentProcessID)
+        #expect(entry.parentPID == SystemInfo.parentProcessID)
         let started = try #require(ProcessTable.startTime(of: entry))
         #expect(started < time.wallTime + .seconds(2))
         #expect(started + .seconds(3600) > time.wallTime)
@@ -127,7 +127,7 @@ import Testing
     }
 
     @Test func `threads for blocking calls are as many as are needed, and end`() async {
-        let threads = BlockingThreadPool(timeout: .milliseconds(50))
+        let threads = BlockingThreadPool(threadIdleTimeout: .milliseconds(50))
         let gate = DispatchSemaphore(value: 0)
         let done = Mutex(0)
         for _ in 0..<5 {

@@ -72,7 +72,7 @@ import Testing
     func `messages arrive one by one, none is lost while nobody reads`(_ name: String) throws {
         let listener = try Listener(name)
         let manager = try #require(
-            ServiceManager(environment: ["NOTIFY_SOCKET": name, "WATCHDOG_USEC": "3000000", "WATCHDOG_PID": "1"]))
+            SystemdNotifier(environment: ["NOTIFY_SOCKET": name, "WATCHDOG_USEC": "3000000", "WATCHDOG_PID": "1"]))
         // The watchdog is another process's.
         #expect(manager.watchdogTimeout == nil)
         manager.notify("READY=1")
@@ -87,9 +87,9 @@ import Testing
     }
 
     @Test func `nobody listens, or nobody has asked`() {
-        #expect(ServiceManager(environment: [:]) == nil)
-        #expect(ServiceManager(environment: ["NOTIFY_SOCKET": "vsock:2:1234"]) == nil)
-        let manager = ServiceManager(environment: ["NOTIFY_SOCKET": "/tmp/nobody-is-here", "WATCHDOG_USEC": "3000000"])
+        #expect(SystemdNotifier(environment: [:]) == nil)
+        #expect(SystemdNotifier(environment: ["NOTIFY_SOCKET": "vsock:2:1234"]) == nil)
+        let manager = SystemdNotifier(environment: ["NOTIFY_SOCKET": "/tmp/nobody-is-here", "WATCHDOG_USEC": "3000000"])
         #expect(manager?.watchdogTimeout == .seconds(3))
         manager?.notify("READY=1")
     }

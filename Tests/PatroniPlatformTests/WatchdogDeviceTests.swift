@@ -11,13 +11,13 @@ import Testing
     @Test func `a countdown is set, prolonged and stopped`() throws {
         let directory = try TemporaryDirectory()
         let pipe = try #require(WatchdogPipe(directory.path + "/dog"))
-        #expect(WatchdogDevice.problem(with: FilePath(pipe.path)) == nil)
-        var device = try WatchdogDevice(opening: FilePath(pipe.path), as: .testing)
-        #expect(device.timeout == 60 && device.supportsSettingTimeout && device.canBeStopped)
+        #expect(WatchdogDevice.reasonCannotOpen(FilePath(pipe.path)) == nil)
+        var device = try WatchdogDevice(opening: FilePath(pipe.path), as: .testPipe)
+        #expect(device.timeoutSeconds == 60 && device.supportsSettingTimeout && device.canBeStopped)
         #expect(pipe.heard() == "")
         try device.setTimeout(15)
         try device.keepAlive()
-        #expect(device.timeout == 15)
+        #expect(device.timeoutSeconds == 15)
         #expect(pipe.heard() == "Ctimeout=15\n1")
         try device.stop()
         #expect(pipe.heard() == "V")
@@ -29,10 +29,10 @@ import Testing
         let directory = try TemporaryDirectory()
         var pipe = WatchdogPipe(directory.path + "/dog")
         let path = try #require(pipe?.path)
-        let device = try WatchdogDevice(opening: FilePath(path), as: .testing)
+        let device = try WatchdogDevice(opening: FilePath(path), as: .testPipe)
         pipe = nil
         #expect(throws: FileError.self) { try device.keepAlive() }
-        #expect(WatchdogDevice.problem(with: FilePath(path)) == "\(path) is not there")
+        #expect(WatchdogDevice.reasonCannotOpen(FilePath(path)) == "\(path) is not there")
     }
 
     @Test func `a file that is no watchdog is not written to`() throws {

@@ -17,13 +17,13 @@ import Testing
         let member = try TestMember("one")
         try await withMembers(member) {
             var settings = BootstrapSettings()
-            settings.initdb = [ToolOption("data-checksums"), ToolOption("no-sync"), ToolOption("encoding", "'UTF8'")]
+            settings.initdbOptions = [CommandLineToolOption("data-checksums"), CommandLineToolOption("no-sync"), CommandLineToolOption("encoding", "'UTF8'")]
             let hook = member.directory + "/hook"
             try AtomicFile.write(
                 FilePath(hook),
                 "#!/bin/sh\necho \"$1|$2\" > \(member.directory)/hooked\ncat $PGPASSFILE >> \(member.directory)/hooked",
                 mode: 0o755)
-            settings.postBootstrap = "\(hook) 'first word'"
+            settings.postBootstrapCommand = "\(hook) 'first word'"
             try await member.bootstrap(settings)
 
             #expect(try await member.value("SHOW data_checksums") == "on")
@@ -44,7 +44,7 @@ import Testing
 
                     """)
             let files = member.server.files
-            for path in [files.configuration, files.baseConfiguration, files.hostBasedAuthentication] {
+            for path in [files.mainConfigurationFile, files.baseConfiguration, files.hostBasedAuthentication] {
                 #expect(FileReading.exists(path) && FileReading.exists(files.backup(of: path)), "\(path)")
                 #expect(ServerFileWriter.permissions(path) == 0o600)
             }
@@ -57,11 +57,11 @@ import Testing
         try await withMembers(member) {
             try await member.bootstrap()
             let wanted = DesiredConfiguration(parameters: member.parameters)
-            #expect(try await member.configuration.apply(wanted).files.isEmpty)
+            #expect(try await member.configuration.apply(wanted).changedFiles.isEmpty)
             #expect(!(try await member.configuration.apply(wanted).needsReload))
             var other = wanted
             other.parameters["work_mem"] = "5MB"
-            #expect(try await member.configuration.apply(other).files == [.configuration])
+            #expect(try await member.configuration.apply(other).changedFiles == [.configuration])
         }
     }
 
@@ -69,12 +69,12 @@ import Testing
         let member = try TestMember("one")
         try await withMembers(member) {
             var settings = BootstrapSettings()
-            settings.initdb = [ToolOption("pgdata", "/elsewhere"), ToolOption("pwfile", "/etc/passwd")]
+            settings.initdbOptions = [CommandLineToolOption("pgdata", "/elsewhere"), CommandLineToolOption("pwfile", "/etc/passwd")]
             await #expect(throws: BootstrapError.forbiddenOptions(tool: "initdb", ["pgdata", "pwfile"])) {
                 try await Bootstrap(server: member.server, settings: settings, binaries: member.programs).run(
                     by: soon())
             }
-            settings.initdb = [ToolOption("encoding", "nonsense")]
+            settings.initdbOptions = [CommandLineToolOption("encoding", "nonsense")]
             do {
                 try await Bootstrap(server: member.server, settings: settings, binaries: member.programs).run(
                     by: soon())
@@ -103,7 +103,7 @@ import Testing
                 """, mode: 0o755)
             var settings = BootstrapSettings()
             settings.method = "restore"
-            settings.methods = ["restore": ["command": .string(script), "label": "x y", "no_params": false]]
+            settings.customMethodSections = ["restore": ["command": .string(script), "label": "x y", "no_params": false]]
             let bootstrap = Bootstrap(server: member.server, settings: settings, binaries: member.programs)
             #expect(bootstrap.plan.isCustom)
             try await bootstrap.run(by: soon())
@@ -115,15 +115,15 @@ import Testing
             let first = bootstrap.firstStartConfiguration(member.parameters)
             _ = try await member.configuration.apply(first)
             let postmaster = try await Postmaster.start(
-                ServerParameters.launch(member.server, member.parameters), binaries: member.programs)
+                ServerParameters.launchConfiguration(member.server, member.parameters), binaries: member.programs)
             #expect(await postmaster.waitUntilReady(by: soon()) == .ready)
             var trusted = member.superuser
             trusted["password"] = nil
-            try await BootstrapUsers(server: member.server, binaries: member.programs).create(
-                trusted, hook: nil, by: soon())
-            try await member.configuration.saveBackups(member.parameters)
-            let change = try await bootstrap.finish(member.parameters)
-            #expect(change.files.contains(.hostBasedAuthentication) && change.needsReload)
+            try await BootstrapUsers(server: member.server, binaries: member.programs).createRoles(
+                on: trusted, postBootstrapScript: nil, by: soon())
+            try await member.configuration.saveBackupCopies(member.parameters)
+            let change = try await bootstrap.writeFinalConfiguration(member.parameters)
+            #expect(change.changedFiles.contains(.hostBasedAuthentication) && change.needsReload)
             try postmaster.reload()
             #expect(try await member.value("SELECT id FROM kept") == "1")
             // What the restored cluster had is what the configuration says here; the open door is nowhere left.
@@ -145,7 +145,7 @@ import Testing
                 "SELECT name, boot_val, unit, min_val, max_val FROM pg_settings WHERE context <> 'internal'", by: soon()
             )
             #expect(rows.count > 300)
-            let known = await ConfiguredValues.supportedSettings(member.programs, by: soon())
+            let known = await OfflineSettingsReader.supportedSettings(member.programs, by: soon())
             for row in rows {
                 guard let name = row[0], let value = row[1], !ParameterRules.isRecoverySetting(name) else { continue }
                 // Some have no value that one may write before the server has started.
@@ -208,7 +208,7 @@ import Testing
 
     @Test(arguments: ["/pgdata", "/pgdata/", "/var/lib", "/data/./pg"])
     func `a volume mounted directly below the root may hold the data`(_ path: String) {
-        #expect(DataDirectoryRemoval.isRemovable(FilePath(path)))
+        #expect(DataDirectoryRemoval.isPathSafeToRemove(FilePath(path)))
     }
 
     @Test(arguments: ["/", "//", "/.", "/etc", "/var/", "/./usr", "data", "/a/../etc", ""])

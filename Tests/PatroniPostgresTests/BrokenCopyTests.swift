@@ -133,7 +133,7 @@ private struct BrieflySleepingTime: TimeSource {
         let one = try TestMember("one")
         let two = try TestMember("two") { settings in
             let mapping = "\(far)=\(settings.dataDirectory)-far"
-            settings.methods["basebackup"] = .array([["tablespace-mapping": .string(mapping)]])
+            settings.replicaMethodSections["basebackup"] = .array([["tablespace-mapping": .string(mapping)]])
         }
         let here = two.server.files.dataDirectory.appendingSuffix("-far")
         try await withMembers(one, two) {
@@ -169,7 +169,7 @@ private struct BrieflySleepingTime: TimeSource {
         let two = try TestMember("two") { $0.configDirectory = $0.dataDirectory.appendingSuffix("-etc") }
         try await withMembers(one, two) {
             try await one.bootstrap()
-            #expect(try await one.value("SHOW config_file") == one.server.files.configuration.string)
+            #expect(try await one.value("SHOW config_file") == one.server.files.mainConfigurationFile.string)
             try await two.clone(from: one)
             try await two.startFollowing(one)
             try await two.catchUp(with: one)
@@ -187,8 +187,8 @@ private struct BrieflySleepingTime: TimeSource {
             try await one.bootstrap()
             #expect(try await one.configuration.applyAuthenticationFiles(one.parameters) == false)
             var other = one.server
-            other.settings.hba = ["local all all trust"]
-            other.settings.ident = ["m a b"]
+            other.settings.hbaLines = ["local all all trust"]
+            other.settings.identLines = ["m a b"]
             #expect(try await ServerConfiguration(other).applyAuthenticationFiles(one.parameters))
             #expect(try FileReading.text(other.files.hostBasedAuthentication).hasSuffix("!\nlocal all all trust\n"))
             #expect(try FileReading.text(other.files.identityMap).hasSuffix("!\nm a b\n"))

@@ -17,7 +17,7 @@ import Testing
             listenAddresses: "127.0.0.1", port: 1, connectAddress: Endpoint(host: "127.0.0.1", port: 1),
             dataDirectory: "/nowhere", passfile: "/nowhere")
         settings.callbacks = commands
-        settings.prePromote = prePromote
+        settings.prePromoteCommand = prePromote
         return ScriptRunner(scope: "batman", settings, time: SystemTime(), logger: testLogger)
     }
 

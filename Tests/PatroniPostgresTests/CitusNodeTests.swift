@@ -23,7 +23,7 @@ import Testing
                 try #require(mayResize, "added after a move")
                 rows.append(CitusNodeRow(id: nextID, group: group, address: place, isPrimary: isPrimary))
                 nextID += 1
-            case .move(let id, let place):
+            case .updateAddress(let id, let place):
                 mayResize = false
                 let index = try #require(rows.firstIndex { $0.id == id })
                 rows[index].address = place
@@ -38,7 +38,7 @@ import Testing
 
         /// One transaction.
         mutating func bring(to wanted: CitusTopology, isHidden: Bool = false) throws {
-            let changes = CitusNodeChanges.between(rows, and: wanted, isHidden: isHidden, hasMoved: !mayResize)
+            let changes = CitusNodeChanges.changes(from: rows, to: wanted, makesPrimaryUnreachable: isHidden, transactionHasMovedNode: !mayResize)
             for change in changes { try take(change) }
         }
 
@@ -79,7 +79,7 @@ import Testing
                     table.commit()
                     try table.bring(to: wanted)
                     #expect(table.secondaries == Set(wanted.secondaries), "\(before) to \(primary), \(after)")
-                    #expect(CitusNodeChanges.between(table.rows, and: wanted).isEmpty)
+                    #expect(CitusNodeChanges.changes(from: table.rows, to: wanted).isEmpty)
                 }
             }
         }
@@ -93,19 +93,19 @@ import Testing
         ]
         let wanted = CitusTopology(group: 1, primary: Self.host("b"), secondaries: [Self.host("a")])
         #expect(
-            CitusNodeChanges.between(rows, and: wanted) == [
-                .move(id: 4, to: Self.host("a-demoted")), .move(id: 5, to: Self.host("a")),
-                .move(id: 4, to: Self.host("b")),
+            CitusNodeChanges.changes(from: rows, to: wanted) == [
+                .updateAddress(id: 4, to: Self.host("a-demoted")), .updateAddress(id: 5, to: Self.host("a")),
+                .updateAddress(id: 4, to: Self.host("b")),
             ])
     }
 
     @Test func `a new group is added, its primary first`() {
         let wanted = CitusTopology(group: 3, primary: Self.host("a"), secondaries: [Self.host("b")])
         #expect(
-            CitusNodeChanges.between([], and: wanted) == [
+            CitusNodeChanges.changes(from: [], to: wanted) == [
                 .add(Self.host("a"), group: 3, isPrimary: true), .add(Self.host("b"), group: 3, isPrimary: false),
             ])
-        #expect(CitusNodeChanges.between([], and: wanted, isHidden: true).isEmpty)
+        #expect(CitusNodeChanges.changes(from: [], to: wanted, makesPrimaryUnreachable: true).isEmpty)
     }
 }
 
@@ -117,25 +117,25 @@ import Testing
     }
 
     private func notice(_ kind: CitusWorkerNotification.Kind, _ group: Int) -> CitusWorkerNotification {
-        CitusWorkerNotification(kind, group: group, leader: "a", timeout: .seconds(30), cooldown: .seconds(10))
+        CitusWorkerNotification(kind, group: group, leader: "a", clientPauseTimeout: .seconds(30), runningStatementGracePeriod: .seconds(10))
     }
 
     /// The group and the notice of the order that comes next.
     private func next(_ keeper: CitusUpdateQueue, at now: Moment) -> CitusUpdateQueue.Update? {
-        if case .change(let order) = keeper.nextStep(at: now) { order } else { nil }
+        if case .applyUpdate(let order) = keeper.nextStep(at: now) { order } else { nil }
     }
 
     @Test func `a handover holds the transaction open, and nobody else gets in between`() throws {
         var keeper = CitusUpdateQueue()
         _ = keeper.enqueue(notice(.beforeDemote, 1), topology(1), at: start)
         let first = try #require(next(keeper, at: start))
-        #expect(first.hidesPrimary && first.keepsTransactionOpen)
+        #expect(first.makesPrimaryUnreachable && first.keepsTransactionOpen)
         keeper.finish(first, isOpen: true, at: start)
         keeper.reconcile([topology(0), topology(1), topology(2)], readAt: start + .seconds(1))
         #expect(keeper.nextStep(at: start + .seconds(1)) == .wait(until: start + .seconds(30)))
         _ = keeper.enqueue(notice(.beforePromote, 1), topology(1, "b"), at: start + .seconds(2))
         let second = try #require(next(keeper, at: start + .seconds(2)))
-        #expect(!second.hidesPrimary && second.keepsTransactionOpen)
+        #expect(!second.makesPrimaryUnreachable && second.keepsTransactionOpen)
         keeper.finish(second, isOpen: true, at: start + .seconds(2))
         #expect(keeper.nextStep(at: start + .seconds(3)) == .wait(until: start + .seconds(32)))
         _ = keeper.enqueue(notice(.afterPromote, 1), topology(1, "b"), at: start + .seconds(4))
@@ -154,7 +154,7 @@ import Testing
         keeper.clearTransaction()
         #expect(keeper.nextStep(at: start + .seconds(30)) == .idle)
         keeper.reconcile([topology(1)], readAt: start + .seconds(31))
-        #expect(next(keeper, at: start + .seconds(31))?.notice == nil)
+        #expect(next(keeper, at: start + .seconds(31))?.switchoverNotification == nil)
     }
 
     @Test func `what a worker says counts more than an older look at the store`() throws {
@@ -186,7 +186,7 @@ import Testing
         #expect(!IgnoredSlots(Cluster(), citusDatabase: "other").matches(slot, isPrimary: true))
         #expect(!IgnoredSlots(Cluster()).matches(slot))
         let actions = SlotPlan.actions(
-            desired: DesiredSlots(), existing: [slot], ignored: ignored, isPaused: false, mayCleanHorizons: false,
+            desired: DesiredSlots(), existing: [slot], ignored: ignored, isPaused: false, mayDropSlotsHoldingBackVacuum: false,
             isPrimary: true)
         #expect(actions.isEmpty == isTheirs)
     }
@@ -195,15 +195,15 @@ import Testing
 @Suite struct CitusFailureTests {
     static let failures: [(SQLError, Bool)] = [
         (.connectionLost("terminating connection due to administrator command"), true),
-        (.cannotConnect(.refused, message: ""), true),
-        (.cannotConnect(.startingUp, message: "the database system is shutting down"), true),
+        (.cannotConnect(.noServerListening, message: ""), true),
+        (.cannotConnect(.startingOrStopping, message: "the database system is shutting down"), true),
         (
             .server(
                 ServerErrorResponse(sqlState: "25006", message: "cannot execute UPDATE in a read-only transaction")),
             true
         ),
         (.server(ServerErrorResponse(sqlState: "42883", message: "function citus_add_node does not exist")), false),
-        (.cannotConnect(.authentication, message: ""), false), (.timedOut(""), false),
+        (.cannotConnect(.authenticationFailed, message: ""), false), (.timedOut(""), false),
     ]
 
     @Test(arguments: failures)

@@ -69,7 +69,7 @@ private final class Client: Sendable {
     private func notice(
         _ kind: CitusWorkerNotification.Kind, _ leader: MemberName, patience: Duration = .seconds(300)
     ) -> CitusWorkerNotification {
-        CitusWorkerNotification(kind, group: 1, leader: leader, timeout: patience, cooldown: .seconds(10))
+        CitusWorkerNotification(kind, group: 1, leader: leader, clientPauseTimeout: patience, runningStatementGracePeriod: .seconds(10))
     }
 
     @Test func `a client that writes all the time sees no error while a worker hands over`() async throws {
@@ -81,13 +81,13 @@ private final class Client: Sendable {
             let nodes = nodes(of: server)
             let old = CitusTopology(group: 1, primary: Self.host("a"), secondaries: [Self.host("b")])
             let new = CitusTopology(group: 1, primary: Self.host("b"), secondaries: [Self.host("a")])
-            await nodes.reconcile([CitusTopology(group: 0, primary: Self.host("c")), old], seen: time.now)
+            await nodes.reconcile([CitusTopology(group: 0, primary: Self.host("c")), old], observedAt: time.now)
             try await eventually("0 c primary, 1 a primary, 1 b secondary", watcher)
 
             let client = Client(try await connect(server))
             async let writing: Void = client.write()
             await client.hasWritten(3)
-            await nodes.handle(notice(.beforeDemote, "a"), old)
+            await nodes.handle(notice(.beforeDemote, "a"), topology: old)
             // From now on the client waits: the old primary may stop.
             let held = client.count
             let waits = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted"
@@ -95,9 +95,9 @@ private final class Client: Sendable {
             while try await watcher.query(waits, by: soon()).first?[0] != "1", time.now < end {
                 await time.sleep(until: time.now + .milliseconds(10))
             }
-            await nodes.handle(notice(.beforePromote, "b"), new)
+            await nodes.handle(notice(.beforePromote, "b"), topology: new)
             #expect(client.count <= held + 1)
-            await nodes.handle(notice(.afterPromote, "b"), new)
+            await nodes.handle(notice(.afterPromote, "b"), topology: new)
             await client.hasWritten(3)
             client.stop()
             try await writing
@@ -117,17 +117,17 @@ private final class Client: Sendable {
             try await watcher.execute(CitusStandIn.script, by: soon())
             let nodes = nodes(of: server)
             let old = CitusTopology(group: 1, primary: Self.host("a"))
-            await nodes.reconcile([old], seen: time.now)
+            await nodes.reconcile([old], observedAt: time.now)
             try await eventually("1 a primary", watcher)
-            await nodes.handle(notice(.beforeDemote, "a", patience: .milliseconds(300)), old)
+            await nodes.handle(notice(.beforeDemote, "a", patience: .milliseconds(300)), topology: old)
             // Returns when nobody holds the lock any more.
             let freed = try await watcher.query("SELECT host FROM citus_uses(1)", by: soon())
             #expect(freed.first?[0] == "a")
             await nodes.reconcile(
-                [CitusTopology(group: 1, primary: Self.host("b"), secondaries: [Self.host("c")])], seen: time.now)
+                [CitusTopology(group: 1, primary: Self.host("b"), secondaries: [Self.host("c")])], observedAt: time.now)
             try await eventually("1 b primary", watcher)
             await nodes.reconcile(
-                [CitusTopology(group: 1, primary: Self.host("b"), secondaries: [Self.host("c")])], seen: time.now)
+                [CitusTopology(group: 1, primary: Self.host("b"), secondaries: [Self.host("c")])], observedAt: time.now)
             try await eventually("1 b primary, 1 c secondary", watcher)
             await nodes.reset()
         }
@@ -145,7 +145,7 @@ private final class Client: Sendable {
             let commit = "SELECT pg_logical_emit_message(true, '', '')"
             while (try? await other.query(commit, by: time.now + .seconds(2))) != nil, time.now < end {}
             let nodes = nodes(of: server)
-            await nodes.reconcile([CitusTopology(group: 1, primary: Self.host("a"))], seen: time.now)
+            await nodes.reconcile([CitusTopology(group: 1, primary: Self.host("a"))], observedAt: time.now)
             try await eventually("1 a primary", watcher)
             await nodes.reset()
         }

@@ -88,15 +88,15 @@ import Testing
     @Test func `why a connection fails is told apart`() async throws {
         try await withServer { server in
             var parameters = server.settings.localConnection(.heartbeat)
-            #expect(await failure(parameters) == .refused)
+            #expect(await failure(parameters) == .noServerListening)
             parameters["host"] = "127.0.0.1"
-            #expect(await failure(parameters) == .refused)
+            #expect(await failure(parameters) == .noServerListening)
             let postmaster = try await server.start([("max_connections", "4"), ("superuser_reserved_connections", "0")])
             parameters["user"] = "nobody"
-            #expect(await failure(parameters) == .authentication)
+            #expect(await failure(parameters) == .authenticationFailed)
             parameters["user"] = "postgres"
             parameters["dbname"] = "none"
-            #expect(await failure(parameters) == .denied(sqlState: "3D000"))
+            #expect(await failure(parameters) == .rejectedByServer(sqlState: "3D000"))
             parameters["dbname"] = "postgres"
             var open: [SQLConnection] = []
             for _ in 0..<4 {
@@ -105,7 +105,7 @@ import Testing
             #expect(await failure(parameters) == .tooManyConnections)
             #expect(try !postmaster.signalStop(.smart))
             // A smart shutdown waits for our connections and takes no new ones.
-            #expect(await failure(parameters) == .startingUp)
+            #expect(await failure(parameters) == .startingOrStopping)
             for connection in open { await connection.close() }
             #expect(await postmaster.process.waitForExit(by: soon()))
         }

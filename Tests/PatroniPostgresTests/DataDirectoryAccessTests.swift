@@ -24,7 +24,7 @@ import Testing
     func `a directory that fsGroup has opened is private again`(mode: UInt32) throws {
         try withDirectory(mode: mode) { path in
             let owner = try #require(try FileOwnership.of(FilePath(path))).user
-            let correction = try #require(try DataDirectoryAccess.correct(FilePath(path), user: owner))
+            let correction = try #require(try DataDirectoryAccess.correctMode(FilePath(path), user: owner))
             #expect(correction.from == mode)
             #expect(correction.to & 0o777 == 0o700)
             #expect(try FileOwnership.of(FilePath(path))?.mode == correction.to)
@@ -33,10 +33,10 @@ import Testing
 
     @Test func `what PostgreSQL accepts is left alone`() throws {
         for mode in [UInt32(0o700), 0o750, 0o2750, 0o2700] {
-            #expect(DataDirectoryAccess.isAccepted(mode))
+            #expect(DataDirectoryAccess.isModeAcceptedByPostgres(mode))
             try withDirectory(mode: mode) { path in
                 let owner = try #require(try FileOwnership.of(FilePath(path))).user
-                #expect(try DataDirectoryAccess.correct(FilePath(path), user: owner) == nil)
+                #expect(try DataDirectoryAccess.correctMode(FilePath(path), user: owner) == nil)
                 #expect(try FileOwnership.of(FilePath(path))?.mode == mode)
             }
         }
@@ -46,7 +46,7 @@ import Testing
         try withDirectory(mode: 0o2770) { path in
             let owner = try #require(try FileOwnership.of(FilePath(path))).user
             let error = #expect(throws: DataDirectoryAccessError.self) {
-                try DataDirectoryAccess.correct(FilePath(path), user: owner + 1)
+                try DataDirectoryAccess.correctMode(FilePath(path), user: owner + 1)
             }
             #expect(error?.description.contains("belongs to uid \(owner) and we are uid \(owner + 1)") == true)
             #expect(error?.description.contains("directory below it") == true)
@@ -55,6 +55,6 @@ import Testing
     }
 
     @Test func `no directory is no obstacle`() throws {
-        #expect(try DataDirectoryAccess.correct("/no/such/place", user: 1) == nil)
+        #expect(try DataDirectoryAccess.correctMode("/no/such/place", user: 1) == nil)
     }
 }

@@ -37,7 +37,7 @@ import Testing
     @Test func `a timeline of the same number that began elsewhere is another one`() {
         let local = LocalWALEnd.standby(Timeline(3), replayed: Self.lsn("0/6000000"))
         func judge(_ own: TimelineHistory?) -> DivergenceVerdict {
-            DivergenceCheck.evaluate(local, leaderTimeline: Timeline(3), history: Self.history, ownHistory: own)
+            DivergenceCheck.evaluate(local, leaderTimeline: Timeline(3), leaderHistory: Self.history, ownHistory: own)
         }
         #expect(isForked(judge(Self.forked)))
         #expect(judge(Self.history) == .notDiverged)
@@ -48,7 +48,7 @@ import Testing
         func judge(_ end: String) -> DivergenceVerdict {
             DivergenceCheck.evaluate(
                 .standby(Timeline(3), replayed: Self.lsn("0/6000000")), leaderTimeline: Timeline(3),
-                history: Self.history, ownHistory: Self.history, leaderEnd: Self.lsn(end))
+                leaderHistory: Self.history, ownHistory: Self.history, leaderEnd: Self.lsn(end))
         }
         #expect(isForked(judge("0/5FFFFFF")))
         #expect(judge("0/6000000") == .notDiverged)
@@ -57,10 +57,10 @@ import Testing
     @Test func `a former primary never finds somebody else on the timeline that it began`() {
         let local = LocalWALEnd.formerPrimary(Timeline(3), checkpoint: Self.lsn("0/6000000"))
         let verdict = DivergenceCheck.evaluate(
-            local, leaderTimeline: Timeline(3), history: Self.history, ownHistory: Self.history)
+            local, leaderTimeline: Timeline(3), leaderHistory: Self.history, ownHistory: Self.history)
         #expect(isForked(verdict))
         let first = LocalWALEnd.formerPrimary(Timeline(1), checkpoint: Self.lsn("0/2000000"))
-        #expect(DivergenceCheck.evaluate(first, leaderTimeline: Timeline(1), history: nil) == .notDiverged)
+        #expect(DivergenceCheck.evaluate(first, leaderTimeline: Timeline(1), leaderHistory: nil) == .notDiverged)
     }
 
     @Test func `only what both should have of our timeline is worth comparing`() {
@@ -93,9 +93,9 @@ import Testing
     @Test func `what was received and not replayed has to be the leader's too`() {
         let local = LocalWALEnd.standby(Timeline(1), replayed: Self.lsn("0/2000000"))
         func unreplayed(_ newest: UInt32, _ file: String, leader: UInt32 = 3) -> [TimelineRange]? {
-            DivergenceCheck.unreplayedRanges(
-                after: local, newest: Timeline(newest), TimelineHistory(historyFile: file),
-                leaderTimeline: Timeline(leader), history: leader == 1 ? nil : Self.history)
+            DivergenceCheck.unreplayedTimelineRanges(
+                after: local, newestLocalTimeline: Timeline(newest), ownHistory: TimelineHistory(historyFile: file),
+                leaderTimeline: Timeline(leader), leaderHistory: leader == 1 ? nil : Self.history)
         }
         func first(_ timeline: UInt32, _ begin: String) -> TimelineRange {
             let begin = Self.lsn(begin)
@@ -114,16 +114,16 @@ import Testing
         for verdict in [
             DivergenceVerdict.notDiverged, .diverged(because: "x"), .dependsOnCheckpointEnd(switchpoint: .zero),
         ] {
-            #expect(isForked(DivergenceCheck.evaluate(verdict, bytes: .different(at: part.begin), of: part)))
-            #expect(DivergenceCheck.evaluate(verdict, bytes: .equal, of: part) == verdict)
-            #expect(DivergenceCheck.evaluate(verdict, bytes: .unknown("gone"), of: part) == verdict)
+            #expect(isForked(DivergenceCheck.refine(verdict, withByteComparison: .different(at: part.begin), of: part)))
+            #expect(DivergenceCheck.refine(verdict, withByteComparison: .equal, of: part) == verdict)
+            #expect(DivergenceCheck.refine(verdict, withByteComparison: .unknown("gone"), of: part) == verdict)
         }
     }
 
     @Test func `the first record and the last page are looked at, each within its own file`() {
         let size: UInt64 = 0x100_0000
         func pieces(_ begin: String, _ end: String) -> [WALRange] {
-            WALRange.samples(from: Self.lsn(begin), to: Self.lsn(end), segment: size)
+            WALRange.samples(from: Self.lsn(begin), to: Self.lsn(end), segmentSize: size)
         }
         #expect(
             pieces("0/5000028", "2/6000100") == [
@@ -136,9 +136,9 @@ import Testing
         #expect(pieces("0/0", "0/2800000") == [WALRange(start: Self.lsn("0/27FE000"), count: 8192)])
         #expect(pieces("0/2", "0/2").isEmpty)
         let piece = WALRange(start: Self.lsn("2/6000100"), count: 1)
-        #expect(piece.fileName(Timeline(18), segment: size) == "000000120000000200000006")
-        #expect(piece.offset(segment: size) == 256)
-        #expect(piece.fileName(Timeline(1), segment: 0x4000_0000) == "000000010000000200000000")
+        #expect(piece.segmentFileName(on: Timeline(18), segmentSize: size) == "000000120000000200000006")
+        #expect(piece.offsetInSegment(segmentSize: size) == 256)
+        #expect(piece.segmentFileName(on: Timeline(1), segmentSize: 0x4000_0000) == "000000010000000200000000")
     }
 
     @Test func `an ancestor of the same number that began elsewhere can be rewound`() {
@@ -146,7 +146,7 @@ import Testing
         let later = TimelineHistory(historyFile: "1\t0/3000000\tx\n2\t0/5000000\tx\n3\t0/7000000\tx\n")
         guard
             case .diverged = DivergenceCheck.evaluate(
-                local, leaderTimeline: Timeline(4), history: later, ownHistory: Self.forked)
+                local, leaderTimeline: Timeline(4), leaderHistory: later, ownHistory: Self.forked)
         else {
             Issue.record("another timeline 3 was taken for the leader's")
             return
@@ -157,7 +157,7 @@ import Testing
     func `the end of the local log against the leader's history`(
         _ local: LocalWALEnd, _ leader: Timeline, _ expected: DivergenceVerdict?, _ name: String
     ) {
-        let verdict = DivergenceCheck.evaluate(local, leaderTimeline: leader, history: Self.history)
+        let verdict = DivergenceCheck.evaluate(local, leaderTimeline: leader, leaderHistory: Self.history)
         if let expected {
             #expect(verdict == expected, "\(name)")
         } else if case .diverged = verdict {
@@ -169,13 +169,13 @@ import Testing
     @Test func `a timeline that the leader's history does not know has diverged`() {
         let other = TimelineHistory(historyFile: "1\t0/3000000\tx\n")
         let verdict = DivergenceCheck.evaluate(
-            .standby(Timeline(2), replayed: .zero), leaderTimeline: Timeline(3), history: other)
+            .standby(Timeline(2), replayed: .zero), leaderTimeline: Timeline(3), leaderHistory: other)
         #expect(verdict == .diverged(because: "our timeline 2 is no part of the leader's history"))
     }
 
     @Test func `without the leader's history nothing is known`() {
         let verdict = DivergenceCheck.evaluate(
-            .standby(Timeline(2), replayed: .zero), leaderTimeline: Timeline(3), history: nil)
+            .standby(Timeline(2), replayed: .zero), leaderTimeline: Timeline(3), leaderHistory: nil)
         #expect(verdict == .unknown("the leader has no history of its timeline 3"))
     }
 

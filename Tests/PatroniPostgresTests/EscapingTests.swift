@@ -31,7 +31,7 @@ import Testing
                 let column = "SELECT json_object_keys(to_json(t)) FROM (SELECT 1 AS \(SQLQuoting.identifier(text))) t"
                 #expect(bytes(try await member.value(column)) == bytes(text))
 
-                let names = try #require(SynchronousNames.all([MemberName(text), MemberName("z")]).text)
+                let names = try #require(SynchronousNames.waitingForAll(of: [MemberName(text), MemberName("z")]).settingValue)
                 #expect(
                     Set(SynchronousNames(parsing: names)?.names.map { bytes($0.text) } ?? []) == [
                         bytes(text), bytes("z"),
@@ -87,9 +87,9 @@ import Testing
         try await withMembers(member) {
             let files = member.server.files
             try FileTree.create(files.dataDirectory)
-            try AtomicFile.write(files.automaticConfiguration, "work_mem = 64\r\nprimary_conninfo = 'host=x'\r\n")
+            try AtomicFile.write(files.autoConfFile, "work_mem = 64\r\nprimary_conninfo = 'host=x'\r\n")
             #expect(try ServerFileWriter(files: files).removeRecoverySettingsFromAutoConf())
-            #expect(try FileReading.text(files.automaticConfiguration) == "work_mem = 64\r\n")
+            #expect(try FileReading.text(files.autoConfFile) == "work_mem = 64\r\n")
         }
     }
 

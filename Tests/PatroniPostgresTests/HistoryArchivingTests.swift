@@ -35,7 +35,7 @@ import Testing
         try await new.catchUp(with: old)
         // As long as it streams it looks at no history: as root, tests write what it may not read for a moment.
         let (wal, skipped) = (new.server.files.walDirectory, (2...last).map { Timeline($0) })
-        try SkippedTimelines.write(skipped, leaving: Timeline(1), in: wal)
+        try SkippedTimelines.writePlaceholders(for: skipped, parentTimeline: Timeline(1), in: wal)
         for timeline in skipped { giveToServer(HistoryFile.path(of: timeline, in: wal).string) }
         try await old.stop()
         try await meanwhile()
@@ -43,7 +43,7 @@ import Testing
     }
 
     private func archiving(_ member: TestMember) async throws -> TimelineHistoryArchiver {
-        let archiver = TimelineHistoryArchiver.Archiver(try await member.postmaster(), member.superuser)
+        let archiver = TimelineHistoryArchiver.ArchiverCallbacks(try await member.postmaster(), member.superuser)
         return TimelineHistoryArchiver(member.server, member.programs, archiver, logger: testLogger)
     }
 
@@ -52,7 +52,7 @@ import Testing
     }
 
     private func histories(in archive: String) throws -> [String] {
-        try FileReading.names(in: FilePath(archive)).filter(OfflineWALArchiver.isHistory)
+        try FileReading.names(in: FilePath(archive)).filter(OfflineWALArchiver.isHistoryFileName)
     }
 
     @Test func `a restore to the latest timeline gets past the numbers that were left out`() async throws {
@@ -102,7 +102,7 @@ import Testing
             (archiving.maximumAttempts, archiving.failureTimeout) = (1, .milliseconds(500))
             await archiving.run(Timeline(3))
             #expect(try FileReading.text(FilePath(path)) == other)
-            #expect(HistoryArchiveStatus.read(Timeline(2), in: new.server.files.archiveStatus) != .ready)
+            #expect(HistoryArchiveStatus.read(Timeline(2), in: new.server.files.archiveStatusDirectory) != .ready)
             let segment = try #require(try await new.value("SELECT pg_walfile_name(pg_current_wal_lsn())"))
             try await new.value("CREATE TABLE t AS SELECT 1 AS id")
             try await new.value("SELECT pg_switch_wal()")
@@ -137,7 +137,7 @@ import Testing
         try await withWaitingFiles { archiving in
             var archiving = archiving
             archiving.baseTimeout = .milliseconds(300)
-            await archiving.archiveReady("echo %f >> asked; exec sleep 3600", by: .distantFuture)
+            await archiving.archiveReadyFiles(command: "echo %f >> asked; exec sleep 3600", by: .distantFuture)
             let (asked, marks) = (try FileReading.text(FilePath(data + "/asked")), try marks())
             #expect(asked == history + "\n")
             #expect(marks == [segment + ".ready", history + ".ready"].sorted())
@@ -150,7 +150,7 @@ import Testing
             await archiving.clearArchiveStatus()
             var marks = try marks()
             #expect(marks == [history + ".ready"])
-            await archiving.archiveReady("cp %p archived.%f", by: soon())
+            await archiving.archiveReadyFiles(command: "cp %p archived.%f", by: soon())
             marks = try self.marks()
             #expect(marks == [history + ".done"])
             #expect(FileReading.exists(FilePath("\(data)/archived.\(history)")))

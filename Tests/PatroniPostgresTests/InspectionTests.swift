@@ -33,7 +33,7 @@ import Testing
             let primary = try await look(onFirst, first) { $0.isPrimary }
             #expect(primary.isPrimary && primary.timeline == Timeline(1) && primary.version >= 130000)
             #expect(primary.position > .zero)
-            let started = try #require(primary.postmasterStart)
+            let started = try #require(primary.postmasterStartTime)
             #expect(started < time.wallTime + .seconds(2) && started + .seconds(60) > time.wallTime)
 
             let standby = try await TestServer(standbyOf: server)
@@ -59,7 +59,7 @@ import Testing
         #expect(progress.upstream == Endpoint(host: "127.0.0.1", port: server.settings.port))
         #expect(progress.received ?? .zero >= written)
         #expect(!progress.isReplayPaused)
-        #expect((progress.latestUpstreamEnd ?? .zero) >= written)
+        #expect((progress.latestUpstreamLSN ?? .zero) >= written)
 
         let senders = try await onFirst.walSenders(by: soon())
         #expect(senders.count == 1)
@@ -98,7 +98,7 @@ import Testing
         #expect(rejoined.timeline == Timeline(2))
         #expect(rejoined.standby?.upstream?.port == new.settings.port)
 
-        let identity = try await ReplicationCommands.identify(
+        let identity = try await ReplicationCommands.identifySystem(
             new.settings.replicationConnection(to: Endpoint(host: "127.0.0.1", port: new.settings.port)), by: soon())
         #expect(identity.timeline == Timeline(2))
         let connection = try await SQLConnection.open(new.settings.localReplicationConnection(), by: soon())
@@ -138,7 +138,7 @@ import Testing
     /// Both ways of reading give the same.
     private func agrees(_ server: TestServer) async throws -> ControlData {
         let direct = try await server.control.read(by: soon())
-        let report = try await server.control.report(by: soon())
+        let report = try await server.control.pgControldataOutput(by: soon())
         let lines = Dictionary(report.map { ($0.label, $0.value) }, uniquingKeysWith: { $1 })
         #expect(ControlData(controlDataLines: lines) == direct)
         return direct
@@ -160,7 +160,7 @@ import Testing
             let end = try #require(await server.control.shutdownCheckpoint(data, by: soon()))
             #expect(end.location == data.checkpoint)
             #expect(end.location >= before)
-            #expect((end.lastPosition < end.location) == (archiving == "on"))
+            #expect((end.lastLeaderLSN < end.location) == (archiving == "on"))
         }
     }
 
@@ -173,7 +173,7 @@ import Testing
             try await server.write(path + "/.hidden", "")
             #expect(await reader.inspect(by: soon()) == .empty)
             try await server.write(path + "/PG_VERSION", "15\n")
-            guard case .unreadable(let reason) = await reader.inspect(by: soon()) else {
+            guard case .systemIdentifierUnreadable(let reason) = await reader.inspect(by: soon()) else {
                 Issue.record("no control file is there")
                 return
             }
@@ -192,7 +192,7 @@ import Testing
             var bytes = try FileReading.bytes(FilePath(path))
             bytes[40] ^= 1
             try await offPool { [bytes] () throws(FileError) in try AtomicFile.write(FilePath(path), bytes) }
-            guard case .unreadable = await server.control.inspect(by: soon()) else {
+            guard case .systemIdentifierUnreadable = await server.control.inspect(by: soon()) else {
                 Issue.record("the checksum is wrong")
                 return
             }

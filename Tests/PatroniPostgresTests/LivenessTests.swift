@@ -44,7 +44,7 @@ import Testing
 
             await inspection.close()
             for _ in 0..<5 { _ = await inspection.status(of: postmaster, by: time.now + .milliseconds(50)) }
-            try await expect(.lockWait, of: postmaster)
+            try await expect(.agentSessionWaitingForLock, of: postmaster)
             #expect(await postmaster.children().count { $0.title.contains("startup waiting") } == 1)
             try await client.execute("COMMIT", by: soon())
             #expect(await inspection.status(of: postmaster, by: soon()).isPrimary)
@@ -73,9 +73,9 @@ import Testing
             }
             await postmaster.suspend()
             let monitor = LivenessMonitor(time: time)
-            for _ in 0..<3 { #expect(await monitor.checkLiveness(postmaster, by: soon()) { _ in false } == .noSign) }
+            for _ in 0..<3 { #expect(await monitor.checkLiveness(postmaster, by: soon()) { _ in false } == .noSignOfLife) }
             #expect(await postmaster.resume(before: nil))
-            #expect(await monitor.checkLiveness(postmaster, by: soon()) { _ in true } != .noSign)
+            #expect(await monitor.checkLiveness(postmaster, by: soon()) { _ in true } != .noSignOfLife)
         }
     }
 
@@ -106,10 +106,10 @@ import Testing
         var later = ActivitySample(sampledAt: earlier.sampledAt + .seconds(3), processes: [:], walSegments: [:])
         for (pid, change) in zip(Int32(1)..., changes) {
             var process = ActivitySample.Process(
-                startTicks: 1, title: "postgres: shop: \(change.activity)", state: change.state, wakeUps: 0,
+                startTicks: 1, title: "postgres: shop: \(change.activity)", state: change.state, voluntaryContextSwitches: 0,
                 cpuTime: .zero)
             earlier.processes[pid] = process
-            (process.wakeUps, process.cpuTime) = (change.wakeUps, change.cpuTime)
+            (process.voluntaryContextSwitches, process.cpuTime) = (change.wakeUps, change.cpuTime)
             later.processes[pid] = process
         }
         return later.signOfLife(since: earlier, failure: failure)
@@ -121,7 +121,7 @@ import Testing
         #expect(sign(reader) == .sessionsWorking)
         #expect(sign(Change(activity: "app db 10.0.0.7(4711)", wakeUps: 9)) == .sessionsWorking)
         #expect(sign(Change(activity: "app db [local] SELECT", cpuTime: .seconds(1))) == .sessionsWorking)
-        #expect(sign(Change(activity: "app db [local] authentication")) == .slowLogin)
+        #expect(sign(Change(activity: "app db [local] authentication")) == .loginInProgress)
     }
 
     @Test func `idle, stuck and auxiliary processes do not count`() {

@@ -13,7 +13,7 @@ import Testing
 
 @Suite(.fewAtATime) struct LogicalSlotTests {
     @Test func `bytes are read from their digits`() {
-        func bytes(_ text: String) -> [UInt8]? { SQLRow(columns: ["state"], values: [text]).bytes("state") }
+        func bytes(_ text: String) -> [UInt8]? { SQLRow(columns: ["state"], values: [text]).hexDecodedBytes("state") }
         #expect(bytes("00ffA7") == [0, 255, 0xA7])
         #expect(bytes("0") == nil)
         #expect(bytes("0x") == nil)
@@ -21,8 +21,8 @@ import Testing
     }
 
     @Test func `a slot of the primary goes on where it was on a standby`() async throws {
-        let one = try TestMember("one") { $0.controlledParameters["wal_level"] = "logical" }
-        let two = try TestMember("two") { $0.controlledParameters["wal_level"] = "logical" }
+        let one = try TestMember("one") { $0.agentControlledParameters["wal_level"] = "logical" }
+        let two = try TestMember("two") { $0.agentControlledParameters["wal_level"] = "logical" }
         try await withMembers(one, two) {
             try await one.bootstrap()
             try await two.clone(from: one)

@@ -211,11 +211,11 @@ import Testing
             try await old.run((1...40).map { "INSERT INTO t VALUES (\($0), repeat('x', 1500))" })
         } check: { replay in
             #expect(replay.isComplete && replay.transactions.count == 40)
-            let (tail, folder) = (replay.tail, try #require(replay.tail.directory))
+            let (tail, folder) = (replay.tail, try #require(replay.tail.preservedWALDirectory))
 
             try DurableFile.move(FilePath("\(folder)/catalog.json"), to: FilePath("\(folder)/aside"))
             let legacy = try await LostReplay(tail, new: replay.new)
-            #expect(legacy.transactions.count == 40 && !legacy.transactions.contains(where: \.isExact))
+            #expect(legacy.transactions.count == 40 && !legacy.transactions.contains(where: \.isDecodedExactly))
             #expect(legacy.script.contains("\n-- INSERT INTO public.t (id, v) VALUES (40, 'xxx"))
             try DurableFile.move(FilePath("\(folder)/aside"), to: FilePath("\(folder)/catalog.json"))
 

@@ -18,24 +18,24 @@ struct LostReplay {
     private(set) var gaps: [String] = []
     private(set) var script = ""
 
-    var isComplete: Bool { gaps.isEmpty && transactions.allSatisfy(\.isExact) }
+    var isComplete: Bool { gaps.isEmpty && transactions.allSatisfy(\.isDecodedExactly) }
 
     init(_ tail: DivergedWAL, new: TestMember) async throws {
         (self.tail, self.new) = (tail, new)
-        let folder = try #require(tail.directory, "\(tail)")
+        let folder = try #require(tail.preservedWALDirectory, "\(tail)")
         let bytes = await offPool { () -> [UInt8] in
             var bytes: [UInt8] = []
             DivergedWALDecoder.decode(FilePath(folder)) { bytes += ($0.line + "\n").utf8 }
             return bytes
         }
-        var (parser, renderer) = (LossEventParser(), ReplayScript())
+        var (parser, renderer) = (LostTransactionStreamParser(), ReplayScript())
         script = renderer.begin(tail)
         for event in parser.parse(bytes) {
             script += renderer.render(event)
             switch event {
             case .begin(let transaction): transactions.append(transaction)
             case .statement(let text): transactions[transactions.count - 1].statements.append(text)
-            case .gap(let reason): gaps.append(reason)
+            case .missingChanges(let reason): gaps.append(reason)
             default: break
             }
         }
@@ -62,11 +62,11 @@ struct LostReplay {
         check: (LostReplay) async throws -> Void
     ) async throws {
         let configure = { (settings: inout PostgresSettings) in
-            settings.controlledParameters["max_prepared_transactions"] = 5
-            settings.controlledParameters["wal_keep_size"] = "512MB"
+            settings.agentControlledParameters["max_prepared_transactions"] = 5
+            settings.agentControlledParameters["wal_keep_size"] = "512MB"
             for (name, value) in parameters {
                 if name == "wal_level" {
-                    settings.controlledParameters[name] = value
+                    settings.agentControlledParameters[name] = value
                 } else {
                     settings.parameters[name] = value
                 }
@@ -90,14 +90,14 @@ struct LostReplay {
             try await promoted(new)
             #expect(await old.rewind.recoverInSingleUserMode(by: soon(120)) == nil)
             let leader = ServerAddress(new.endpoint)
-            guard case .at(let fork) = await old.rewind.findFork(from: leader, by: soon()) else {
+            guard case .diverged(let fork) = await old.rewind.findDivergencePoint(from: leader, by: soon()) else {
                 Issue.record("the timelines have not diverged")
                 return
             }
             let keeper = DivergedWALPreserver(server: old.server, logger: testLogger, time: time)
-            let tail = await keeper.preserve(fork, catalogServer: old.rewind.sourceConnection(leader))
+            let tail = await keeper.preserveWAL(after: fork, catalogServer: old.rewind.sourceConnection(leader))
             // On a busy machine, the first attempt to read the catalogs can time out.
-            await keeper.resolvePendingNames(new.superuser)
+            await keeper.resolveMissingTableNames(using: new.superuser)
             try await check(try await LostReplay(tail, new: new))
         }
     }

@@ -16,10 +16,10 @@ import Testing
 
 @Suite(.fewAtATime) struct LostWALTests {
     /// What the server has committed since `fork`, with the names of its own catalogue.
-    private func loss(of server: TestServer, since fork: LSN) async throws -> (LossSummary, CommittedRows) {
+    private func loss(of server: TestServer, since fork: LSN) async throws -> (LossSummary, CommittedChangesSummary) {
         let wal = try WALDirectory(FilePath(server.data + "/pg_wal"), timelines: [Timeline(1)])
-        #expect(wal.header.format.version == InstalledServer.version)
-        let reading = DivergedWALScanner(wal: wal, fork: fork, deadline: soon(), time: time)
+        #expect(wal.header.format.majorVersion == InstalledServer.version)
+        let reading = DivergedWALScanner(wal: wal, divergenceLSN: fork, deadline: soon(), time: time)
         let (rows, problems) = try reading.countRows(from: reading.findScanStart())
         #expect(problems == [])
         let names = await TableNames.fetch(connection(server), for: rows, by: soon(), time: time)
@@ -117,7 +117,7 @@ import Testing
     func split(
         _ change: @escaping (inout PostgresSettings) -> Void = { _ in }, before: [String] = [], alone sql: [String],
         then look: (TestMember) async throws -> Void = { _ in },
-        _ body: (_ old: TestMember, _ new: TestMember, _ fork: Fork) async throws -> Void
+        _ body: (_ old: TestMember, _ new: TestMember, _ fork: DivergencePoint) async throws -> Void
     ) async throws {
         let (old, new) = (try TestMember("old", change), try TestMember("new"))
         try await withMembers(old, new) {
@@ -135,7 +135,7 @@ import Testing
             try await new.startFollowing(nil)
             try await new.promote()
             #expect(await old.rewind.recoverInSingleUserMode(by: soon(60)) == nil)
-            guard case .at(let fork) = await old.rewind.findFork(from: ServerAddress(new.endpoint), by: soon())
+            guard case .diverged(let fork) = await old.rewind.findDivergencePoint(from: ServerAddress(new.endpoint), by: soon())
             else {
                 Issue.record("the histories part")
                 return
@@ -155,57 +155,57 @@ import Testing
             "DELETE FROM t WHERE id = 2", "SELECT pg_switch_wal()", "SELECT txid_current()",
         ]
         // The checkpoint after the crash recovery would recycle these files.
-        try await split({ $0.controlledParameters["wal_keep_size"] = "0" }, alone: alone) { old, new, fork in
+        try await split({ $0.agentControlledParameters["wal_keep_size"] = "0" }, alone: alone) { old, new, fork in
             let names = old.rewind.sourceConnection(ServerAddress(new.endpoint))
-            let tail = await keeper(old).preserve(fork, catalogServer: names)
+            let tail = await keeper(old).preserveWAL(after: fork, catalogServer: names)
             #expect(tail.problems == [])
-            let loss = try #require(tail.loss)
+            let loss = try #require(tail.lossSummary)
             #expect(loss.transactionCount == 5)
             #expect(
                 lines(loss) == [
                     "postgres public.emptied 0 0 0 replaced", "postgres public.gone 0 0 0 dropped",
                     "postgres public.late 7 0 0 made", "postgres public.t 2 0 1",
                 ])
-            let folder = try #require(tail.directory)
+            let folder = try #require(tail.preservedWALDirectory)
             #expect(folder.hasPrefix("\(old.server.files.dataDirectory).lost/"))
             // Another attempt finds that it is done.
-            #expect(await keeper(old).preserve(fork, catalogServer: names) == tail)
+            #expect(await keeper(old).preserveWAL(after: fork, catalogServer: names) == tail)
 
             #expect(await old.rewind.run(from: ServerAddress(new.endpoint), by: soon(60)) == .rewound)
             let kept = LostWALRepository(
                 data: old.server.files.dataDirectory, wal: old.server.files.walDirectory, directory: nil)
-            #expect(kept.all().map(\.tail) == [tail])
+            #expect(kept.storedRecords().map(\.tail) == [tail])
             let copy = try WALDirectory(FilePath(folder), timelines: tail.timelines)
-            let reading = DivergedWALScanner(wal: copy, fork: tail.forkLSN, deadline: soon(), time: time)
+            let reading = DivergedWALScanner(wal: copy, divergenceLSN: tail.forkLSN, deadline: soon(), time: time)
             let again = try reading.countRows(from: try #require(tail.preservedStartLSN)).rows
-            #expect(again.transactions == 5)
+            #expect(again.transactionCount == 5)
             #expect(again.endOfWAL == tail.endLSN)
         }
     }
 
     @Test func `a member that lost nothing keeps nothing and says so`() async throws {
         try await split(alone: ["SELECT 1"]) { old, new, fork in
-            let tail = await keeper(old).preserve(
-                fork, catalogServer: old.rewind.sourceConnection(ServerAddress(new.endpoint)))
-            #expect(tail.loss?.isEmpty == true)
-            #expect(tail.directory == nil)
+            let tail = await keeper(old).preserveWAL(
+                after: fork, catalogServer: old.rewind.sourceConnection(ServerAddress(new.endpoint)))
+            #expect(tail.lossSummary?.isEmpty == true)
+            #expect(tail.preservedWALDirectory == nil)
             #expect(tail.summary == "nothing was lost: old had no transaction that the cluster lacks")
         }
     }
 
     @Test func `where nothing can be kept the loss is named all the same`() async throws {
-        try await split({ $0.lostWAL.size = 1000 }, alone: ["INSERT INTO t VALUES (2)"]) { old, new, fork in
+        try await split({ $0.lostWAL.maximumTotalSize = 1000 }, alone: ["INSERT INTO t VALUES (2)"]) { old, new, fork in
             let names = old.rewind.sourceConnection(ServerAddress(new.endpoint))
-            let small = await keeper(old).preserve(fork, catalogServer: names)
-            #expect(small.loss?.rowCount == 1)
-            #expect(small.directory == nil)
+            let small = await keeper(old).preserveWAL(after: fork, catalogServer: names)
+            #expect(small.lossSummary?.rowCount == 1)
+            #expect(small.preservedWALDirectory == nil)
             #expect(small.problems.contains { $0.contains("postgresql.lost_wal.size is 1000") })
 
             var server = old.server
             server.settings.lostWAL.directory = FilePath(old.directory + "/log/no folder")
-            let nowhere = await DivergedWALPreserver(server: server, logger: testLogger, time: time).preserve(
-                fork, catalogServer: names)
-            #expect(nowhere.loss?.rowCount == 1)
+            let nowhere = await DivergedWALPreserver(server: server, logger: testLogger, time: time).preserveWAL(
+                after: fork, catalogServer: names)
+            #expect(nowhere.lossSummary?.rowCount == 1)
             #expect(!nowhere.isPersisted)
             #expect(nowhere.problems.contains { $0.contains("nothing of it could be written down") })
         }

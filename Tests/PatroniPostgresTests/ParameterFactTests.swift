@@ -62,7 +62,7 @@ import Testing
                 let name = rows[0].name
                 func check(_ value: String) -> CheckedParameter {
                     ParameterRules.isRecoverySetting(name)
-                        ? ParameterRules.checkRecovery(name, value, version: version)
+                        ? ParameterRules.checkRecoverySetting(name: name, value: value, version: version)
                         : ParameterRules.check(name, value, version: version) { _ in false }
                 }
                 guard let row = rows.first(where: { $0.versions.contains(version) }) else {

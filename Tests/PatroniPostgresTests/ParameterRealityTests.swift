@@ -31,7 +31,7 @@ import Testing
             let retired = Set(rules.keys).subtracting(names).subtracting(Self.ofSomeBuilds)
             #expect(retired.sorted() == [], "\(version) does not know these any more")
             // Minor versions bring new ones: then the server's programs are asked.
-            let told = await ConfiguredValues.supportedSettings(server.programs, by: soon())
+            let told = await OfflineSettingsReader.supportedSettings(server.programs, by: soon())
             let dropped = names.subtracting(rules.keys).subtracting(told).subtracting(Self.ofSomeBuilds)
             #expect(dropped.sorted() == [], "\(version) knows these, and they would be left out")
             for row in rows {

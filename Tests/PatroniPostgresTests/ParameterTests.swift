@@ -154,6 +154,6 @@ import Testing
     }
 
     @Test func `recovery settings and hot_standby are nobody's pending restart`() {
-        #expect(ParameterDifference.names(desired: ["hot_standby": "on", "restore_command": "x"], previous: [:]) == [])
+        #expect(ParameterDifference.namesToQuery(desired: ["hot_standby": "on", "restore_command": "x"], previous: [:]) == [])
     }
 }

@@ -14,14 +14,14 @@ import Testing
         _ server: TestServer, _ options: [(name: String, value: String)] = [], sharedOutput: String = "/dev/null"
     ) async throws -> String {
         let launch = server.launch(options)
-        let formerList = await PostmasterFailure.logListStamp(in: FilePath(server.data))
+        let formerList = await FailedStartDiagnoser.currentLogfilesStamp(in: FilePath(server.data))
         let postmaster = try await Postmaster.start(launch, binaries: server.programs)
         var status: Int32?
         if case .exited(let code) = await postmaster.waitUntilReady(by: soon()) { status = code }
         try #require(status != nil, "PostgreSQL runs")
         let version = try #require(DataDirectoryVersion.read(FilePath(server.data)))
-        let failure = PostmasterFailure(
-            launch: launch, binaries: server.programs, version: version, previousLogList: formerList,
+        let failure = FailedStartDiagnoser(
+            launch: launch, binaries: server.programs, version: version, currentLogfilesStampBeforeStart: formerList,
             standardErrorPath: FilePath(sharedOutput))
         return await failure.message(status: status, by: soon())
     }

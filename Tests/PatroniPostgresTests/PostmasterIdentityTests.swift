@@ -39,7 +39,7 @@ import Testing
             #expect(
                 BinDirectoryLocator.directory(ofServerIn: FilePath(server.data))?.string == server.directory
                     + "/programs")
-            let environment = Postmaster.stalePIDEnvironment(in: FilePath(server.data), programName: "postgres")
+            let environment = Postmaster.environmentToIgnoreStalePID(in: FilePath(server.data), programName: "postgres")
             #expect(environment.isEmpty, "PostgreSQL would ignore the lock of a server that lives")
 
             // The clock was set since: the server seems to be younger than its file.
@@ -50,7 +50,7 @@ import Testing
             try await server.write(path, lines.joined(separator: "\n"))
             #expect(await attached(server) == postmaster.pid)
             // And a disk that doesn't answer keeps the file.
-            #expect(PidOwner.search(FilePath(server.data)) == .postmaster(postmaster.pid))
+            #expect(PidOwner.searchProcessTable(FilePath(server.data)) == .postmaster(postmaster.pid))
             try await server.write(path, text)
 
             // What is left of a renamed server is found, too.
@@ -83,11 +83,11 @@ import Testing
                 try await eventually("it works there") { ProcessTable.entry(stranger.pid)?.name == "sleep" }
                 let file = try #require(PostmasterFile("\(stranger.pid)\n\(server.data)\n1000\n"))
                 #expect(
-                    file.owner(in: FilePath(server.data), programName: "postgres")
-                        == .unrelated(isElsewhere: isElsewhere))
+                    file.identifyPIDOwner(in: FilePath(server.data), programName: "postgres")
+                        == .reusedByUnrelatedProcess(isElsewhere: isElsewhere))
                 try await server.write(server.data + "/postmaster.pid", "\(stranger.pid)\n\(server.data)\n1000\n")
                 #expect(await attached(server) == nil)
-                let environment = Postmaster.stalePIDEnvironment(in: FilePath(server.data), programName: "postgres")
+                let environment = Postmaster.environmentToIgnoreStalePID(in: FilePath(server.data), programName: "postgres")
                 #expect(environment == (isElsewhere ? ["PG_GRANDPARENT_PID": "\(stranger.pid)"] : [:]))
                 _ = try stranger.send(SIGKILL)
                 await stranger.waitForExit()

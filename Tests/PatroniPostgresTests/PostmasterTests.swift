@@ -18,7 +18,7 @@ import Testing
             let none = await Postmaster.attach(dataDirectory: server.data, programs: server.programs, by: soon())
             #expect(none == nil)
             let postmaster = try await server.start([("work_mem", "5MB")])
-            #expect(ProcessTable.entry(postmaster.pid)?.session == postmaster.pid)
+            #expect(ProcessTable.entry(postmaster.pid)?.sessionID == postmaster.pid)
             let found = await Postmaster.attach(dataDirectory: server.data, programs: server.programs, by: soon())
             #expect(found?.pid == postmaster.pid)
             #expect(await postmaster.isReady(by: soon()))
@@ -56,7 +56,7 @@ import Testing
                 "PATRONI_NAME": "x", "KUBERNETES_PORT": "1", "NOTIFY_SOCKET": "/s", "PG_MALLOC_ARENA_MAX": "2",
                 "A": "b",
             ])
-        #expect(launch.cleanEnvironment == ["MALLOC_ARENA_MAX": "2", "A": "b"])
+        #expect(launch.environmentWithoutAgentVariables == ["MALLOC_ARENA_MAX": "2", "A": "b"])
         #expect(launch.arguments == ["-D", "/d", "--config-file=/c", "--port=5"])
     }
 
@@ -175,7 +175,7 @@ import Testing
         #expect(!process.isClientBackend)
         #expect(!ServerProcess(pid: 1, title: "postgres: checkpointer ").isWALSender)
         let archiver = ServerProcess(pid: 1, title: "postgres: archiver archiving 000000010000000000000003 ")
-        #expect(archiver.archivedFile == "000000010000000000000003")
+        #expect(archiver.fileBeingArchived == "000000010000000000000003")
     }
 
     @Test(arguments: [

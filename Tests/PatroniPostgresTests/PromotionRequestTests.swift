@@ -27,7 +27,7 @@ import Testing
         var now: Moment {
             let isThere = FileReading.exists(FilePath(path))
             seen.withLock { $0.append(isThere) }
-            if isThere { endsLease?.limitPrimary(until: real.now - .seconds(1)) }
+            if isThere { endsLease?.allowRunningAsPrimary(until: real.now - .seconds(1)) }
             return real.now
         }
 
@@ -56,24 +56,24 @@ import Testing
             let path = server.data + "/promote"
             // Its end came first.
             let over = JobToken()
-            over.limitPrimary(until: time.now - .seconds(1))
+            over.allowRunningAsPrimary(until: time.now - .seconds(1))
             let refused = Witness(path)
             #expect(await !promote(standby, over, refused))
             #expect(refused.looks == [false])
             // It came while the file was written.
             let ending = JobToken()
-            ending.limitPrimary(until: time.now + .seconds(1000))
+            ending.allowRunningAsPrimary(until: time.now + .seconds(1000))
             #expect(await !promote(standby, ending, Witness(path, endsLease: ending)))
             #expect(!FileReading.exists(FilePath(path)))
             // An earlier agent was killed in between.
             try await server.write(path, "")
-            await standby.withdrawPromotion()
+            await standby.removeLeftoverPromoteFile()
             #expect(!FileReading.exists(FilePath(path)))
             let inspection = ServerInspector(server.settings, .heartbeat)
             #expect(try await inspection.queryRunningServer(by: soon()).isPrimary == false)
 
             let valid = JobToken()
-            valid.limitPrimary(until: time.now + .seconds(1000))
+            valid.allowRunningAsPrimary(until: time.now + .seconds(1000))
             let told = Witness(path)
             #expect(await promote(standby, valid, told))
             #expect(told.looks.first == false, "the file stood there before the last look at the lease")

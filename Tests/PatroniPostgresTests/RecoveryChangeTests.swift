@@ -17,27 +17,27 @@ import Testing
     }
 
     /// What pg_settings says of a standby that was configured for `endpoint`.
-    private func running(_ endpoint: Endpoint, conninfoContext: String = "sighup") -> RunningRecovery {
+    private func running(_ endpoint: Endpoint, conninfoContext: String = "sighup") -> RunningRecoverySettings {
         let recovery = wanted(endpoint)
         let parameters = RecoveryConfiguration.comparedSettings.map { name -> RunningParameter in
             let value =
                 name == "primary_conninfo"
-                ? recovery.upstream.map { RecoveryConfiguration.conninfo($0, server).text(version: 150_004) } ?? ""
+                ? recovery.upstream.map { RecoveryConfiguration.primaryConninfo(to: $0, for: server).text(version: 150_004) } ?? ""
                 : recovery.parameters[name] ?? (name == "recovery_min_apply_delay" ? "0" : "")
             return RunningParameter(
                 name: name, setting: value, type: "string",
                 context: name == "primary_conninfo"
                     ? conninfoContext : name.hasPrefix("recovery_target") ? "postmaster" : "sighup",
-                sourceFile: server.files.configuration.string)
+                sourceFile: server.files.mainConfigurationFile.string)
         }
-        return RunningRecovery(
+        return RunningRecoverySettings(
             parameters: parameters, receiver: nil, hasStandbySignal: true,
             passfileContents: recovery.upstream.map(Passfile.text))
     }
 
     private func change(
-        to endpoint: Endpoint?, from running: RunningRecovery, isFirstLook: Bool = false
-    ) -> RecoveryChange {
+        to endpoint: Endpoint?, from running: RunningRecoverySettings, isFirstLook: Bool = false
+    ) -> RequiredRecoveryAction {
         RecoveryConfiguration.requiredChange(to: wanted(endpoint), from: running, server, isFirstCheck: isFirstLook)
     }
 

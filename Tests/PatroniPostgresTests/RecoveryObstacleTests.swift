@@ -40,7 +40,7 @@ import Testing
             try await replica.catchUp(with: primary)
             let fallback = Passfile.fallbackPath(replica.server.files)
             #expect(ServerFileWriter.permissions(fallback) == 0o600)
-            #expect(try !FileReading.text(replica.server.files.configuration).contains("rep pass"))
+            #expect(try !FileReading.text(replica.server.files.mainConfigurationFile).contains("rep pass"))
 
             try FileTree.create(replica.server.settings.passfile.parent)
             let recovery = RecoveryConfiguration.following(primary.endpoint, replica.server, useSlots: false)
@@ -89,7 +89,7 @@ import Testing
             _ = try await server.start([("session_preload_libraries", "no_such_library")])
             let report = await WriteProbe(settings: server.settings).run(by: soon())
             #expect(report?.isBlocked == true)
-            #expect(report?.obstacle?.contains("no_such_library") == true)
+            #expect(report?.blockedReason?.contains("no_such_library") == true)
         }
     }
 }

@@ -34,9 +34,9 @@ import Testing
             let files = two.server.files
             func restore(to name: String) throws {
                 let writer = ServerFileWriter(files: files)
-                _ = try writer.create(files.recoverySignal)
-                _ = try writer.write(
-                    files.automaticConfiguration,
+                _ = try writer.createEmptyFileIfMissing(files.recoverySignal)
+                _ = try writer.writeIfChanged(
+                    files.autoConfFile,
                     "restore_command = 'cp \(one.server.files.walDirectory)/%f %p'\nrecovery_target_name = '\(name)'\n")
             }
             let database = try await two.database()

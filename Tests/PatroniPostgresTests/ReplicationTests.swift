@@ -21,12 +21,12 @@ import Testing
             let keeper = try await SQLConnection.open(one.superuser, by: soon())
             var slots = DesiredSlots()
             slots.physical = [
-                "two": DesiredSlot(isExpectedActive: true), "three_x": DesiredSlot(isExpectedActive: true),
+                "two": DesiredPhysicalSlot(isExpectedActive: true), "three_x": DesiredPhysicalSlot(isExpectedActive: true),
             ]
-            #expect(try await keep(slots, keeper).performedActions == [.create("three_x"), .create("two")])
+            #expect(try await keep(slots, keeper).performedActions == [.createPhysical("three_x"), .createPhysical("two")])
 
             try await two.clone(from: one)
-            #expect(FileReading.exists(two.server.files.configuration))
+            #expect(FileReading.exists(two.server.files.mainConfigurationFile))
             try await two.startFollowing(one, useSlots: true)
             try await two.catchUp(with: one)
             #expect(try await two.value("SELECT count(*) FROM t") == "100")
@@ -71,9 +71,9 @@ import Testing
         return round
     }
 
-    private func change(of member: TestMember, to other: TestMember, useSlots: Bool) async throws -> RecoveryChange {
+    private func change(of member: TestMember, to other: TestMember, useSlots: Bool) async throws -> RequiredRecoveryAction {
         let connection = try await SQLConnection.open(member.superuser, by: soon())
-        let running = try await RunningSettings.recovery(member.configuration, connection, by: soon())
+        let running = try await RunningSettings.readRecoverySettings(member.configuration, connection, by: soon())
         await connection.close()
         let wanted = RecoveryConfiguration.following(other.endpoint, member.server, useSlots: useSlots)
         return RecoveryConfiguration.requiredChange(to: wanted, from: running, member.server, isFirstCheck: false)
@@ -88,20 +88,20 @@ import Testing
             try await two.catchUp(with: one)
             let connection = try await SQLConnection.open(two.superuser, by: soon())
             var slots = DesiredSlots()
-            slots.physical = ["one": DesiredSlot(isExpectedActive: false)]
-            #expect(try await keep(slots, connection).performedActions == [.create("one")])
+            slots.physical = ["one": DesiredPhysicalSlot(isExpectedActive: false)]
+            #expect(try await keep(slots, connection).performedActions == [.createPhysical("one")])
             try await one.value("CREATE TABLE t AS SELECT generate_series(1, 1000) AS id")
             try await two.catchUp(with: one)
             let position = LSN(try await two.value("SELECT pg_last_wal_replay_lsn()") ?? "") ?? .zero
             slots.physical["one"]?.position = position
-            #expect(try await keep(slots, connection).performedActions == [.advance("one", to: position)])
+            #expect(try await keep(slots, connection).performedActions == [.advancePhysical("one", to: position)])
             #expect(try await keep(slots, connection).slotLSNs["one"] == position)
             await connection.close()
         }
     }
 
     @Test func `a standby starts although its primary had more connections`() async throws {
-        let one = try TestMember("one") { $0.controlledParameters["max_connections"] = 60 }
+        let one = try TestMember("one") { $0.agentControlledParameters["max_connections"] = 60 }
         let two = try TestMember("two")
         try await withMembers(one, two) {
             try await one.bootstrap()
@@ -113,7 +113,7 @@ import Testing
                 try await DataDirectoryRemoval.remove(two.server.files.dataDirectory)
             }
             // The file says what was asked for, the command line what was needed.
-            #expect(try FileReading.text(two.server.files.configuration).contains("max_connections = '30'"))
+            #expect(try FileReading.text(two.server.files.mainConfigurationFile).contains("max_connections = '30'"))
         }
     }
 
@@ -123,13 +123,13 @@ import Testing
             try await one.bootstrap()
             let connection = try await SQLConnection.open(one.superuser, by: soon())
             func difference(_ wanted: Parameters) async throws -> ParameterDifference {
-                let names = ParameterDifference.names(desired: wanted, previous: one.parameters)
+                let names = ParameterDifference.namesToQuery(desired: wanted, previous: one.parameters)
                 let running = try await RunningSettings.read(names, connection, by: soon())
                 return ParameterDifference(desired: wanted, previous: one.parameters, running: running)
             }
             #expect(try await difference(one.parameters).messages == [])
             #expect(!(try await difference(one.parameters).needsReload))
-            let current = try await RunningSettings.current(one.server, connection, by: soon())
+            let current = try await RunningSettings.readConfiguredParameters(one.server, connection, by: soon())
             #expect(current["max_connections"] == "30" && current["restore_command"] == nil)
 
             var wanted = one.parameters
@@ -142,7 +142,7 @@ import Testing
             try (try await one.postmaster()).reload()
             try await eventually("the reload") { try await one.value("SHOW work_mem") == "5MB" }
             let pending = try await RunningSettings.pendingRestart(
-                ConfiguredValues(files: one.server.files, binaries: one.programs), connection, by: soon())
+                OfflineSettingsReader(files: one.server.files, binaries: one.programs), connection, by: soon())
             #expect(pending == found.pendingRestart)
             await connection.close()
         }
@@ -165,13 +165,13 @@ import Testing
 
     @Test func `methods are tried in order, and without a member only those that can`() async throws {
         let member = try TestMember("one") { settings in
-            settings.replicaMethods = ["broken", "wal_e", "basebackup"]
-            settings.methods = [
+            settings.replicaCreationMethods = ["broken", "wal_e", "basebackup"]
+            settings.replicaMethodSections = [
                 "broken": ["command": "/bin/false"],
                 "wal_e": ["no_leader": true],
             ]
             let data = settings.dataDirectory
-            settings.methods["wal_e"]?.set(
+            settings.replicaMethodSections["wal_e"]?.set(
                 "command", .string("/bin/sh -c 'mkdir -p \(data); echo \"$@\" > \(data)/got' sh"))
         }
         try await withMembers(member) {
@@ -188,8 +188,8 @@ import Testing
         let one = try TestMember("one")
         let two = try TestMember("two") { settings in
             let data = settings.dataDirectory
-            settings.replicaMethods = ["backup"]
-            settings.methods = [
+            settings.replicaCreationMethods = ["backup"]
+            settings.replicaMethodSections = [
                 "backup": ["command": .string("/bin/sh -c 'mkdir \(data); echo 12 > \(data)/PG_VERSION'")]
             ]
         }
@@ -203,8 +203,8 @@ import Testing
 
     @Test func `a copy that is cancelled ends at once`() async throws {
         let member = try TestMember("one") { settings in
-            settings.replicaMethods = ["slow"]
-            settings.methods = ["slow": ["command": "/bin/sh -c 'sleep 600 & sleep 600'"]]
+            settings.replicaCreationMethods = ["slow"]
+            settings.replicaMethodSections = ["slow": ["command": "/bin/sh -c 'sleep 600 & sleep 600'"]]
         }
         try await withMembers(member) {
             let copy = Task {

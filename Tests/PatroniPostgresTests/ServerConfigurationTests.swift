@@ -23,7 +23,7 @@ extension LocalServer {
         settings.superuser.password = "zalando"
         settings.replication.username = "replicator"
         settings.replication.password = "rep-pass"
-        settings.controlledParameters = [
+        settings.agentControlledParameters = [
             "wal_level": "hot_standby", "hot_standby": "on", "max_connections": 100, "max_wal_senders": 10,
             "max_prepared_transactions": 0, "max_locks_per_transaction": 64, "track_commit_timestamp": "off",
             "max_replication_slots": 10, "max_worker_processes": 8, "wal_log_hints": "on",
@@ -131,17 +131,17 @@ extension LocalServer {
 
     @Test func `newer libpq's words are written for newer servers only`() {
         let endpoint = Endpoint(host: "h", port: 1, database: "d")
-        let old = RecoveryConfiguration.upstream(ServerAddress(endpoint), .sample(version: 160_000))
-        let new = RecoveryConfiguration.upstream(ServerAddress(endpoint), .sample(version: 170_000))
+        let old = RecoveryConfiguration.walReceiverConnection(to: ServerAddress(endpoint), for: .sample(version: 160_000))
+        let new = RecoveryConfiguration.walReceiverConnection(to: ServerAddress(endpoint), for: .sample(version: 170_000))
         #expect(old["sslnegotiation"] == nil)
         #expect(new["sslnegotiation"] == "postgres")
     }
 
     @Test func `wal_keep_segments become wal_keep_size`() {
         var server = LocalServer.sample()
-        server.settings.controlledParameters["wal_keep_segments"] = 20
+        server.settings.agentControlledParameters["wal_keep_segments"] = 20
         #expect(ServerParameters.desired(server)["wal_keep_size"] == "320MB")
-        server.settings.controlledParameters["wal_keep_size"] = "1GB"
+        server.settings.agentControlledParameters["wal_keep_size"] = "1GB"
         #expect(ServerParameters.desired(server)["wal_keep_size"] == "1GB")
     }
 
@@ -149,13 +149,13 @@ extension LocalServer {
         var server = LocalServer.sample()
         server.settings.parameters["synchronous_standby_names"] = "mine"
         #expect(ServerParameters.desired(server)["synchronous_standby_names"] == "mine")
-        #expect(ServerParameters.desired(server, synchronous: .managed("ours"))["synchronous_standby_names"] == "ours")
-        #expect(ServerParameters.desired(server, synchronous: .managed(nil))["synchronous_standby_names"] == nil)
+        #expect(ServerParameters.desired(server, synchronous: .managedByAgent("ours"))["synchronous_standby_names"] == "ours")
+        #expect(ServerParameters.desired(server, synchronous: .managedByAgent(nil))["synchronous_standby_names"] == nil)
     }
 
     @Test func `the postmaster's command line`() {
         let server = LocalServer.sample()
-        let launch = ServerParameters.launch(server, ServerParameters.desired(server))
+        let launch = ServerParameters.launchConfiguration(server, ServerParameters.desired(server))
         #expect(launch.dataDirectory == "/data/postgresql0")
         #expect(launch.configurationFile == "/data/postgresql0/postgresql.conf")
         #expect(
@@ -168,7 +168,7 @@ extension LocalServer {
     }
 
     @Test func `a standby starts with at least what its primary had`() {
-        let (parameters, pending) = ServerParameters.raisedForStandby(
+        let (parameters, pending) = ServerParameters.raisedToPrimaryValues(
             ["max_connections": "100", "max_wal_senders": "10"],
             controlData: ["max_connections setting": "200", "max_wal_senders setting": "5"])
         #expect(parameters["max_connections"] == "200")

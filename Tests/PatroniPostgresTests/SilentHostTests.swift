@@ -69,7 +69,7 @@ private final class SilentHost: Sendable {
                 _ = try await SQLConnection.open(parameters, by: time.now + .seconds(3))
                 Issue.record("neither lets us in")
             } catch {
-                guard case .cannotConnect(.denied("3D000"), let message) = error else { throw error }
+                guard case .cannotConnect(.rejectedByServer("3D000"), let message) = error else { throw error }
                 #expect(message.contains("no answer from 127.0.0.1:\(silent.port)"), "\(message)")
             }
         }

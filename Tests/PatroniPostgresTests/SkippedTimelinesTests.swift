@@ -13,12 +13,12 @@ import Testing
 
     @Test func `a promotion that did not take place leaves nothing that keeps a standby from starting`() throws {
         try withFolder {
-            try SkippedTimelines.write([Timeline(4), Timeline(5)], leaving: Timeline(3), in: FilePath(wal))
+            try SkippedTimelines.writePlaceholders(for: [Timeline(4), Timeline(5)], parentTimeline: Timeline(3), in: FilePath(wal))
             #expect(names == ["00000003.history", "00000004.history", "00000005.history"])
             #expect(ready.isEmpty, "the archive must not get them before the new timeline's own")
             try AtomicFile.write(FilePath(wal + "/archive_status/00000004.history.ready"), "")
             #expect(HistoryFile.newest(in: FilePath(wal))?.timeline == Timeline(3), "nobody can follow the others")
-            #expect(try SkippedTimelines.removeUnused(in: FilePath(wal)) == [Timeline(5), Timeline(4)])
+            #expect(try SkippedTimelines.removeUnusedPlaceholders(in: FilePath(wal)) == [Timeline(5), Timeline(4)])
             #expect(names == ["00000003.history"])
             #expect(ready.isEmpty)
         }
@@ -26,10 +26,10 @@ import Testing
 
     @Test func `after the promotion they stay, for who comes from an older timeline`() throws {
         try withFolder {
-            try SkippedTimelines.write([Timeline(4)], leaving: Timeline(3), in: FilePath(wal))
+            try SkippedTimelines.writePlaceholders(for: [Timeline(4)], parentTimeline: Timeline(3), in: FilePath(wal))
             try AtomicFile.write(FilePath(wal + "/00000005.history"), "3\t0/5000000\tno recovery target specified\n")
             #expect(HistoryFile.newest(in: FilePath(wal))?.timeline == Timeline(5))
-            #expect(try SkippedTimelines.removeUnused(in: FilePath(wal)).isEmpty)
+            #expect(try SkippedTimelines.removeUnusedPlaceholders(in: FilePath(wal)).isEmpty)
             #expect(names == ["00000003.history", "00000004.history", "00000005.history"])
             #expect(ready.isEmpty)
         }

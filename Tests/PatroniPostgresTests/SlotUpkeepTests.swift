@@ -36,7 +36,7 @@ import Testing
     }
 
     @Test func `a missing database affects only its own slot, and a user's slot is kept`() async throws {
-        let one = try TestMember("one") { $0.controlledParameters["wal_level"] = "logical" }
+        let one = try TestMember("one") { $0.agentControlledParameters["wal_level"] = "logical" }
         try await withMembers(one) {
             try await one.bootstrap()
             let log = RecordedWarnings()
@@ -46,7 +46,7 @@ import Testing
             try await one.value("SELECT pg_create_logical_replication_slot('capture', 'pgoutput')")
             await arrange(database, on: "one", leader: one, slots: slots)
             let look = await arrange(database, on: "one", leader: one, slots: slots)
-            #expect(look.slots.keys.sorted() == ["b", "capture"])
+            #expect(look.slotLSNs.keys.sorted() == ["b", "capture"])
             #expect(Array(look.slotProblems.keys) == ["a"] && look.slotProblems["a"]?.contains("absent") == true)
             #expect(log.containing("absent").count == 1 && log.containing("\"capture\"").count == 1)
 
@@ -54,14 +54,14 @@ import Testing
             #expect(
                 log.containing("\"b\" no longer belongs").count == 1 && log.containing("dropped replication").isEmpty)
             let later = await arrange(database, on: "one", leader: one, slots: [:])
-            #expect(Array(later.slots.keys) == ["capture"] && later.slotProblems.isEmpty)
+            #expect(Array(later.slotLSNs.keys) == ["capture"] && later.slotProblems.isEmpty)
             #expect(log.containing("dropped replication slot \"b\"").count == 1)
         }
     }
 
     @Test func `a copy that lacks its WAL is reported, and copied again as soon as that helps`() async throws {
-        let one = try TestMember("one") { $0.controlledParameters["wal_level"] = "logical" }
-        let two = try TestMember("two") { $0.controlledParameters["wal_level"] = "logical" }
+        let one = try TestMember("one") { $0.agentControlledParameters["wal_level"] = "logical" }
+        let two = try TestMember("two") { $0.agentControlledParameters["wal_level"] = "logical" }
         try await withMembers(one, two) {
             try await one.bootstrap()
             let created = try await one.value("SELECT lsn FROM pg_create_logical_replication_slot('feed', 'pgoutput')")
@@ -77,11 +77,11 @@ import Testing
 
             let look = await arrange(database, on: "two", leader: one, slots: slots, positions: positions)
             #expect(look.slotProblems["feed"]?.contains("WAL") == true)
-            #expect(look.missingSlots.isEmpty, "a new copy would lack the same WAL")
+            #expect(look.logicalSlotsToCopy.isEmpty, "a new copy would lack the same WAL")
             try await eventually("the slot to be due for a new copy") {
                 try await one.value("CHECKPOINT")
                 try await one.value("SELECT pg_replication_slot_advance('feed', pg_current_wal_lsn())")
-                return await arrange(database, on: "two", leader: one, slots: slots, positions: positions).missingSlots
+                return await arrange(database, on: "two", leader: one, slots: slots, positions: positions).logicalSlotsToCopy
                     == ["feed"]
             }
         }

@@ -14,7 +14,7 @@ import Testing
 
 @Suite(.fewAtATime) struct SlotsOnDiskTests {
     @Test func `a server starts with its slots whatever is configured by now`() async throws {
-        let one = try TestMember("one") { $0.controlledParameters["wal_level"] = "logical" }
+        let one = try TestMember("one") { $0.agentControlledParameters["wal_level"] = "logical" }
         try await withMembers(one) {
             try await one.bootstrap()
             try await one.value("SELECT pg_create_logical_replication_slot('l', 'pgoutput')")
@@ -25,28 +25,28 @@ import Testing
             var wanted = one.parameters
             wanted["wal_level"] = "replica"
             wanted["max_replication_slots"] = "1"
-            let raised = ServerParameters.raised(wanted, for: slots, version: 150_000)
+            let raised = ServerParameters.raisedForSlots(wanted, for: slots, version: 150_000)
             #expect(
                 raised.pendingRestart.json == [
                     "max_replication_slots": ["old_value": "2", "new_value": "1"],
                     "wal_level": ["old_value": "logical", "new_value": "replica"],
                 ])
             let postmaster = try await Postmaster.start(
-                ServerParameters.launch(one.server, raised.parameters), binaries: one.programs)
+                ServerParameters.launchConfiguration(one.server, raised.parameters), binaries: one.programs)
             #expect(await postmaster.waitUntilReady(by: soon()) == .ready)
         }
     }
 
     @Test func `without slots nothing is raised`() {
         let wanted: Parameters = ["wal_level": "replica", "max_replication_slots": "0"]
-        #expect(ServerParameters.raised(wanted, for: SlotsOnDisk(), version: 150_000).parameters == wanted)
-        #expect(ServerParameters.raised(wanted, for: SlotsOnDisk("/nowhere"), version: 150_000).pendingRestart.isEmpty)
+        #expect(ServerParameters.raisedForSlots(wanted, for: SlotsOnDisk(), version: 150_000).parameters == wanted)
+        #expect(ServerParameters.raisedForSlots(wanted, for: SlotsOnDisk("/nowhere"), version: 150_000).pendingRestart.isEmpty)
     }
 
     @Test(.enabled(if: installedVersion >= 170_000, "failover slots came with PostgreSQL 17"))
     func `an old leader's failover slots make room for copies of the new one's`() async throws {
         func member(_ name: MemberName) throws -> TestMember {
-            try TestMember(name) { $0.controlledParameters["wal_level"] = "logical" }
+            try TestMember(name) { $0.agentControlledParameters["wal_level"] = "logical" }
         }
         let (one, two) = (try member("one"), try member("two"))
         let create = "SELECT pg_create_logical_replication_slot($1, 'pgoutput', false, false, true)"

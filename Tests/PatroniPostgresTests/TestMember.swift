@@ -35,7 +35,7 @@ final class TestMember: Sendable {
         rewind.username = "rewinder"
         rewind.password = "rewind"
         settings.rewind = rewind
-        settings.hba = [
+        settings.hbaLines = [
             "local all all trust", "host replication replicator 127.0.0.1/32 scram-sha-256",
             "host all all 127.0.0.1/32 scram-sha-256",
         ]
@@ -43,7 +43,7 @@ final class TestMember: Sendable {
             "unix_socket_directories": .string(directory), "fsync": false, "shared_buffers": "16MB",
             "logging_collector": true, "log_directory": .string(directory), "log_filename": "log",
         ]
-        settings.controlledParameters = [
+        settings.agentControlledParameters = [
             "wal_level": "replica", "hot_standby": "on", "max_connections": 30, "max_wal_senders": 5,
             "max_replication_slots": 5, "max_worker_processes": 8, "max_locks_per_transaction": 64,
             "max_prepared_transactions": 0, "track_commit_timestamp": "off", "wal_log_hints": "on",
@@ -65,17 +65,17 @@ final class TestMember: Sendable {
     /// initdb, start, users: a new primary.
     func bootstrap(_ settings: BootstrapSettings = BootstrapSettings()) async throws {
         var settings = settings
-        if settings.initdb.isEmpty {
+        if settings.initdbOptions.isEmpty {
             // Before 14 the superuser's password is kept in the older way, unless this asks for the newer one.
-            settings.initdb = [
-                ToolOption("no-sync"), ToolOption("encoding", "UTF8"), ToolOption("locale", "C"),
-                ToolOption("auth-host", "scram-sha-256"),
+            settings.initdbOptions = [
+                CommandLineToolOption("no-sync"), CommandLineToolOption("encoding", "UTF8"), CommandLineToolOption("locale", "C"),
+                CommandLineToolOption("auth-host", "scram-sha-256"),
             ]
         }
         try await Bootstrap(server: server, settings: settings, binaries: programs).run(by: soon(120))
         try await startAsPrimary()
-        try await BootstrapUsers(server: server, binaries: programs).create(
-            superuser, hook: settings.postBootstrap, by: soon())
+        try await BootstrapUsers(server: server, binaries: programs).createRoles(
+            on: superuser, postBootstrapScript: settings.postBootstrapCommand, by: soon())
     }
 
     func startAsPrimary() async throws {
@@ -86,16 +86,16 @@ final class TestMember: Sendable {
     func startFollowing(_ other: TestMember?, useSlots: Bool = false) async throws {
         let recovery = RecoveryConfiguration.following(other?.endpoint, server, useSlots: useSlots)
         _ = try await configuration.apply(DesiredConfiguration(parameters: parameters, recovery: recovery))
-        let report = try await control.report(by: soon())
+        let report = try await control.pgControldataOutput(by: soon())
         let lines = Dictionary(report.map { ($0.label, $0.value) }, uniquingKeysWith: { $1 })
-        try await start(ServerParameters.raisedForStandby(parameters, controlData: lines).parameters)
+        try await start(ServerParameters.raisedToPrimaryValues(parameters, controlData: lines).parameters)
     }
 
     private func start(_ parameters: Parameters) async throws {
-        let postmaster = try await Postmaster.start(ServerParameters.launch(server, parameters), binaries: programs)
+        let postmaster = try await Postmaster.start(ServerParameters.launchConfiguration(server, parameters), binaries: programs)
         let outcome = await postmaster.waitUntilReady(by: soon(60))
         try #require(outcome == .ready, "\((try? FileReading.text(FilePath(directory + "/log"))) ?? "no log")")
-        try await configuration.saveBackups(parameters)
+        try await configuration.saveBackupCopies(parameters)
     }
 
     func clone(from other: TestMember) async throws {

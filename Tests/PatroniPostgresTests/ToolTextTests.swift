@@ -38,11 +38,11 @@ import Testing
         }
         #expect(
             arguments() == ["--pgdata=/data/postgresql0", "-X", "stream", "--dbname=host=h", "--checkpoint=fast"])
-        server.settings.methods["basebackup"] = [
+        server.settings.replicaMethodSections["basebackup"] = [
             ["checkpoint": "spread"], "verbose", ["max-rate": "'100M'"], ["host": "elsewhere"], ["compress": "gzip"],
         ]
         #expect(Array(arguments().dropFirst(4)) == ["--checkpoint=spread", "--verbose", "--max-rate=100M"])
-        server.settings.methods["basebackup"] = ["compress": "server-zstd", "checkpoint": "spread"]
+        server.settings.replicaMethodSections["basebackup"] = ["compress": "server-zstd", "checkpoint": "spread"]
         #expect(arguments().contains("--compress=server-zstd"))
     }
 
@@ -50,12 +50,12 @@ import Testing
         let creation = ReplicaCreation(
             .sample(), PostgresBinaries(binDirectory: ""), logger: Logger(label: "test"))
         #expect(
-            creation.customArguments(["command": "x", "keep_data": true, "k": 1], "c") == [
+            creation.customMethodArguments(section: ["command": "x", "keep_data": true, "k": 1], connectionString: "c") == [
                 "--keep_data=True", "--k=1", "--scope=batman", "--role=replica", "--datadir=/data/postgresql0",
                 "--connstring=c",
             ])
         #expect(
-            creation.customArguments(["command": "x", "no_params": true, "no_leader": true, "k": "v"], "c") == ["--k=v"]
+            creation.customMethodArguments(section: ["command": "x", "no_params": true, "no_leader": true, "k": "v"], connectionString: "c") == ["--k=v"]
         )
     }
 
@@ -64,10 +64,10 @@ import Testing
         user.username = "it\"s"
         user.password = "p'\\w"
         #expect(
-            BootstrapUsers.statement(user, attribute: "REPLICATION", exists: false)
+            BootstrapUsers.createOrAlterRoleStatement(for: user, attribute: "REPLICATION", exists: false)
                 == "CREATE ROLE \"it\"\"s\" WITH REPLICATION LOGIN PASSWORD E'p''\\\\w'")
         user.password = nil
-        #expect(BootstrapUsers.statement(user, attribute: nil, exists: true) == "ALTER ROLE \"it\"\"s\" WITH LOGIN")
+        #expect(BootstrapUsers.createOrAlterRoleStatement(for: user, attribute: nil, exists: true) == "ALTER ROLE \"it\"\"s\" WITH LOGIN")
     }
 
     @Test func `whoever wants a restore never gets an empty cluster`() {
@@ -76,11 +76,11 @@ import Testing
             Bootstrap(server: .sample(), settings: settings, binaries: PostgresBinaries(binDirectory: "")).plan.method
                 == .initdb)
         settings.method = "restore"
-        settings.methods = ["restore": ["something": 1]]
+        settings.customMethodSections = ["restore": ["something": 1]]
         #expect(
             Bootstrap(server: .sample(), settings: settings, binaries: PostgresBinaries(binDirectory: "")).plan.method
                 == .custom(name: "restore"))
-        settings.methods = ["restore": ["command": "x", "recovery_conf": ["recovery_target_action": "promote"]]]
+        settings.customMethodSections = ["restore": ["command": "x", "recovery_conf": ["recovery_target_action": "promote"]]]
         let plan = Bootstrap(server: .sample(), settings: settings, binaries: PostgresBinaries(binDirectory: "")).plan
         #expect(plan.method == .custom(name: "restore"))
         #expect(plan.recovery?.signal == .recovery)
@@ -100,9 +100,9 @@ import Testing
     }
 
     @Test func `WAL segments are told from other files`() {
-        #expect(OfflineWALArchiver.isSegment("000000010000000000000003"))
-        #expect(OfflineWALArchiver.isSegment("000000010000000000000003.partial"))
-        #expect(!OfflineWALArchiver.isSegment("00000002.history"))
+        #expect(OfflineWALArchiver.isSegmentFileName("000000010000000000000003"))
+        #expect(OfflineWALArchiver.isSegmentFileName("000000010000000000000003.partial"))
+        #expect(!OfflineWALArchiver.isSegmentFileName("00000002.history"))
         for name in ["00000002.history", "000000010000000000000003", "000000010000000000000003.00000028.backup"] {
             #expect(OfflineWALArchiver.isArchivable(name))
         }

@@ -38,7 +38,7 @@ import Testing
         let reported = try await onReplica.queryRunningServer(by: soon())
         #expect(reported.standby?.received == nil)
         #expect(reported.position < committed)
-        let status = await UnreplayedWAL(dataDirectory: FilePath(replica.data), time: time).addingEndOfLocalWAL(
+        let status = await UnreplayedWALScanner(dataDirectory: FilePath(replica.data), time: time).addingEndOfLocalWAL(
             to: .running(reported), by: soon())
         let position = try #require(status.running?.position)
         #expect(position >= committed)

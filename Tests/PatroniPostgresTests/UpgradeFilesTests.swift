@@ -34,11 +34,11 @@ import Testing
         try? FileReading.text(root.appending(name))
     }
 
-    private func converted(_ root: FilePath, wal: FilePath? = nil) throws -> ConvertedDatabase {
-        ConvertedDatabase(
+    private func converted(_ root: FilePath, wal: FilePath? = nil) throws -> UpgradedClusterMarker {
+        UpgradedClusterMarker(
             systemIdentifier: try #require(SystemIdentifier("7000000000000000002")), oldVersion: 15,
             binDirectory: "/usr/17/bin",
-            retiredPath: root.appending("data-old-15"), walDirectory: wal, disposal: .everything)
+            oldDataDestination: root.appending("data-old-15"), walDirectory: wal, oldDataDeletionScope: .everything)
     }
 
     @Test func `the directories are siblings of the real data directory`() async throws {
@@ -47,7 +47,7 @@ import Testing
             #expect(layout.blockers(version: 17) == [] && text(root, "data/PG_VERSION") == "15\n")
             try #require(symlink("missing/", "\(root)/link") == 0)
             #expect(
-                UpgradeLayout(dataDirectory: FilePath("\(root)/link/")).stagedDirectory
+                UpgradeLayout(dataDirectory: FilePath("\(root)/link/")).newClusterStagingDirectory
                     == root.appending("missing.upgrade-data")
             )
         }
@@ -77,19 +77,19 @@ import Testing
                 ], in: root)
             try #require(symlink("../rules", "\(root)/data/pg_hba.conf") == 0)
             let files = AuxiliaryFileCopier(
-                oldDirectory: layout.dataDirectory, newDirectory: layout.stagedDirectory,
+                oldDirectory: layout.dataDirectory, newDirectory: layout.newClusterStagingDirectory,
                 logDirectories: [layout.dataDirectory.appending("log")])
             for _ in 0..<2 { try files.copy() }
             #expect(
-                try FileReading.names(in: layout.stagedDirectory)
+                try FileReading.names(in: layout.newClusterStagingDirectory)
                     == ["PG_VERSION", "admins", "log", "patroni.crt", "pg_hba.conf", "tls"])
-            #expect(FileReading.linkTarget(FilePath("\(layout.stagedDirectory)/pg_hba.conf")) == "../rules")
+            #expect(FileReading.linkTarget(FilePath("\(layout.newClusterStagingDirectory)/pg_hba.conf")) == "../rules")
             #expect(
-                text(layout.stagedDirectory, "pg_hba.conf") == "strict"
-                    && text(layout.stagedDirectory, "tls/deep/server.key") == "key")
+                text(layout.newClusterStagingDirectory, "pg_hba.conf") == "strict"
+                    && text(layout.newClusterStagingDirectory, "tls/deep/server.key") == "key")
             #expect(
-                text(layout.stagedDirectory, "log/old.log") == nil
-                    && text(layout.stagedDirectory, "PG_VERSION") == "17\n")
+                text(layout.newClusterStagingDirectory, "log/old.log") == nil
+                    && text(layout.newClusterStagingDirectory, "PG_VERSION") == "17\n")
         }
     }
 
@@ -97,16 +97,16 @@ import Testing
         try await with { root, layout in
             let base = "# gone = 1\r\n  Gone=5\r\ngone_not = 1\ninclude_dir = 'it''s'\ninclude '../outside.conf'\n"
             try write(
-                ["base.conf": base, "it's/a.conf": "gone 1", "other.conf": "gone = 1"], in: layout.stagedDirectory)
+                ["base.conf": base, "it's/a.conf": "gone 1", "other.conf": "gone = 1"], in: layout.newClusterStagingDirectory)
             try write(["outside.conf": "gone = 1\nalso_gone = 2"], in: root)
-            let files = SettingsFiles([layout.stagedDirectory.appending("base.conf")])
+            let files = SettingsFiles([layout.newClusterStagingDirectory.appending("base.conf")])
             #expect(files.names == ["gone", "gone_not", "also_gone"])
-            #expect(try files.disable(["gone", "also_gone"], below: layout.stagedDirectory) == ["gone"])
+            #expect(try files.commentOut(["gone", "also_gone"], below: layout.newClusterStagingDirectory) == ["gone"])
             #expect(
-                text(layout.stagedDirectory, "base.conf")
+                text(layout.newClusterStagingDirectory, "base.conf")
                     == base.replacing("  Gone", with: "# not in this version:   Gone"))
-            #expect(text(layout.stagedDirectory, "it's/a.conf") == "# not in this version: gone 1")
-            #expect(text(layout.stagedDirectory, "other.conf") == "gone = 1")
+            #expect(text(layout.newClusterStagingDirectory, "it's/a.conf") == "# not in this version: gone 1")
+            #expect(text(layout.newClusterStagingDirectory, "other.conf") == "gone = 1")
             #expect(text(root, "outside.conf") == "gone = 1\nalso_gone = 2")
         }
     }
@@ -115,35 +115,35 @@ import Testing
         try await with { root, layout in
             let (old, new) = ("000000010000000000000003", "000000020000000000000005")
             try write(["wal/\(old)": "old", "wal/archive_status/\(old).ready": "", "wal/notes": ""], in: root)
-            try write(["pg_wal/\(new)": "new"], in: layout.stagedDirectory)
+            try write(["pg_wal/\(new)": "new"], in: layout.newClusterStagingDirectory)
             try #require(symlink("\(root)/wal", "\(root)/data/pg_wal") == 0)
-            let wal = try #require(try ExternalWALDirectory(layout).save())
+            let wal = try #require(try ExternalWALDirectory(layout).copyOldWALToWorkspace())
             let (converted, retired) = (try converted(root, wal: wal), root.appending("data-old-15"))
             try converted.write(in: layout)
-            #expect(ConvertedDatabase.read(in: layout) == converted)
+            #expect(UpgradedClusterMarker.read(in: layout) == converted)
             if steps > 0 { try DurableFile.move(layout.dataDirectory, to: retired) }
-            if steps > 1 { try ExternalWALDirectory(layout).handOver(wal, retired: retired) }
+            if steps > 1 { try ExternalWALDirectory(layout).replaceOldWALWithNew(in: wal, oldDataDirectory: retired) }
             if steps > 2 {
                 try BinDirectoryOverride.write("/usr/17/bin", insteadOf: "/usr/15/bin", for: layout.dataDirectory)
             }
-            if steps > 3 { try DurableFile.move(layout.stagedDirectory, to: layout.dataDirectory) }
+            if steps > 3 { try DurableFile.move(layout.newClusterStagingDirectory, to: layout.dataDirectory) }
             #expect(try converted.swapIntoPlace(in: layout, binaries: "/usr/15/bin") == retired)
             #expect(text(root, "data/PG_VERSION") == "17\n" && text(retired, "PG_VERSION") == "15\n")
             #expect(FileReading.linkTarget(FilePath("\(root)/data/pg_wal")) == wal)
             #expect(try FileReading.names(in: wal) == [new, "notes"] && text(retired, "pg_wal/\(old)") == "old")
             #expect(!FileReading.exists(layout.workspace.path))
             #expect(
-                BinDirectoryOverride.read(FilePath("\(root)/data"))
-                    == BinDirectoryOverride(configuredDirectory: "/usr/15/bin", directory: "/usr/17/bin"))
+                BinDirectoryOverride.read(forDataDirectory: FilePath("\(root)/data"))
+                    == BinDirectoryOverride(configuredDirectory: "/usr/15/bin", replacementDirectory: "/usr/17/bin"))
         }
     }
 
     @Test func `an upgrade that an earlier release has converted is completed`() async throws {
         try await with { root, layout in
-            try FileTree.remove(layout.stagedDirectory)
+            try FileTree.remove(layout.newClusterStagingDirectory)
             let marker = #"{"identifier":"7000000000000000002","old_version":15,"bin_dir":"/usr/17/bin"}"#
             try write(["data/PG_VERSION": "17\n", "converted": marker], in: layout.workspace.path)
-            _ = try #require(ConvertedDatabase.read(in: layout)).swapIntoPlace(in: layout, binaries: "/usr/15/bin")
+            _ = try #require(UpgradedClusterMarker.read(in: layout)).swapIntoPlace(in: layout, binaries: "/usr/15/bin")
             #expect(text(root, "data/PG_VERSION") == "17\n" && text(root, "data-old-15/PG_VERSION") == "15\n")
         }
     }
@@ -154,7 +154,7 @@ import Testing
             try converted(root).write(in: layout)
             try DurableFile.move(layout.dataDirectory, to: FilePath("\(root)/aside"))
             await #expect(throws: (any Error).self) { try await layout.rollBack(time: SystemTime()) }
-            #expect(text(layout.stagedDirectory, "PG_VERSION") == "17\n")
+            #expect(text(layout.newClusterStagingDirectory, "PG_VERSION") == "17\n")
             try DurableFile.move(FilePath("\(root)/aside"), to: layout.dataDirectory)
             try await layout.rollBack(time: SystemTime())
             #expect(try FileReading.names(in: root) == ["data"] && text(root, "data/global/pg_control") == "old")
@@ -167,7 +167,7 @@ import Testing
             let reader = try DetachedProcess.start("/usr/bin/tail", arguments, environment: [:])
             defer { _ = try? reader.send(SIGKILL) }
             let tool = try DetachedProcess.start(
-                "/usr/bin/tail", arguments, environment: [UpgradeWorkspace.markerVariable: layout.workspace.path.string]
+                "/usr/bin/tail", arguments, environment: [UpgradeWorkspace.processMarkerEnvironmentVariable: layout.workspace.path.string]
             )
             defer { _ = try? tool.send(SIGKILL) }
             try await layout.workspace.terminateProcesses(on: [layout.dataDirectory], time: SystemTime())

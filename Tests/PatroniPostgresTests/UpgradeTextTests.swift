@@ -26,7 +26,7 @@ import Testing
             \t 1: ?column? = "extension uuid-ossp=1.1"\t(typeid = 25, len = -1, typmod = -1, byval = f)
             """
         let offer = VersionCapabilities(singleUserOutput: text)
-        #expect(offer.defaults == ["work_mem": "4096", "search_path": "\"$user\", public"])
+        #expect(offer.settingDefaults == ["work_mem": "4096", "search_path": "\"$user\", public"])
         #expect(offer.extensionVersions == ["uuid-ossp": "1.1"])
         #expect(offer.changedDefaults(from: ["work_mem": "1024", "search_path": ""]) == ["work_mem 1024 → 4096"])
     }
@@ -57,7 +57,7 @@ import Testing
             ends.map { TimelineHistory.Row(timeline: Timeline($0), switchpoint: LSN($1), reason: "") }
         }
         func fork(_ timeline: UInt32, _ own: [(UInt32, UInt64)]) -> [UInt64]? {
-            UpgradeTimeline.fork(
+            UpgradeTimeline.divergencePoint(
                 of: Timeline(timeline), own: rows(own), upgraded: rows([(1, 100), (2, 200), (4, 900)])
             )
             .map { [UInt64($0.timeline.rawValue), $0.position.rawValue] }

@@ -47,10 +47,10 @@ import Testing
             try await member.startAsPrimary()
             for id in 1...3 { try await member.value("INSERT INTO t VALUES (\(id))") }
 
-            let reading = DivergedWALScanner(wal: try folder(member), fork: fork, deadline: soon(), time: time)
-            #expect(reading.mayHaveTransactions())
+            let reading = DivergedWALScanner(wal: try folder(member), divergenceLSN: fork, deadline: soon(), time: time)
+            #expect(reading.mightHaveDivergedTransactions())
             let (rows, problems) = try reading.countRows(from: reading.findScanStart())
-            #expect(rows.transactions == 3)
+            #expect(rows.transactionCount == 3)
             #expect(problems == [])
         }
     }
@@ -72,12 +72,12 @@ import Testing
             { old, new, fork in
                 // The first record has 13 pages, so this erases its end and the commit after it.
                 try erasePages(14, after: damaged, of: old)
-                let tail = await tests.keeper(old).preserve(
-                    fork, catalogServer: old.rewind.sourceConnection(ServerAddress(new.endpoint)))
-                #expect(tail.loss?.transactionCount == (hasLaterCommit ? 1 : nil))
+                let tail = await tests.keeper(old).preserveWAL(
+                    after: fork, catalogServer: old.rewind.sourceConnection(ServerAddress(new.endpoint)))
+                #expect(tail.lossSummary?.transactionCount == (hasLaterCommit ? 1 : nil))
                 #expect(tail.problems.contains { $0.hasPrefix("could not read the WAL at") })
-                #expect(try #require(tail.endLSN) >= fork.minimumEnd)
-                #expect(tail.directory != nil)
+                #expect(try #require(tail.endLSN) >= fork.minimumLocalWALEnd)
+                #expect(tail.preservedWALDirectory != nil)
             })
     }
 
@@ -86,12 +86,12 @@ import Testing
         try await tests.split(alone: ["SELECT pg_switch_wal()", "INSERT INTO t VALUES (2)"]) { old, new, fork in
             var keeper = tests.keeper(old)
             keeper.readTimeout = .zero
-            let tail = await keeper.preserve(
-                fork, catalogServer: old.rewind.sourceConnection(ServerAddress(new.endpoint)))
-            #expect(tail.loss == nil)
-            let copy = try WALDirectory(FilePath(try #require(tail.directory)), timelines: tail.timelines)
-            let reading = DivergedWALScanner(wal: copy, fork: tail.forkLSN, deadline: soon(), time: time)
-            #expect(try reading.countRows(from: try #require(tail.preservedStartLSN)).rows.transactions == 1)
+            let tail = await keeper.preserveWAL(
+                after: fork, catalogServer: old.rewind.sourceConnection(ServerAddress(new.endpoint)))
+            #expect(tail.lossSummary == nil)
+            let copy = try WALDirectory(FilePath(try #require(tail.preservedWALDirectory)), timelines: tail.timelines)
+            let reading = DivergedWALScanner(wal: copy, divergenceLSN: tail.forkLSN, deadline: soon(), time: time)
+            #expect(try reading.countRows(from: try #require(tail.preservedStartLSN)).rows.transactionCount == 1)
         }
     }
 

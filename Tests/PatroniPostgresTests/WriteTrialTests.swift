@@ -34,8 +34,8 @@ import Testing
             }
             #expect(isQuiet, "a look writes nothing")
             try await set("synchronous_standby_names = 'nowhere'")
-            await wait(for: .unconfirmed)
-            #expect(await trial.run(by: soon(10))?.standbyNames == "nowhere")
+            await wait(for: .unconfirmedByStandbys)
+            #expect(await trial.run(by: soon(10))?.synchronousStandbyNames == "nowhere")
             try await set("synchronous_standby_names = ''")
             await wait(for: .written)
             try await set("default_transaction_read_only = on")
@@ -74,7 +74,7 @@ import Testing
             let client = try await SQLConnection.open(
                 server.settings.localConnection(.patroni, statementTimeout: false), by: soon())
             async let commit = client.query("SELECT pg_logical_emit_message(true, '', '')", by: soon(100))
-            await reach(.unconfirmed, trial, .readOnlyCheck)
+            await reach(.unconfirmedByStandbys, trial, .readOnlyCheck)
             _ = try await replay.query("SELECT pg_wal_replay_resume()", by: soon())
             _ = try await commit
             await reach(.written, trial, .readOnlyCheck)

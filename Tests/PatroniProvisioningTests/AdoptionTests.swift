@@ -33,7 +33,7 @@ import Testing
         var tree: JSONObject = [
             "postgresql": ["data_dir": "/srv/shop"], "bootstrap": ["dcs": ["synchronous_mode": .bool(isSynchronous)]],
         ]
-        Adoption(generatedConfiguration: [
+        ServerAdoption(generatedConfiguration: [
             "bootstrap": ["dcs": ["postgresql": ["parameters": parameters ?? [:]]]],
             "postgresql": ["pg_hba": JSON(strings: hba)],
         ]).apply(to: &tree)
@@ -43,7 +43,7 @@ import Testing
     @Test func `every explicit setting is found, whatever the role overrides`() async throws {
         try FileTree.create(FilePath(root))
         defer { try? FileTree.remove(FilePath(root)) }
-        if geteuid() == 0 { try OwnedFile.createDirectory(FilePath(root), of: "postgres", mode: 0o700) }
+        if geteuid() == 0 { try OwnedFile.createDirectory(FilePath(root), ownedBy: "postgres", mode: 0o700) }
         try await postgres.run([InstalledServer.folder + "/initdb", "-N", "-U", "postgres", "-D", root + "/data"])
         let file = """
             listen_addresses = ''
@@ -73,20 +73,20 @@ import Testing
             #expect(found.queryResult["values"].stringDictionary.filter { expected[$0.key] != nil } == expected)
             let tree = configuration(found.queryResult["values"])
             #expect(tree["bootstrap"]?["dcs"]?["postgresql"]?["parameters"]?["app.key_file"] == "")
-            #expect(try found.verify(against: tree).contains { $0.hasPrefix("raise wal_log_hints") })
+            #expect(try found.verifyPreserved(in: tree).contains { $0.hasPrefix("raise wal_log_hints") })
 
-            let adoption = Adoption(generatedConfiguration: ["postgresql": ["data_dir": .string(root + "/data")]])
+            let adoption = ServerAdoption(generatedConfiguration: ["postgresql": ["data_dir": .string(root + "/data")]])
             #expect(try await !adoption.hasUnloggedRelations(postgres))
             _ = try await psql("CREATE UNLOGGED TABLE cache (n int)")
             #expect(try await adoption.hasUnloggedRelations(postgres))
 
             var incomplete = found.queryResult["values"]?.object ?? [:]
             incomplete["app.tenant"] = .none
-            let refusal = await complaint { _ = try found.verify(against: configuration(.object(incomplete))) }
+            let refusal = await complaint { _ = try found.verifyPreserved(in: configuration(.object(incomplete))) }
             #expect(refusal.contains("\"app.tenant\" cannot be carried over"))
 
             _ = try await psql("ALTER SYSTEM SET shared_preload_libraries = 'missing'")
-            let pending = await complaint { _ = try await settings().verify(against: tree) }
+            let pending = await complaint { _ = try await settings().verifyPreserved(in: tree) }
             #expect(pending.contains("not in effect") && pending.contains("shared_preload_libraries"))
         }
         try await control("stop", "-m", "immediate")
@@ -95,13 +95,13 @@ import Testing
 
     @Test func `a server with minimal WAL is refused`() async {
         let found = AdoptedSettings(queryResult: ["values": ["wal_level": "minimal"]])
-        #expect(await complaint { _ = try found.verify(against: configuration([:])) }.contains("wal_level"))
+        #expect(await complaint { _ = try found.verifyPreserved(in: configuration([:])) }.contains("wal_level"))
     }
 
     @Test func `synchronous replication is not dropped silently`() async throws {
         let found = AdoptedSettings(queryResult: ["values": ["synchronous_standby_names": "dr1", "ssl": "off"]])
-        #expect(await complaint { _ = try found.verify(against: configuration([:])) }.contains("--synchronous"))
-        #expect(try found.verify(against: configuration([:], isSynchronous: true)).first?.contains("dr1") == true)
+        #expect(await complaint { _ = try found.verifyPreserved(in: configuration([:])) }.contains("--synchronous"))
+        #expect(try found.verifyPreserved(in: configuration([:], isSynchronous: true)).first?.contains("dr1") == true)
     }
 
     @Test(arguments: [
@@ -110,7 +110,7 @@ import Testing
     ])
     func `a rule that would refer to another file is refused`(_ rule: String, _ isRefused: Bool) async {
         let found = AdoptedSettings(queryResult: ["pg_hba": "/etc/postgresql/15/main/pg_hba.conf"])
-        let refusal = await complaint { _ = try found.verify(against: configuration([:], hba: [rule])) }
+        let refusal = await complaint { _ = try found.verifyPreserved(in: configuration([:], hba: [rule])) }
         #expect(refusal.contains("relative path") == isRefused)
     }
 
@@ -133,7 +133,7 @@ import Testing
         }
         #expect(try await listed() == ["main", "other"])
 
-        let registry = DebianRegistry(host: Host(layout: NodeLayout(root: FilePath(root)), printLine: { _ in }))
+        let registry = DebianClusterRegistry(host: Host(layout: NodeLayout(root: FilePath(root)), printLine: { _ in }))
         #expect(try await registry.unregister(FilePath(data)).map(\.customParameters) == [["app.tenant"]])
         #expect(try await listed() == ["other"])
         #expect(FileReading.exists(FilePath("\(root)/etc/postgresql/\(version)/main/postgresql.conf.adopted")))

@@ -42,7 +42,7 @@ import Testing
 
     @Test(arguments: ["", "a b", "../a", "-a", "a\nETCD_X=1", "ä", "a,b=c", String(repeating: "a", count: 64)])
     func `a name is a plain word`(_ name: String) async {
-        #expect(await complaint { try NodeRecord.check(name, as: "the name") }.contains("won't do"))
+        #expect(await complaint { try NodeRecord.validateName(name, describedAs: "the name") }.contains("won't do"))
     }
 
     @Test func `a token's life is a time with a unit`() throws {
@@ -65,18 +65,18 @@ import Testing
     func `each option names its store as the agent reads it`(_ store: String, _ servers: String) throws {
         let tree = try #require(
             try InitCommand.parse(["shop", "--\(store)", servers]).externalDCSSettings(variables: [:]))
-        #expect(try ControlConfiguration(local: tree).dcs.section.hasPrefix(store))
-        #expect(IgnoredSettings.inFile(tree, dynamic: [:]).isEmpty)
+        #expect(try PatronictlConfiguration(local: tree).dcs.sectionName.hasPrefix(store))
+        #expect(IgnoredSettings.warnings(inLocal: tree, dynamic: [:]).isEmpty)
     }
 
     @Test func `the address is guessed only where it is clear`() async throws {
         let two = [("eth0", "10.0.0.1"), ("eth0", "fd00::1"), ("eth1", "10.1.0.1")]
-        #expect(try LocalAddresses(all: two, defaultInterface: "eth1").choose(given: nil) == "10.1.0.1")
-        let addresses = LocalAddresses(all: two, defaultInterface: nil)
-        #expect(try addresses.choose(given: "fd00:0::1") == "fd00::1")
-        #expect(try addresses.choose(given: nil, seen: "10.0.0.1") == "10.0.0.1")
+        #expect(try LocalAddresses(all: two, defaultRouteInterface: "eth1").chooseAddress(specified: nil) == "10.1.0.1")
+        let addresses = LocalAddresses(all: two, defaultRouteInterface: nil)
+        #expect(try addresses.chooseAddress(specified: "fd00:0::1") == "fd00::1")
+        #expect(try addresses.chooseAddress(specified: nil, seenByJoinService: "10.0.0.1") == "10.0.0.1")
         for (given, seen) in [(nil, nil), ("127.0.0.1", nil), ("pg1", nil), (nil, "10.9.9.9")] as [(String?, String?)] {
-            #expect(await complaint { _ = try addresses.choose(given: given, seen: seen) }.contains("--address"))
+            #expect(await complaint { _ = try addresses.chooseAddress(specified: given, seenByJoinService: seen) }.contains("--address"))
         }
     }
 
@@ -89,15 +89,15 @@ import Testing
             .database, ["ca.crt": "a\nb"], ExistingServer(dataDirectory: "/a")
         )
         let machine = NodeRecord(
-            scope: "shop", name: "pg1", address: "10.0.0.1", role: .founder, runsEtcd: true, stage: .settingUp(plan))
+            scope: "shop", name: "pg1", address: "10.0.0.1", role: .initialDatabaseNode, runsEtcd: true, stage: .settingUp(plan))
         try machine.write(layout)
         #expect(try NodeRecord.read(layout) == machine)
         #expect(try FileOwnership.of(layout.nodeRecordFile)?.mode == 0o600)
-        try NodeOptions.parse(["--name", "pg1", "--data-dir", "/srv/shop/"]).check(
-            against: machine, isSameCommand: true)
+        try NodeOptions.parse(["--name", "pg1", "--data-dir", "/srv/shop/"]).requireSameAsFirstRun(
+            recordedIn: machine, isSameCommand: true)
         for other in [["--name", "pg2"], ["--port", "5433"], ["--address", "10.0.0.2"], ["--data-dir", "/srv/b"]] {
             let refusal = await complaint {
-                try NodeOptions.parse(other).check(against: machine, isSameCommand: true)
+                try NodeOptions.parse(other).requireSameAsFirstRun(recordedIn: machine, isSameCommand: true)
             }
             #expect(refusal.contains("Repeat that command as it was"))
         }

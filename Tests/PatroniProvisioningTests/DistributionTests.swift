@@ -27,7 +27,7 @@ import Testing
 
     @Test func `a missing program is reported with its package`() {
         let failure = #expect(throws: NodeError.self) {
-            try SetupPreflight.require(["sh", "/nonexistent/etcd"], from: .etcd)
+            try SetupPreflight.requireBinaries(["sh", "/nonexistent/etcd"], from: .etcd)
         }
         #expect(failure?.description.hasPrefix("could not find program \"/nonexistent/etcd\"\nHINT: ") == true)
     }

@@ -46,29 +46,29 @@ import Testing
     @Test func `chores that take a member away wait for a whole cluster`() {
         func chore(_ states: String, _ status: JSONObject = [:], installed: String? = nil) -> EtcdMaintenanceTask? {
             EtcdHealth(
-                clusterStatus: survey(states, status), address: "10.0.0.1", installedVersion: installed,
-                availableSpace: ["pg1": 1 << 30]
+                clusterStatus: survey(states, status), localAddress: "10.0.0.1", newlyInstalledBinaryVersion: installed,
+                freeDiskBytesByMember: ["pg1": 1 << 30]
             ).pendingTask
         }
         let hollow: JSONObject = ["dbSize": "200000000", "dbSizeInUse": "1000000"]
         #expect(chore("www") == nil)
         #expect(chore("www", hollow) == .defragment)
         #expect(chore("www", ["dbSize": "2000000", "dbSizeInUse": "10000"]) == nil)
-        #expect(chore("www", installed: "3.4.23") == .restart)
-        #expect(chore("www", installed: "3.5.16") == .restart)
+        #expect(chore("www", installed: "3.4.23") == .restartWithNewBinary)
+        #expect(chore("www", installed: "3.5.16") == .restartWithNewBinary)
         for states in ["wwd", "wwc", "wwl"] { #expect(chore(states, hollow, installed: "3.5.16") == nil) }
-        #expect(chore("wwd", ["errors": ["memberID:1 alarm:NOSPACE "]]) == .freeSpace)
+        #expect(chore("wwd", ["errors": ["memberID:1 alarm:NOSPACE "]]) == .clearNoSpaceAlarm)
     }
 
     @Test(arguments: ["3.6.0", "3.3.25"]) func `etcd skips no minor version, and goes back to none`(_ version: String) {
-        let condition = EtcdHealth(clusterStatus: survey("www"), address: "10.0.0.1", installedVersion: version)
+        let condition = EtcdHealth(clusterStatus: survey("www"), localAddress: "10.0.0.1", newlyInstalledBinaryVersion: version)
         #expect(condition.pendingTask == nil)
         #expect(condition.problems.first?.contains("can't follow 3.4.23") == true)
     }
 
     @Test func `the operator is told of each member that is not well`() {
         func condition(_ states: String) -> EtcdHealth {
-            EtcdHealth(clusterStatus: survey(states), address: "10.0.0.1")
+            EtcdHealth(clusterStatus: survey(states), localAddress: "10.0.0.1")
         }
         #expect(condition("www").problems.isEmpty)
         #expect(condition("wwd").summary == "etcd 3.4.23: 2 of 3 voters answer, pg1 leads, 0 B of 2.0 GB.")

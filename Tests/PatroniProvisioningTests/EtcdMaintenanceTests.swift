@@ -26,14 +26,14 @@ import Testing
         let node = try await TestMachine(1)
         let settings = EtcdSettings(layout: node.layout)
         try settings.write(for: node.record, joining: [member("", "https://[fd00::2]:2380")])
-        let plain = try OwnedFile.read(node.layout.etcdSettings)
+        let plain = try OwnedFile.read(node.layout.etcdSettingsFile)
         #expect(plain.contains("ETCD_INITIAL_CLUSTER=_0=https://[fd00::2]:2380,pg1="))
         for text in ["\nEXTRA=1", "\r\nEXTRA=1", "\\", "\"", "'", ",b=c", " b", "\u{301}", "\u{0}", "\n"] {
             try settings.write(for: node.record, joining: [member("a" + text, "https://[fd00::2]:2380")])
             let bad = member("pg2", "https://10.0.0.2:2380" + text)
             #expect(await complaint { try settings.write(for: node.record, joining: [bad]) }.contains("invalid etcd"))
-            #expect(try OwnedFile.read(node.layout.etcdSettings) == plain)
-            #expect(member("a" + text, "https://10.0.0.2:2380").label == "10.0.0.2")
+            #expect(try OwnedFile.read(node.layout.etcdSettingsFile) == plain)
+            #expect(member("a" + text, "https://10.0.0.2:2380").displayName == "10.0.0.2")
             #expect(
                 EtcdClusterStatus.Member(["clientURLs": [.string("https://10.0.0.2:2379" + text)]]).clientURL == nil)
             var invitation = JoinBundle(scope: "shop", clientAddress: "10.0.0.1")
@@ -46,7 +46,7 @@ import Testing
         _ name: String
     ) {
         var invitation = JoinBundle(scope: "shop", clientAddress: "10.0.0.1")
-        invitation.files[name] = ""
+        invitation.pemFiles[name] = ""
         #expect(throws: NodeError.self) { try invitation.validate() }
     }
 
@@ -57,8 +57,8 @@ import Testing
         (["3.6.0", "3.5.16"], "3.6.4", true), (["3.6.4"], "3.7.0", true), (["3.5.26"], "unknown", false),
     ])
     func `the upgrade to 3.6 requires 3.5.26 on every member`(_ running: [String], _ new: String, _ isAllowed: Bool) {
-        let condition = EtcdHealth(clusterStatus: survey(running), address: "10.0.0.1", installedVersion: new)
-        #expect(condition.pendingTask == (isAllowed ? .restart : nil))
+        let condition = EtcdHealth(clusterStatus: survey(running), localAddress: "10.0.0.1", newlyInstalledBinaryVersion: new)
+        #expect(condition.pendingTask == (isAllowed ? .restartWithNewBinary : nil))
         #expect((condition.upgradeBlocker == nil) == isAllowed)
     }
 
@@ -70,35 +70,35 @@ import Testing
     @Test func `a reboot does not perform an upgrade that was refused`() async throws {
         let node = try await TestMachine(1)
         func refusal(_ version: String) async -> String {
-            await complaint { try EtcdStartCheckCommand.check(node.layout, installed: version) }
+            await complaint { try EtcdStartCheckCommand.requireSafeToStart(node.layout, installedVersion: version) }
         }
         #expect(await refusal("3.6.4").isEmpty, "nothing is recorded before the first start")
-        try EtcdUpgradePath(localVersion: "3.5.16", oldestVersion: "3.5.16").record(node.layout, isComplete: true)
+        try EtcdUpgradePath(localVersion: "3.5.16", oldestMemberVersion: "3.5.16").save(in: node.layout, allMembersReported: true)
         #expect(await refusal("3.6.4").contains("3.5.26"))
         #expect(await refusal("3.5.26").isEmpty)
-        let upgraded = EtcdUpgradePath(localVersion: "3.5.26", oldestVersion: "3.5.26")
-        try upgraded.record(node.layout, isComplete: false)
+        let upgraded = EtcdUpgradePath(localVersion: "3.5.26", oldestMemberVersion: "3.5.26")
+        try upgraded.save(in: node.layout, allMembersReported: false)
         #expect(await refusal("3.6.4").contains("3.5.26"), "the version of an unreachable member is unknown")
-        try upgraded.record(node.layout, isComplete: true)
+        try upgraded.save(in: node.layout, allMembersReported: true)
         #expect(await refusal("3.6.4").isEmpty)
     }
 
     @Test func `defragmentation waits for free disk space`() {
-        var condition = EtcdHealth(clusterStatus: survey(["3.4.23"], size: "200000000"), address: "10.0.0.1")
+        var condition = EtcdHealth(clusterStatus: survey(["3.4.23"], size: "200000000"), localAddress: "10.0.0.1")
         #expect(condition.pendingTask == nil)
-        condition.availableSpace = ["pg1": 100 << 20]
+        condition.freeDiskBytesByMember = ["pg1": 100 << 20]
         #expect(condition.pendingTask == nil)
         #expect(condition.problems.contains { $0.contains("of free disk space") })
-        condition.availableSpace = ["pg1": 200 << 20]
+        condition.freeDiskBytesByMember = ["pg1": 200 << 20]
         #expect(condition.pendingTask == .defragment && condition.problems.isEmpty)
     }
 
     @Test func `promtool accepts the metrics, and the alerts on them fire when they should`() async throws {
-        let node = NodeRecord(scope: "shop", name: "pg1", address: "", role: .server, runsEtcd: true, stage: .member)
+        let node = NodeRecord(scope: "shop", name: "pg1", address: "", role: .joinedDatabaseNode, runsEtcd: true, stage: .fullMember)
         let time = WallTime(secondsSince1970: 1_800_000_000)
         let text = MaintenanceMetrics(
-            node: node, at: time, certificateExpiry: ["pg1": time, "pg3": time], voters: (4, 2)
-        ).text
+            node: node, updatedAt: time, certificateExpiryByNode: ["pg1": time, "pg3": time], etcdVoterCounts: (4, 2)
+        ).prometheusText
         try await ToolRunner().run(["promtool", "check", "metrics"], input: text)
         #expect(text.contains("patroni_etcd_has_quorum{scope=\"shop\",name=\"pg1\"} 0\n"))
         #expect(text.contains("_seconds{scope=\"shop\",name=\"pg1\",node=\"pg3\"} 1800000000\n"))

@@ -15,7 +15,7 @@ import Testing
             "key": .string(Base64.encode("/service/shop/" + name)), "value": .string(Base64.encode(value)),
         ]
         try await retrying(within: .seconds(60)) { () throws(NodeError) in
-            _ = try await EtcdAdmin(node.host, seedURLs: []).call(node.url, "kv/put", body)
+            _ = try await EtcdAdmin(node.host, seedURLs: []).post(to: node.url, path: "kv/put", body: body)
         }
     }
 
@@ -23,8 +23,8 @@ import Testing
     private func marker(on node: TestMachine, within limit: Duration = .seconds(60)) async -> String? {
         try? await retrying(within: limit) { () throws(NodeError) in
             let body: JSONObject = ["key": .string(Base64.encode("/service/shop/marker"))]
-            let response = try await EtcdAdmin(node.host, seedURLs: []).call(
-                node.url, "kv/range", body, within: .seconds(2))
+            let response = try await EtcdAdmin(node.host, seedURLs: []).post(
+                to: node.url, path: "kv/range", body: body, within: .seconds(2))
             return String(decoding: (response["kvs"]?.array?.first?["value"]).base64Bytes, as: UTF8.self)
         }
     }
@@ -34,7 +34,7 @@ import Testing
         let nodes = [pg1, try await TestMachine(2, beside: pg1), try await TestMachine(3, beside: pg1)]
         let members = nodes.map { node in
             EtcdClusterStatus.Member([
-                "name": .string(node.record.name), "peerURLs": [.string(node.layout.peerURL(node.record.address))],
+                "name": .string(node.record.name), "peerURLs": [.string(node.layout.etcdPeerURL(at: node.record.address))],
                 "clientURLs": [.string(node.url)],
             ])
         }
@@ -55,8 +55,8 @@ import Testing
         let (pg1, pg2, pg3) = (nodes[0], nodes[1], nodes[2])
         try await put("initialize", "7000000000000000001", on: pg1)
         let admin = try EtcdAdmin(pg1.host, pg1.record)
-        _ = await NodeStatus(availableSpace: 1, certificateExpiry: pg3.host.time.wallTime, witnessAddress: "127.0.0.3")
-            .exchange(as: "pg3", among: try await admin.clusterStatus(), MaintenanceKeys(admin: admin, url: pg1.url))
+        _ = await NodeStatus(etcdFreeDiskBytes: 1, certificateExpiry: pg3.host.time.wallTime, witnessAddress: "127.0.0.3")
+            .publishAndFetchAll(as: "pg3", among: try await admin.clusterStatus(), using: MaintenanceKeys(admin: admin, etcdURL: pg1.url))
         try await put("members/pg1", "{}", on: pg1)
         try await put("marker", "snapshot", on: pg1)
         let file = try await EtcdSnapshots(host: pg1.host).take(from: pg1.url, label: "manual")
@@ -74,8 +74,8 @@ import Testing
             try await plan(file.string, on: pg3),
         ]
         #expect(
-            try await plans[0].snapshot.rehearse(scope: "shop", in: pg1.layout.stateDirectory)
-                == .init(systemIdentifier: "7000000000000000001", members: ["pg1"], witnessAddresses: ["127.0.0.3"]))
+            try await plans[0].snapshot.trialRestoreAndReadContents(scope: "shop", in: pg1.layout.stateDirectory)
+                == .init(systemIdentifier: "7000000000000000001", memberNames: ["pg1"], witnessAddresses: ["127.0.0.3"]))
         #expect(Set(plans.map(\.id)).count == 1)
         #expect(
             await complaint { try await plans[0].rehearse(in: pg1.layout.stateDirectory, force: false) }.contains(
@@ -85,7 +85,7 @@ import Testing
             nodes[index].stopEtcd()
             let kept = try #require(try await plans[index].replaceData())
             #expect(FileReading.exists(kept.appending("snap/db")))
-            try EtcdStartCheckCommand.check(nodes[index].layout, installed: nil)
+            try EtcdStartCheckCommand.requireSafeToStart(nodes[index].layout, installedVersion: nil)
             try nodes[index].startEtcd()
         }
         try await restore(0)
@@ -97,7 +97,7 @@ import Testing
 
         // An interrupted restore keeps etcd from starting, and is repeated.
         try RestoreJournal(isReplacingData: true).write(pg3.layout)
-        #expect(throws: NodeError.self) { try EtcdStartCheckCommand.check(pg3.layout, installed: nil) }
+        #expect(throws: NodeError.self) { try EtcdStartCheckCommand.requireSafeToStart(pg3.layout, installedVersion: nil) }
         #expect(try !plans[2].isComplete())
         try await restore(2)
         #expect(await marker(on: pg3) == "snapshot")
@@ -106,13 +106,13 @@ import Testing
 
         // A member that has lost its restored data must not return under the same ID.
         pg3.stopEtcd()
-        try OwnedFile.remove(pg3.layout.etcdData)
+        try OwnedFile.remove(pg3.layout.etcdDataDirectory)
         #expect(await complaint { _ = try plans[2].isComplete() }.contains("--attempt"))
-        try EtcdUpgradePath(localVersion: "3.4.23", oldestVersion: "3.4.23").record(pg3.layout, isComplete: true)
+        try EtcdUpgradePath(localVersion: "3.4.23", oldestMemberVersion: "3.4.23").save(in: pg3.layout, allMembersReported: true)
         #expect(
-            await complaint { try EtcdStartCheckCommand.check(pg3.layout, installed: nil) }.contains("has been lost"))
-        try EtcdUpgradePath(localVersion: "3.4.23", oldestVersion: "3.4.23").record(pg2.layout, isComplete: true)
-        try EtcdStartCheckCommand.check(pg2.layout, installed: nil)
+            await complaint { try EtcdStartCheckCommand.requireSafeToStart(pg3.layout, installedVersion: nil) }.contains("has been lost"))
+        try EtcdUpgradePath(localVersion: "3.4.23", oldestMemberVersion: "3.4.23").save(in: pg2.layout, allMembersReported: true)
+        try EtcdStartCheckCommand.requireSafeToStart(pg2.layout, installedVersion: nil)
         withExtendedLifetime(nodes) {}
     }
 
@@ -121,18 +121,18 @@ import Testing
             -> String
         {
             let contents = SnapshotFile.Contents(systemIdentifier: identifier, isUpgradeUnderway: isUpgrading)
-            return check.blocker(to: contents, scope: "shop", force: force) ?? ""
+            return check.blocker(toRestoring: contents, scope: "shop", force: force) ?? ""
         }
         let withWitness = SnapshotFile.Contents(systemIdentifier: "7000000001", witnessAddresses: ["10.0.0.3"])
-        #expect(RestoreCheck(unreachable: ["10.0.0.3"]).blocker(to: withWitness, scope: "shop", force: false) == nil)
+        #expect(RestoreCheck(unreachableAddresses: ["10.0.0.3"]).blocker(toRestoring: withWitness, scope: "shop", force: false) == nil)
         let healthy = RestoreCheck(
-            systemIdentifiers: ["7000000001"], hasRunningPrimary: true, unreachable: ["10.0.0.3"])
+            systemIdentifiers: ["7000000001"], hasRunningPrimary: true, unreachableAddresses: ["10.0.0.3"])
         #expect(obstacle("7000000001", healthy).isEmpty)
         #expect(obstacle(nil, healthy, force: true).contains("does not contain"))
         #expect(obstacle("7000000002", healthy, force: true).contains("system identifier 7000000002"))
         #expect(obstacle("7000000001", isUpgrading: true, healthy, force: true).contains("during a major upgrade"))
-        #expect(obstacle("7000000001", RestoreCheck(unreachable: ["10.0.0.3"])).contains("10.0.0.3 is not responding"))
+        #expect(obstacle("7000000001", RestoreCheck(unreachableAddresses: ["10.0.0.3"])).contains("10.0.0.3 is not responding"))
         #expect(obstacle("7000000001", RestoreCheck()).isEmpty)
-        #expect(obstacle("7000000001", RestoreCheck(members: ["pg2"])).contains("does not list pg2"))
+        #expect(obstacle("7000000001", RestoreCheck(respondingMemberNames: ["pg2"])).contains("does not list pg2"))
     }
 }

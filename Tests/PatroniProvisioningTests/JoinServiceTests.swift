@@ -32,7 +32,7 @@ import Testing
         deinit { serving.cancel() }
 
         func ask(_ token: JoinToken, asWitness: Bool = false) async throws -> JoinBundle {
-            let client = JoinClient(endpoint: place, token: token, host: Host(), timeout: .zero)
+            let client = JoinClient(endpoint: place, token: token, host: Host(), connectionRetryTimeout: .zero)
             return try await client.fetchBundle(asWitness: asWitness)
         }
 
@@ -60,7 +60,7 @@ import Testing
     @Test func `a token opens it, and one of another cluster's authority is not believed`() async throws {
         let door = try await Open()
         var expected = JoinBundle(scope: "shop", clientAddress: "127.0.0.1")
-        expected.files[SetupPlan.caCertificateName] = try OwnedFile.read(door.machine.layout.caCertificate)
+        expected.pemFiles[SetupPlan.caCertificateFileName] = try OwnedFile.read(door.machine.layout.caCertificate)
         #expect(try await door.ask(try JoinToken("\(door.token)\n")) == expected)
         #expect(try await door.ask(door.token, asWitness: true).scope == "witnessed")
         var foreign = door.token
@@ -101,7 +101,7 @@ import Testing
         let recorder = Recorder(authority: try OwnedFile.read(node.layout.caCertificate))
         let place = Endpoint(host: "127.0.0.1", port: node.layout.ports.joinService)
         let server = HTTPServer(handler: recorder, log: Logger(label: "test"), time: SystemTime())
-        let identity = TLSIdentity(certificateFile: node.layout.memberIdentity)
+        let identity = TLSIdentity(certificateFile: node.layout.memberCertificateAndKeyFile)
         try await server.apply(ServerOptions(listen: place, tls: ServerTLSSettings(identity: identity)))
         var token = try await TokenFile(host: node.host).add(lifetime: .seconds(3600)).token
 
@@ -109,7 +109,7 @@ import Testing
         #expect(await complaint { _ = try await client.fetchBundle(asWitness: false) }.contains("secret was not sent"))
         #expect(recorder.secrets.withLock { $0 }.isEmpty)
 
-        token.name = "0123456789abcdef"
+        token.publicID = "0123456789abcdef"
         let earlier = JoinClient(endpoint: place, token: token, host: node.host)
         #expect(try await earlier.fetchBundle(asWitness: false).scope == "shop")
         await server.stop(by: SystemTime().now + .seconds(5))
@@ -120,14 +120,14 @@ import Testing
     {
         let door = try await Open()
         let witness = try await TestMachine(3, beside: door.machine, role: .witness)
-        try OwnedFile.remove(witness.layout.caKey, witness.layout.memberIdentity, witness.layout.etcdIdentity)
+        try OwnedFile.remove(witness.layout.caKey, witness.layout.memberCertificateAndKeyFile, witness.layout.etcdCertificateAndKeyFile)
         var record = witness.record
         record.stage = .settingUp(SetupPlan())
         let client = JoinClient(endpoint: door.place, token: door.token, host: witness.host)
-        let files = try #require(try await client.addingCertificate(to: record).plan).pemFiles
+        let files = try #require(try await client.addingCertificate(to: record).unfinishedSetupPlan).pemFiles
         #expect(Array(files.keys) == ["member.pem"])
-        try OwnedFile.write(witness.layout.memberIdentity, try #require(files["member.pem"]), for: .owner)
-        try await CertificateAuthority(host: witness.host).issue(for: witness.record)
+        try OwnedFile.write(witness.layout.memberCertificateAndKeyFile, try #require(files["member.pem"]), for: .owner)
+        try await CertificateAuthority(host: witness.host).installInitialCertificates(for: witness.record)
         #expect(try !witness.certificates().isRenewalDue())
 
         for (name, address) in [(CertificateSubject.joinServiceName, "127.0.0.3"), ("pg3", "::1%x, DNS:other")] {
@@ -142,7 +142,7 @@ import Testing
         let time = StillTime()
         let door = try await Open(time: time)
         let wrong: [(String, String?)] = [
-            ("authority", nil), ("invitation", nil), ("invitation", door.token.name), ("", door.token.secret),
+            ("authority", nil), ("invitation", nil), ("invitation", door.token.publicID), ("", door.token.secret),
         ]
         for (path, word) in wrong {
             let answer = try await door.get(path, word)
@@ -166,7 +166,7 @@ import Testing
         #expect(tries == 65)
         #expect(guesses.allows("b", at: start + .seconds(3599)))
         guesses = AuthRateLimiter()
-        for address in 0...AuthRateLimiter.maximumAddresses { guesses.recordFailure("\(address)", at: start) }
+        for address in 0...AuthRateLimiter.maximumTrackedAddresses { guesses.recordFailure("\(address)", at: start) }
         #expect(!guesses.allows("new", at: start))
     }
 

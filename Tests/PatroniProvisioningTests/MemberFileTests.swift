@@ -12,16 +12,16 @@ import Testing
     private func first(
         data: String = "/srv/shop", scope: String = "shop", address: String = "10.0.0.1", store: JSONObject? = nil
     ) -> JSONObject {
-        MemberSettings(layout: NodeLayout(), name: "pg1", address: address).firstMember(
+        MemberConfigurationBuilder(layout: NodeLayout(), name: "pg1", address: address).firstMemberConfiguration(
             scope: scope, .init(dataDirectory: FilePath(data), binDirectory: "/usr/lib/postgresql/15/bin", port: 5432),
             .init(superuser: "0123", replication: "1e10", restAPI: "00"), dcs: store, locale: "C.UTF-8")
     }
 
     private func joining(_ theirs: JSONObject) -> JSONObject {
         var invitation = JoinBundle(scope: "shop", clientAddress: "10.0.0.2")
-        invitation.settings = theirs
-        return MemberSettings(layout: NodeLayout(), name: "pg2", address: "10.0.0.2")
-            .joiningMember(invitation, .init(dataDirectory: "/srv/two", binDirectory: "/opt/bin", port: 5433))
+        invitation.peerConfiguration = theirs
+        return MemberConfigurationBuilder(layout: NodeLayout(), name: "pg2", address: "10.0.0.2")
+            .joiningMemberConfiguration(invitation, .init(dataDirectory: "/srv/two", binDirectory: "/opt/bin", port: 5433))
     }
 
     private func agent(_ tree: JSONObject) throws -> LayeredConfiguration {
@@ -67,7 +67,7 @@ import Testing
             "external_pid_file": "/run/15-main.pid",
         ]
         var tree = first()
-        Adoption(generatedConfiguration: [
+        ServerAdoption(generatedConfiguration: [
             "bootstrap": ["dcs": ["postgresql": ["parameters": parameters]]],
             "postgresql": ["pg_hba": ["local all all peer"]],
         ]).apply(to: &tree)
@@ -75,6 +75,6 @@ import Testing
         #expect(tree["postgresql"]?["parameters"]?["ssl_cert_file"] == "/etc/ssl/own.pem")
         #expect(tree["postgresql"]?["pg_hba"]?.array?.last == "local all all peer")
         #expect(
-            joining(tree)["postgresql"]?["parameters"]?["ssl_cert_file"] == .string(NodeLayout().memberIdentity.string))
+            joining(tree)["postgresql"]?["parameters"]?["ssl_cert_file"] == .string(NodeLayout().memberCertificateAndKeyFile.string))
     }
 }

@@ -19,7 +19,7 @@ import Testing
         let node = try await TestMachine(1)
         try node.startEtcd()
         let admin = try EtcdAdmin(node.host, node.record)
-        _ = try await admin.promote(node.record.address)
+        _ = try await admin.promoteLearner(at: node.record.address)
         return (node, admin)
     }
 
@@ -28,8 +28,8 @@ import Testing
         let admin = try EtcdAdmin(node.host, seedURLs: [node.url, first.url])
         let added = try await admin.addLearner(node.record.name, at: node.record.address, hasData: false)
         try node.startEtcd(joining: added.voters)
-        try EtcdEndpointsFile(layout: node.layout).update(try await admin.promote(node.record.address))
-        #expect(try await membership(node).record(admin))
+        try EtcdEndpointsFile(layout: node.layout).update(try await admin.promoteLearner(at: node.record.address))
+        #expect(try await membership(node).saveEtcdMemberIdentity(using: admin))
         return node
     }
 
@@ -38,8 +38,8 @@ import Testing
     }
 
     private func settings(_ node: TestMachine, etcd: TestMachine) -> JSONObject {
-        var tree = MemberSettings(layout: node.layout, name: node.record.name, address: etcd.record.address)
-            .firstMember(
+        var tree = MemberConfigurationBuilder(layout: node.layout, name: node.record.name, address: etcd.record.address)
+            .firstMemberConfiguration(
                 scope: "shop", .init(dataDirectory: "/srv/shop", binDirectory: "", port: 5432),
                 .init(superuser: "a", replication: "b", restAPI: "c"), dcs: nil, locale: "C")
         tree["bootstrap"] = .none
@@ -48,12 +48,12 @@ import Testing
 
     /// The agent's client on `node`, which connects to the etcd of another node.
     private func agent(on node: TestMachine, etcd: TestMachine) throws -> EtcdGateway {
-        guard case .etcd3(let settings) = try ControlConfiguration(local: settings(node, etcd: etcd)).dcs else {
+        guard case .etcd3(let settings) = try PatronictlConfiguration(local: settings(node, etcd: etcd)).dcs else {
             throw NodeError("the DCS is not etcd")
         }
         return try EtcdGateway(
             settings: settings, seed: 0, time: SystemTime(), logger: Logger(label: "test"),
-            membershipFile: membership(node).path)
+            membershipFile: membership(node).membershipFile)
     }
 
     private func failure(_ agent: EtcdGateway, _ path: String, _ body: JSONObject) async -> String {
@@ -67,14 +67,14 @@ import Testing
         #expect(await failure(running, "lease/grant", ["TTL": 5]) == "")
         #expect(await !membership(old).isRemoved())
 
-        try await admin.remove(old.record.address)
+        try await admin.removeMember(at: old.record.address)
         old.stopEtcd()
         let replacement = try await join(2, to: pg1)
         #expect(await failure(running, "lease/grant", ["TTL": 5]).contains("was removed"))
         let restarted = try agent(on: old, etcd: pg1)
         #expect(await failure(restarted, "kv/put", ["key": "YQ=="]).contains("was removed"))
-        #expect(try await admin.call(pg1.url, "kv/range", ["key": "YQ=="])["kvs"] == .none)
-        #expect(await complaint { try await membership(old).requireMember() }.contains("patroni leave"))
+        #expect(try await admin.post(to: pg1.url, path: "kv/range", body: ["key": "YQ=="])["kvs"] == .none)
+        #expect(await complaint { try await membership(old).requireNotRemoved() }.contains("patroni leave"))
 
         let new = try agent(on: replacement, etcd: pg1)
         #expect(await failure(new, "kv/put", ["key": "YQ=="]) == "")
@@ -85,11 +85,11 @@ import Testing
 
     @Test func `the operator is warned of a node that cannot detect its removal`() async throws {
         let (pg1, admin) = try await first()
-        try await MaintenanceKeys(admin: admin, url: pg1.url).put(.status, "pg2", "{}")
+        try await MaintenanceKeys(admin: admin, etcdURL: pg1.url).put(.status, forNode: "pg2", value: "{}")
         let output = Mutex("")
         var host = pg1.host
         host.printLine = { line in output.withLock { $0 += line } }
-        await RemoveProcedure(host: host, localNode: pg1.record, admin: admin, names: [])
+        await RemoveProcedure(host: host, localNode: pg1.record, admin: admin, nodesToRemove: [])
             .warnOfEarlierReleases(["pg2", "pg3"], etcd: pg1.url)
         #expect(output.withLock { $0.contains("pg3 might run an earlier release") && !$0.contains("pg2") })
         withExtendedLifetime(pg1) {}
@@ -120,44 +120,44 @@ import Testing
             let put: JSONObject = [
                 "key": .string(Base64.encode("/service/shop/" + key)), "value": .string(Base64.encode(value)),
             ]
-            try await own.call(pg2.url, "kv/put", put)
+            try await own.post(to: pg2.url, path: "kv/put", body: put)
         }
         let recovery = QuorumRecovery(host: pg2.host, node: pg2.record, admin: own)
-        try await recovery.requestPromotion(try await recovery.inspect(voters: 2))
+        try await recovery.requestPromotion(try await recovery.readLocalState(etcdVoterCount: 2))
         _ = try await admin.clusterStatus()
 
         pg1.stopEtcd()
-        let state = try await recovery.inspect(voters: 2)
-        #expect(state.risk == .wasSynchronousStandby)
+        let state = try await recovery.readLocalState(etcdVoterCount: 2)
+        #expect(state.dataLossRisk == .wasSynchronousStandby)
         #expect(state.cluster?.failover?.candidate == MemberName("pg2") && state.cluster?.failsafe == nil)
         #expect(await !membership(pg2).isRemoved(), "an unreachable cluster proves nothing")
 
         pg2.stopEtcd()
         try pg2.startEtcd()
-        #expect(try await recovery.inspect(voters: 2).risk == .wasOffline)
+        #expect(try await recovery.readLocalState(etcdVoterCount: 2).dataLossRisk == .hadNoQuorumSinceEtcdStart)
     }
 
-    static let risks: [(String?, String, Int, SurvivorRisk)] = [
+    static let risks: [(String?, String, Int, SurvivorDataLossRisk)] = [
         ("pg2", "", 0, .wasLeader), ("pg1", "pg2", 0, .wasSynchronousStandby), (nil, "pg2", 0, .wasSynchronousStandby),
         ("pg1", "pg3", 0, .wasAsynchronousReplica), ("pg1", "pg2,pg3", 1, .wasAsynchronousReplica),
     ]
 
     @Test(arguments: risks)
     func `only a survivor that had every commit needs no consent`(
-        _ leader: String?, _ standbys: String, _ quorum: Int, _ risk: SurvivorRisk
+        _ leader: String?, _ standbys: String, _ quorum: Int, _ risk: SurvivorDataLossRisk
     ) {
         var (cluster, settings) = (Cluster(), ClusterSettings())
         cluster.leader = leader.map { Leader(name: MemberName($0)) }
         cluster.sync = SyncState(
             leader: MemberName(leader ?? "pg1"), quorum: quorum,
             standbys: standbys.split(separator: ",").map { MemberName(String($0)) })
-        func assess(voters: Int = 2) -> SurvivorRisk {
-            SurvivorRisk(name: MemberName("pg2"), cluster: cluster, settings: settings, voters: voters)
+        func assess(voters: Int = 2) -> SurvivorDataLossRisk {
+            SurvivorDataLossRisk(name: MemberName("pg2"), cluster: cluster, settings: settings, voters: voters)
         }
-        #expect(assess().requiresConsent == (risk != .wasLeader), "without synchronous_mode, /sync guarantees nothing")
+        #expect(assess().requiresAcceptDataLossFlag == (risk != .wasLeader), "without synchronous_mode, /sync guarantees nothing")
         settings.synchronousMode = .on
         #expect(assess() == risk)
-        #expect(assess(voters: 3).requiresConsent == (risk != .wasLeader), "two other voters can drop a standby")
+        #expect(assess(voters: 3).requiresAcceptDataLossFlag == (risk != .wasLeader), "two other voters can drop a standby")
     }
 
     @Test func `a join that cannot succeed names the cause and is not retried`() async throws {
@@ -167,7 +167,7 @@ import Testing
         let duplicate = await #expect(throws: NodeError.self) {
             try await joining.addLearner("pg1", at: "127.0.0.2", hasData: false)
         }
-        #expect(duplicate?.isFinal == true && duplicate?.description.contains("already used") == true)
+        #expect(duplicate?.isPermanent == true && duplicate?.description.contains("already used") == true)
 
         var survey = try await admin.clusterStatus()
         let check = EtcdJoinCheck(host: pg2.host)
@@ -188,7 +188,7 @@ import Testing
 
     @Test func `init prints a connection string for the new cluster`() {
         let layout = NodeLayout()
-        let settings = MemberSettings(layout: layout, name: "pg1", address: "fd00::1").firstMember(
+        let settings = MemberConfigurationBuilder(layout: layout, name: "pg1", address: "fd00::1").firstMemberConfiguration(
             scope: "shop", .init(dataDirectory: "/srv/shop", binDirectory: "", port: 5433),
             .init(superuser: "secret-1", replication: "b", restAPI: "c"), dcs: nil, locale: "C")
         let text = InitCommand.connectionHelp(settings, layout)

@@ -23,7 +23,7 @@ import Testing
     @Test func `no command receives etcd's environment as root`() throws {
         let commands = try lines(Services.etcd).filter { $0.hasPrefix("Exec") }
         #expect(!commands.isEmpty && commands.allSatisfy { $0.contains("=/") })
-        #expect(try lines(Services.etcd).contains("EnvironmentFile=-\(NodeLayout().etcdOneTimeSettings)"))
+        #expect(try lines(Services.etcd).contains("EnvironmentFile=-\(NodeLayout().etcdOneTimeSettingsFile)"))
     }
 
     @Test func `a purge lists the remaining secrets and deletes none`() async throws {

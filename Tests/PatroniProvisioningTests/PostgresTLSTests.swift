@@ -12,7 +12,7 @@ import Testing
 
 @Suite("TLS in a new cluster", .fewAtATime) struct PostgresTLSTests {
     private func settings(_ layout: NodeLayout, certificate: String? = nil) -> JSONObject {
-        var tree = MemberSettings(layout: layout, name: "pg1", address: "127.0.0.1").firstMember(
+        var tree = MemberConfigurationBuilder(layout: layout, name: "pg1", address: "127.0.0.1").firstMemberConfiguration(
             scope: "shop", .init(dataDirectory: "/srv/shop", binDirectory: "/opt/bin", port: 5432),
             .init(superuser: "secret", replication: "secret", restAPI: "secret"), dcs: nil, locale: "C")
         if let certificate { tree.set(.string(certificate), at: ["postgresql", "parameters", "ssl_cert_file"]) }
@@ -29,7 +29,7 @@ import Testing
         try FileTree.create(root.appending("server"))
         try AtomicFile.write(
             root.appending("server/hba"), (tree["postgresql"]?["pg_hba"]).stringArray.joined(separator: "\n"))
-        try AtomicFile.write(root.appending("server/identity"), try OwnedFile.read(node.layout.memberIdentity))
+        try AtomicFile.write(root.appending("server/identity"), try OwnedFile.read(node.layout.memberCertificateAndKeyFile))
         chmod(root.string, 0o755)
         if SystemInfo.isSuperuser { try await tools.run(["chown", "-R", "postgres", root.appending("server").string]) }
         try await postgres.run([bin + "/initdb", "-N", "-U", "postgres", "-D", data])
@@ -68,13 +68,13 @@ import Testing
         ])
         for theirs in [settings(NodeLayout()), earlier] {
             var invitation = JoinBundle(scope: "shop", clientAddress: "10.0.0.2")
-            invitation.settings = theirs
-            let joined = MemberSettings(layout: NodeLayout(), name: "pg2", address: "10.0.0.2")
-                .joiningMember(invitation, .init(dataDirectory: "/srv/shop", binDirectory: "/opt/bin", port: 5432))
+            invitation.peerConfiguration = theirs
+            let joined = MemberConfigurationBuilder(layout: NodeLayout(), name: "pg2", address: "10.0.0.2")
+                .joiningMemberConfiguration(invitation, .init(dataDirectory: "/srv/shop", binDirectory: "/opt/bin", port: 5432))
             for key in ["authentication", "pg_hba", "use_unix_socket"] {
                 #expect(joined["postgresql"]?[key] == theirs["postgresql"]?[key])
             }
-            #expect(IgnoredSettings.inFile(joined, dynamic: [:]).isEmpty)
+            #expect(IgnoredSettings.warnings(inLocal: joined, dynamic: [:]).isEmpty)
         }
     }
 }

@@ -13,7 +13,7 @@ import Testing
         let machine = try await TestMachine(1)
         try machine.startEtcd(changes)
         let admin = try EtcdAdmin(machine.host, machine.record)
-        _ = try await admin.promote(machine.record.address)
+        _ = try await admin.promoteLearner(at: machine.record.address)
         return (machine, admin)
     }
 
@@ -28,7 +28,7 @@ import Testing
         #expect(added.members.map(\.isLearner) == [true, false], "sorted by label, and the learner has no name yet")
         #expect(added.hasQuorum && !added.isFullyHealthy)
         // A voter that has not started would have stopped all writes.
-        try await admin.call(pg1.url, "kv/put", ["key": "YQ=="])
+        try await admin.post(to: pg1.url, path: "kv/put", body: ["key": "YQ=="])
         let snapshots = try FileReading.names(in: pg2.layout.snapshotDirectory)
         #expect(snapshots.count == 1)
         try await pg2.host.tools.run([
@@ -36,16 +36,16 @@ import Testing
         ])
 
         try pg2.startEtcd(joining: added.voters)
-        _ = try await joining.promote("127.0.0.2")
-        let both = try await joining.promote("127.0.0.2")
+        _ = try await joining.promoteLearner(at: "127.0.0.2")
+        let both = try await joining.promoteLearner(at: "127.0.0.2")
         #expect(both.voters.map(\.name) == ["pg1", "pg2"])
         #expect(try EtcdEndpointsFile(layout: pg1.layout).update(both))
         #expect(try !EtcdEndpointsFile(layout: pg1.layout).update(both))
         #expect(EtcdEndpointsFile(layout: pg1.layout).urls == [pg1.url, pg2.url])
 
-        try await admin.remove("127.0.0.1")
-        #expect(try await joining.remove("127.0.0.1").members.map(\.name) == ["pg2"])
-        #expect(try await joining.departedNodes(pg2.url) == ["pg1"])
+        try await admin.removeMember(at: "127.0.0.1")
+        #expect(try await joining.removeMember(at: "127.0.0.1").members.map(\.name) == ["pg2"])
+        #expect(try await joining.departedNodeNames(etcdURL: pg2.url) == ["pg1"])
         withExtendedLifetime((pg1, pg2)) {}
     }
 
@@ -60,7 +60,7 @@ import Testing
         }
         try await pg1.certificates(clockOffset: 300).renew()
         let new = try await CertificateAuthority.firstCertificate(
-            in: try OwnedFile.read(pg1.layout.etcdIdentity), pg1.host.tools
+            in: try OwnedFile.read(pg1.layout.etcdCertificateAndKeyFile), pg1.host.tools
         )
         .hash
         for port in [pg1.layout.ports.etcdClients, pg1.layout.ports.etcdPeers] {
@@ -68,11 +68,11 @@ import Testing
         }
 
         // The gateway refuses a certificate with a common name once logins are on; ours have none.
-        try await admin.call(pg1.url, "auth/user/add", ["name": "root", "password": "p"], within: .seconds(60))
-        try await admin.call(pg1.url, "auth/user/grant", ["user": "root", "role": "root"])
-        try await admin.call(pg1.url, "auth/enable")
+        try await admin.post(to: pg1.url, path: "auth/user/add", body: ["name": "root", "password": "p"], within: .seconds(60))
+        try await admin.post(to: pg1.url, path: "auth/user/grant", body: ["user": "root", "role": "root"])
+        try await admin.post(to: pg1.url, path: "auth/enable")
         let login: JSONObject = ["name": "root", "password": "p"]
-        #expect(try await admin.call(pg1.url, "auth/authenticate", login, within: .seconds(60))["token"] != nil)
+        #expect(try await admin.post(to: pg1.url, path: "auth/authenticate", body: login, within: .seconds(60))["token"] != nil)
         withExtendedLifetime(pg1) {}
     }
 
@@ -82,27 +82,27 @@ import Testing
         let put: JSONObject = ["key": "YQ==", "value": .string(String(repeating: "eHh4", count: 30000))]
         var refusal = ""
         for _ in 0..<500 where refusal.isEmpty {
-            refusal = await complaint { try await admin.call(pg1.url, "kv/put", put) }
+            refusal = await complaint { try await admin.post(to: pg1.url, path: "kv/put", body: put) }
         }
         #expect(refusal.contains("space exceeded"))
         let full = try await retrying(within: .seconds(30)) { () throws(NodeError) in
             let condition = EtcdHealth(
-                clusterStatus: try await admin.clusterStatus(), address: "127.0.0.1", quota: quota,
-                availableSpace: ["pg1": 1 << 30])
-            guard condition.pendingTask == .freeSpace else { throw NodeError("no alarm is seen") }
+                clusterStatus: try await admin.clusterStatus(), localAddress: "127.0.0.1", quota: quota,
+                freeDiskBytesByMember: ["pg1": 1 << 30])
+            guard condition.pendingTask == .clearNoSpaceAlarm else { throw NodeError("no alarm is seen") }
             return condition
         }
         #expect(full.problems.contains { $0.hasPrefix("etcd is full") })
         let upkeep = EtcdMaintenance(admin: admin, host: pg1.host)
         var cramped = full
-        cramped.availableSpace = ["pg1": 1 << 20]
-        #expect(await complaint { _ = try await upkeep.perform(.freeSpace, cramped) }.contains("of free disk space"))
+        cramped.freeDiskBytesByMember = ["pg1": 1 << 20]
+        #expect(await complaint { _ = try await upkeep.perform(.clearNoSpaceAlarm, cramped) }.contains("of free disk space"))
         #expect(try await admin.clusterStatus().hasAlarm("NOSPACE"))
-        #expect(try await upkeep.perform(.freeSpace, full) != nil)
-        try await admin.call(pg1.url, "kv/put", put)
+        #expect(try await upkeep.perform(.clearNoSpaceAlarm, full) != nil)
+        try await admin.post(to: pg1.url, path: "kv/put", body: put)
 
         var during: String? = "not asked"
-        let isOurs = try await admin.withLock("pg2", pg1.url) { () throws(NodeError) in
+        let isOurs = try await admin.withMaintenanceLock(holder: "pg2", etcdURL: pg1.url) { () throws(NodeError) in
             during = try await upkeep.perform(.defragment, full)
         }
         #expect(isOurs && during == nil)

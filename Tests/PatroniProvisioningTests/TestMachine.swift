@@ -16,11 +16,11 @@ final class TestMachine: Sendable {
     private let etcd = Mutex<ProcessHandle?>(nil)
 
     var layout: NodeLayout { host.layout }
-    var url: String { layout.clientURL(record.address) }
+    var url: String { layout.etcdClientURL(at: record.address) }
 
     /// With the authority and the ports of `cluster`, or with new ones.
     init(
-        _ number: Int, beside cluster: TestMachine? = nil, role: NodeRecord.Role = .server,
+        _ number: Int, beside cluster: TestMachine? = nil, role: NodeRecord.Role = .joinedDatabaseNode,
         time: any TimeSource = SystemTime()
     ) async throws {
         let user = try #require(SystemUser.current).name
@@ -39,7 +39,7 @@ final class TestMachine: Sendable {
         host = Host(layout: layout, time: time, printLine: { _ in })
         record = NodeRecord(
             scope: "shop", name: "pg\(number)", address: "127.0.0.\(number)", role: role, runsEtcd: true,
-            stage: .member)
+            stage: .fullMember)
         for folder in [layout.certificateDirectory, layout.etcdConfigurationDirectory, layout.stateDirectory] {
             try FileTree.create(folder)
         }
@@ -52,7 +52,7 @@ final class TestMachine: Sendable {
         try OwnedFile.write(layout.caCertificate, authority.certificate, for: .all)
         try OwnedFile.write(layout.etcdCACertificate, authority.certificate, for: .all)
         try OwnedFile.write(layout.caKey, authority.key, for: .owner)
-        try await CertificateAuthority(host: host).issue(for: record)
+        try await CertificateAuthority(host: host).installInitialCertificates(for: record)
     }
 
     deinit {
@@ -77,7 +77,7 @@ final class TestMachine: Sendable {
     func startEtcd(joining others: [EtcdClusterStatus.Member] = [], _ changes: [String: String] = [:]) throws {
         try EtcdSettings(layout: layout).write(for: record, joining: others)
         var variables = changes
-        for line in try OwnedFile.read(layout.etcdSettings).split(separator: "\n") where !line.hasPrefix("#") {
+        for line in try OwnedFile.read(layout.etcdSettingsFile).split(separator: "\n") where !line.hasPrefix("#") {
             let parts = line.split(separator: "=", maxSplits: 1).map(String.init)
             variables[parts[0]] = changes[parts[0]] ?? parts[1]
         }

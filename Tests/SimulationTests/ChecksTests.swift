@@ -8,28 +8,28 @@ import Testing
 @testable import PatroniSupport
 
 @Suite("Checks") struct ChecksTests {
-    private func world(_ change: (inout HistoryPlan) -> Void = { _ in }) -> World {
-        var plan = HistoryPlan(seed: 1, mode: .calm)
-        plan.members = [HistoryPlan.MemberPlan(), HistoryPlan.MemberPlan()]
+    private func world(_ change: (inout SimulationPlan) -> Void = { _ in }) -> SimulationWorld {
+        var plan = SimulationPlan(seed: 1, mode: .noFaults)
+        plan.members = [SimulationPlan.MemberPlan(), SimulationPlan.MemberPlan()]
         plan.hasFencer = false
         change(&plan)
-        return World(plan, configurations: SimulatedConfigurationCache())
+        return SimulationWorld(plan, configurationCache: SimulatedConfigurationCache())
     }
 
     private let alpha = ServerID(0)
     private let beta = ServerID(1)
 
     /// alpha is a primary, beta a standby of it that streams.
-    private func replicate(_ world: World) throws -> Moment {
+    private func replicate(_ world: SimulationWorld) throws -> Moment {
         var now = world.now
-        try world.fleet.createDatabase(on: alpha, at: now)
-        try world.fleet.start(alpha, as: .primary, takes: .zero, at: now)
+        try world.postgresServers.createDatabase(on: alpha, at: now)
+        try world.postgresServers.start(alpha, as: .primary, takes: .zero, at: now)
         now = now + .seconds(1)
-        try world.fleet.beginCopy(on: beta, at: now)
-        try world.fleet.finishCopy(on: beta, from: alpha, at: now)
-        try world.fleet.start(beta, as: .standby(of: alpha), takes: .zero, at: now)
+        try world.postgresServers.beginBaseBackup(on: beta, at: now)
+        try world.postgresServers.finishBaseBackup(on: beta, from: alpha, at: now)
+        try world.postgresServers.start(beta, as: .standby(of: alpha), takes: .zero, at: now)
         now = now + .seconds(2)
-        world.fleet.advance(to: now)
+        world.postgresServers.advance(to: now)
         return now
     }
 
@@ -38,16 +38,16 @@ import Testing
         let world = world()
         _ = try replicate(world)
         for index in 0...1 {
-            let life = Incarnation(number: index, member: index)
-            life.lease = .held(until: world.members[index].clock.local(world.now) + .seconds(10))
+            let life = SimulatedAgentProcess(number: index, memberIndex: index)
+            life.lease = .held(until: world.members[index].clock.localTime(atGlobal: world.now) + .seconds(10))
             world.incarnations.append(life)
             world.members[index].incarnation = life
         }
-        world.checks.checkAfterStep(world)
+        world.invariantChecker.checkAfterStep(world)
         #expect(world.violation == nil)
-        try world.fleet.promote(beta, takes: .zero, at: world.now + .seconds(3))
-        world.fleet.advance(to: world.now + .seconds(4))
-        world.checks.checkAfterStep(world)
+        try world.postgresServers.promote(beta, takes: .zero, at: world.now + .seconds(3))
+        world.postgresServers.advance(to: world.now + .seconds(4))
+        world.invariantChecker.checkAfterStep(world)
         #expect(world.violation?.invariant == .oneWriter)
     }
 
@@ -55,9 +55,9 @@ import Testing
     func fenced() throws {
         let world = world { $0.hasFencer = true }
         let now = try replicate(world)
-        try world.fleet.promote(beta, takes: .zero, at: now)
-        world.fleet.advance(to: now + .seconds(1))
-        world.checks.checkAfterStep(world)
+        try world.postgresServers.promote(beta, takes: .zero, at: now)
+        world.postgresServers.advance(to: now + .seconds(1))
+        world.invariantChecker.checkAfterStep(world)
         #expect(world.violation?.invariant == .oneWriter)
     }
 
@@ -65,15 +65,15 @@ import Testing
     func lostCommit() throws {
         let world = world()
         let now = try replicate(world)
-        world.fleet.guaranteesCommits = true
-        for index in world.members.indices { world.fleet.markSynchronous(ServerID(index)) }
-        world.fleet.setLink(from: alpha, to: beta, isOpen: false, latency: .zero, at: now)
-        world.fleet.setLink(from: beta, to: alpha, isOpen: false, latency: .zero, at: now)
-        _ = world.fleet.commit(on: alpha, at: now + .seconds(1))
-        world.fleet.kill(alpha, at: now + .seconds(2))
-        try world.fleet.promote(beta, takes: .zero, at: now + .seconds(3))
-        world.fleet.advance(to: now + .seconds(4))
-        world.checks.checkAfterStep(world)
+        world.postgresServers.guaranteesDurability = true
+        for index in world.members.indices { world.postgresServers.markAsSynchronousLeader(ServerID(index)) }
+        world.postgresServers.setLink(from: alpha, to: beta, isOpen: false, latency: .zero, at: now)
+        world.postgresServers.setLink(from: beta, to: alpha, isOpen: false, latency: .zero, at: now)
+        _ = world.postgresServers.commit(on: alpha, at: now + .seconds(1))
+        world.postgresServers.kill(alpha, at: now + .seconds(2))
+        try world.postgresServers.promote(beta, takes: .zero, at: now + .seconds(3))
+        world.postgresServers.advance(to: now + .seconds(4))
+        world.invariantChecker.checkAfterStep(world)
         #expect(world.violation?.invariant == .noLostCommits)
     }
 
@@ -81,27 +81,27 @@ import Testing
     func fork() throws {
         let world = world()
         let now = try replicate(world)
-        let session = world.dcs.grant(.seconds(30), at: now)
-        world.fleet.kill(alpha, at: now)
-        try world.fleet.promote(beta, takes: .zero, at: now)
-        world.fleet.advance(to: now + .seconds(1))
+        let session = world.dcs.grantSession(.seconds(30), at: now)
+        world.postgresServers.kill(alpha, at: now)
+        try world.postgresServers.promote(beta, takes: .zero, at: now)
+        world.postgresServers.advance(to: now + .seconds(1))
         world.mutateDCS { $0.put(ClusterKey.leader, "beta", session: session) }
         let history = TimelineHistory(rows: [.init(timeline: Timeline(1), switchpoint: LSN(1), reason: "")])
         world.mutateDCS { $0.put(ClusterKey.history, history.json.text()) }
-        world.checks.checkAfterStep(world)
+        world.invariantChecker.checkAfterStep(world)
         #expect(world.violation == nil)
-        world.fleet.kill(beta, at: now + .seconds(2))
-        try world.fleet.start(alpha, as: .standby(of: nil), takes: .zero, at: now + .seconds(3))
-        try world.fleet.promote(alpha, takes: .zero, at: now + .seconds(4))
-        world.fleet.advance(to: now + .seconds(5))
-        world.checks.checkAfterStep(world)
-        #expect(world.violation?.invariant == .noForks)
+        world.postgresServers.kill(beta, at: now + .seconds(2))
+        try world.postgresServers.start(alpha, as: .standby(of: nil), takes: .zero, at: now + .seconds(3))
+        try world.postgresServers.promote(alpha, takes: .zero, at: now + .seconds(4))
+        world.postgresServers.advance(to: now + .seconds(5))
+        world.invariantChecker.checkAfterStep(world)
+        #expect(world.violation?.invariant == .noTimelineForks)
     }
 
     @Test("4: a cluster that nobody leads after all faults have ended")
     func healing() {
         let world = world()
-        world.checks.checkFinalState(world)
+        world.invariantChecker.checkFinalState(world)
         #expect(world.violation?.invariant == .clusterRecovers)
     }
 
@@ -112,9 +112,9 @@ import Testing
         settings.isPaused = true
         let now = Observation(
             now: world.now, wallTime: WallTime(secondsSince1970: 0), me: "alpha", settings: settings,
-            dcs: .cluster(Cluster()), directory: .empty, server: .stopped)
-        let verdict = RuleVerdict(decision: .act(.begin(.promote), because: .promotedByHolding), rule: "a/b")
-        world.checks.checkDecision(world, Incarnation(number: 0, member: 0), verdict, DecisionCycle(now, RuleState()))
+            dcs: .cluster(Cluster()), dataDirectory: .empty, server: .stopped)
+        let verdict = RuleVerdict(decision: .act(.startJob(.promote), because: .promotedWhileHoldingLock), ruleName: "a/b")
+        world.invariantChecker.checkDecision(world, SimulatedAgentProcess(number: 0, memberIndex: 0), verdict, DecisionCycle(now, RuleState()))
         #expect(world.violation?.invariant == .maintenanceModeRespected)
     }
 
@@ -138,19 +138,19 @@ import Testing
     func standbyLeader(hasLease: Bool) throws {
         let world = world()
         _ = try replicate(world)
-        let life = Incarnation(number: 0, member: 1)
-        if hasLease { life.lease = .held(until: world.members[1].clock.local(world.now) + .seconds(300)) }
+        let life = SimulatedAgentProcess(number: 0, memberIndex: 1)
+        if hasLease { life.lease = .held(until: world.members[1].clock.localTime(atGlobal: world.now) + .seconds(300)) }
         world.members[1].incarnation = life
         let configuration: JSONObject = ["standby_cluster": .object(RemoteSite.standbyClusterSection)]
         world.mutateDCS { $0.put(ClusterKey.configuration, configuration.text()) }
-        let session = world.dcs.grant(.seconds(300), at: world.now)
+        let session = world.dcs.grantSession(.seconds(300), at: world.now)
         world.mutateDCS { $0.put(ClusterKey.leader, "beta", session: session) }
         world.advanceTime(.seconds(30))
         world.promoteCluster()
-        world.checks.checkAfterStep(world)
+        world.invariantChecker.checkAfterStep(world)
         #expect(world.violation == nil)
-        world.mutateDCS { $0.freeLeaderKey(of: "beta") }
-        world.checks.checkAfterStep(world)
-        #expect(world.violation?.invariant == (hasLease ? .standbyLeader : nil))
+        world.mutateDCS { $0.deleteLeaderKey(ifHeldBy: "beta") }
+        world.invariantChecker.checkAfterStep(world)
+        #expect(world.violation?.invariant == (hasLease ? .standbyLeaderGetsPromoted : nil))
     }
 }

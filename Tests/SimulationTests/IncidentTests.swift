@@ -8,14 +8,14 @@ import Testing
 @testable import PatroniSupport
 
 @Suite("Incidents", .fewAtATime) struct IncidentTests {
-    private var cloneDuringFailsafe: HistoryPlan {
-        var plan = HistoryPlan(seed: 1, mode: .calm)
-        plan.members = Array(repeating: HistoryPlan.MemberPlan(), count: 3) + [HistoryPlan.MemberPlan(isSpare: true)]
+    private var cloneDuringFailsafe: SimulationPlan {
+        var plan = SimulationPlan(seed: 1, mode: .noFaults)
+        plan.members = Array(repeating: SimulationPlan.MemberPlan(), count: 3) + [SimulationPlan.MemberPlan(isReservedForClone: true)]
         plan.dynamicConfiguration = ["ttl": 30, "loop_wait": 10, "retry_timeout": 10, "failsafe_mode": true]
-        (plan.hasFencer, plan.usesTypicalValues, plan.startsTogether) = (true, true, false)
-        (plan.isIdle, plan.keepsClone, plan.earlyExitAfter) = (true, true, .seconds(10))
+        (plan.hasFencer, plan.usesTypicalDurations, plan.startsAgentsSimultaneously) = (true, true, false)
+        (plan.isApplicationIdle, plan.keepsClonedHostRunning, plan.healthyTimeBeforeEarlyExit) = (true, true, .seconds(10))
         plan.faults = [
-            PlannedFault(fault: .clone(0, offline: .seconds(60)), start: .seconds(60), duration: .seconds(170)),
+            PlannedFault(fault: .clonedHost(0, offline: .seconds(60)), start: .seconds(60), duration: .seconds(170)),
             PlannedFault(fault: .dcsPartition(0), start: .seconds(61), duration: .seconds(120)),
         ]
         return plan
@@ -26,7 +26,7 @@ import Testing
         let result = await simulate(plan)
         #expect(result.violation?.explanation == nil)
         #expect(result.statistics.promotions == 0 && result.statistics.agentHalts > 0)
-        plan.rules = plan.rules.map { $0.without(["leader-race/promised-to-this-name"]) }
+        plan.rules = plan.rules.map { $0.removingRules(named: ["leader-race/promised-to-this-name"]) }
         #expect(await simulate(plan).violation?.invariant == .oneWriter)
     }
 }

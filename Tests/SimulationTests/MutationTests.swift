@@ -18,6 +18,6 @@ import Testing
     ])
     func `a mistake is noticed soon`(_ name: String) throws {
         let mutation = try #require(Mutation.all.first { $0.name == name })
-        #expect(mutation.run(limit: 40).isCaught)
+        #expect(mutation.findRevealingSeed(limit: 40).isCaught)
     }
 }

@@ -23,11 +23,11 @@ import Testing
         let scenario = try Scenario(text)
         let told = await withCheckedContinuation { continuation in
             let code = DedicatedThread.start(name: "scenario", stackBytes: 16 << 20) {
-                continuation.resume(returning: scenario.render())
+                continuation.resume(returning: scenario.runAndRender())
             }
             precondition(code == 0, "no thread for a scenario")
         }
         if getenv("UPDATE_SCENARIOS") != nil { return try AtomicFile.write(FilePath(path), told, mode: 0o644) }
-        #expect(told == text, "\(scenario.question): the answer has changed; read it, then UPDATE_SCENARIOS=1")
+        #expect(told == text, "\(scenario.operatorQuestion): the answer has changed; read it, then UPDATE_SCENARIOS=1")
     }
 }

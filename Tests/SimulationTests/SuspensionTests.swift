@@ -10,26 +10,26 @@ import Testing
 
 @Suite("Suspensions and orphaned promotions", .fewAtATime) struct SuspensionHistoryTests {
     /// Alpha is the leader when the first fault begins.
-    private func plan(_ settings: JSONObject, members: Int = 3, _ faults: [(Fault, at: Int, lasts: Int)]) -> HistoryPlan
+    private func plan(_ settings: JSONObject, members: Int = 3, _ faults: [(Fault, at: Int, lasts: Int)]) -> SimulationPlan
     {
-        var plan = HistoryPlan(seed: 1, mode: .calm)
-        plan.members = Array(repeating: HistoryPlan.MemberPlan(), count: members)
+        var plan = SimulationPlan(seed: 1, mode: .noFaults)
+        plan.members = Array(repeating: SimulationPlan.MemberPlan(), count: members)
         plan.dynamicConfiguration = [
             "ttl": 30, "loop_wait": 10, "retry_timeout": 10, "postgresql": ["use_pg_rewind": true],
         ]
         plan.dynamicConfiguration.apply(patch: settings)
-        (plan.hasFencer, plan.usesTypicalValues, plan.startsTogether) = (true, true, false)
-        (plan.length, plan.faultsEnd, plan.recoveryDeadline) = (.seconds(300), .seconds(800), .seconds(801))
+        (plan.hasFencer, plan.usesTypicalDurations, plan.startsAgentsSimultaneously) = (true, true, false)
+        (plan.totalDuration, plan.faultsEnd, plan.recoveryDeadline) = (.seconds(300), .seconds(800), .seconds(801))
         plan.faults = faults.map { PlannedFault(fault: $0.0, start: .seconds($0.at), duration: .seconds($0.lasts)) }
         return plan
     }
 
     /// The events of one member from the first fault on.
-    private func events(of member: Int, in plan: HistoryPlan) async -> [String] {
+    private func events(of member: Int, in plan: SimulationPlan) async -> [String] {
         await withCheckedContinuation { continuation in
             let code = DedicatedThread.start(name: "history", stackBytes: 16 << 20) {
                 var (lines, hasBegun) = ([String](), false)
-                let result = History.run(plan, configurations: SimulatedConfigurationCache()) { _, actor, text in
+                let result = SimulationRun.run(plan, configurations: SimulatedConfigurationCache()) { _, actor, text in
                     if case .fault = actor { hasBegun = true }
                     if hasBegun, case .member(member) = actor { lines.append(text) }
                 }
@@ -84,7 +84,7 @@ import Testing
     }
 
     /// Beta is promoted at about 61 s and replays for a minute. Its agent dies at 70 s.
-    private func orphanedPromotion(hasFencer: Bool, agentReturnsAfter delay: Int) -> HistoryPlan {
+    private func orphanedPromotion(hasFencer: Bool, agentReturnsAfter delay: Int) -> SimulationPlan {
         var plan = plan(
             [:], [(.longReplay(1, .seconds(60)), 50, 18), (.agentCrash(1), 70, delay), (.dcsPartition(1), 70, 80)])
         plan.commands = [PlannedCommand(command: .switchover(to: 1), at: .seconds(60))]

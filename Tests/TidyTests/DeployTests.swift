@@ -76,7 +76,7 @@ import Testing
     }
 
     @Test func `every variable is a setting, or one of the entrypoint's own`() throws {
-        let known = Set((Schema.local + Schema.dynamic).flatMap(\.environmentVariables).map { "PATRONI_" + $0 })
+        let known = Set((Schema.localSettings + Schema.dynamicSettings).flatMap(\.environmentVariables).map { "PATRONI_" + $0 })
         let hasKubernetes = known.contains { $0.hasPrefix("PATRONI_KUBERNETES_") }
         let entrypoint = try #require(
             SourceTree.files(below: "deploy/image").first { $0.path.hasSuffix("/entrypoint") }
@@ -147,10 +147,10 @@ import Testing
             let found = setting.pathComponents.reduce(values[value]) { $0?["properties"]?[$1] }
             return found?["description"]?.string == setting.help
         }
-        for setting in Schema.dynamic {
+        for setting in Schema.dynamicSettings {
             #expect(isKnown(setting, in: "dcs"), "\(setting.path): run deploy/schema/chart-values")
         }
-        for setting in Schema.local where !isKnown(setting, in: "config") {
+        for setting in Schema.localSettings where !isKnown(setting, in: "config") {
             // What the chart sets itself, or has no use for, the script names.
             let isLeftOut = script.contains("'\(setting.path)'") || script.contains("'\(setting.pathComponents[0]).'")
             #expect(isLeftOut, "\(setting.path): run deploy/schema/chart-values")

@@ -17,9 +17,9 @@ import Testing
     @Test func `editors know the same settings`() throws {
         let path = "deploy/schema/patroni.json"
         if getenv("UPDATE_DOCS") != nil {
-            try Data(EditorSchema.text.utf8).write(to: URL(filePath: "\(SourceTree.root)/\(path)"))
+            try Data(EditorJSONSchema.text.utf8).write(to: URL(filePath: "\(SourceTree.root)/\(path)"))
         }
-        #expect(SourceTree.file(path)?.text == EditorSchema.text, "\(path) is out of date: run make docs")
+        #expect(SourceTree.file(path)?.text == EditorJSONSchema.text, "\(path) is out of date: run make docs")
     }
 
     @Test func `the printed rules are the rules`() throws {
@@ -36,7 +36,7 @@ import Testing
         let loaded = try loader.load()
         let configuration = try AgentConfiguration(local: loaded.values)
         #expect(configuration.scope == "shop")
-        #expect(configuration.bootstrap?.initdb.isEmpty == false)
+        #expect(configuration.bootstrap?.initdbOptions.isEmpty == false)
     }
 
     /// What stands between the two marks must be `text`; with `UPDATE_DOCS` it is made so.
@@ -62,8 +62,8 @@ import Testing
     static var settings: String {
         var sections: [(name: String, settings: [Setting])] = []
         // What may stand in both is told once, with the file's settings.
-        for setting in Schema.local + Schema.dynamic.filter({ $0.location == .dynamic }) {
-            let name = setting.location == .dynamic ? "Shared by the cluster" : section(of: setting)
+        for setting in Schema.localSettings + Schema.dynamicSettings.filter({ $0.allowedIn == .dynamic }) {
+            let name = setting.allowedIn == .dynamic ? "Shared by the cluster" : section(of: setting)
             if let index = sections.firstIndex(where: { $0.name == name }) {
                 sections[index].settings.append(setting)
             } else {
@@ -84,33 +84,33 @@ import Testing
         let fallback = setting.isRequired ? "required" : setting.defaultValue.map { "`\($0.text())`" } ?? ""
         let variable = setting.environmentVariables.first.map { "`PATRONI_\($0)`" } ?? ""
         let cells = [
-            "`\(setting.path)`", words(for: setting.kind), fallback, words(for: setting.effect), variable, setting.help,
+            "`\(setting.path)`", words(for: setting.valueType), fallback, words(for: setting.changeAppliedAt), variable, setting.help,
         ]
         return "| " + cells.map { $0.replacing("|", with: "\\|") }.joined(separator: " | ") + " |\n"
     }
 
-    private static func words(for kind: Setting.Kind) -> String {
+    private static func words(for kind: Setting.SettingValueType) -> String {
         switch kind {
         case .text: "text"
-        case .flag: "on or off"
+        case .boolean: "on or off"
         case .integer(let range, let unit):
             "number" + (range.lowerBound == .min ? "" : " from \(range.lowerBound)")
                 + (range.upperBound >= Int64(Int32.max) ? "" : " to \(range.upperBound)")
                 + (unit.map { ", \($0)" } ?? "")
         case .choice(let choices): choices.joined(separator: ", ")
         case .address(let port): port.map { "host:port, port \($0)" } ?? "host:port"
-        case .addresses(let port): "addresses:port, port \(port)"
+        case .hostListWithPort(let port): "addresses:port, port \(port)"
         case .list: "list"
         case .lines: "list of lines"
-        case .table: "names with values"
-        case .tables: "list of names with values"
-        case .options: "options"
+        case .mapping: "names with values"
+        case .listOfMappings: "list of names with values"
+        case .commandLineOptions: "options"
         case .textOrList: "text or list"
         case .anything: "any"
         }
     }
 
-    private static func words(for effect: Setting.ChangeEffect) -> String {
+    private static func words(for effect: Setting.ChangeAppliedAt) -> String {
         switch effect {
         case .reload: "reload"
         case .agentRestart: "restart"

@@ -89,9 +89,9 @@ import Testing
             for example in Manual.settings(in: text) {
                 let loader = ConfigurationLoader(path: nil, environment: ["PATRONI_CONFIGURATION": example])
                 let tree = try loader.load().values
-                let complaints = IgnoredSettings.inFile(tree, dynamic: [:])
+                let complaints = IgnoredSettings.warnings(inLocal: tree, dynamic: [:])
                 // Some are about what the cluster shares.
-                if !complaints.isEmpty, !IgnoredSettings.inDynamicConfiguration(tree).isEmpty {
+                if !complaints.isEmpty, !IgnoredSettings.warnings(inDynamic: tree).isEmpty {
                     Issue.record("\(path): \(complaints.joined(separator: "; "))")
                 }
             }

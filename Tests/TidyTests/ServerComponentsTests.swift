@@ -13,7 +13,7 @@ import Testing
     /// The protocol requirements that have a default implementation, each with the real work that the default does.
     private static let allowedDefaults = [
         "DCSClient.renewLeader": "an overload that renews without a status",
-        "KeyServer.glance": "derives the answer from a full read",
+        "KeyServer.checkForChanges": "derives the answer from a full read",
     ]
 
     private static func code(_ file: SourceFile) -> String {

@@ -10,18 +10,18 @@ import PatroniSupport
 /// The access checks that the `restapi` settings require.
 struct AccessControl: Sendable {
     private let hasAllowlist: Bool
-    private let networks: [IPNetwork]
-    private let hostNames: [String]
-    private let includesMembers: Bool
+    private let allowedNetworks: [IPNetwork]
+    private let allowedHostNames: [String]
+    private let allowlistIncludesMembers: Bool
     private let requiresCertificate: Bool
     /// The expected value of the `Authorization` header after `Basic `.
     private let expectedAuthorization: String?
     private let time: any TimeSource
 
     init(_ settings: RestAPISettings, time: any TimeSource) {
-        networks = settings.allowlist.compactMap(IPNetwork.init)
-        hostNames = settings.allowlist.filter { IPNetwork($0) == nil && !$0.contains("/") }
-        includesMembers = settings.allowlistIncludesMembers
+        allowedNetworks = settings.allowlist.compactMap(IPNetwork.init)
+        allowedHostNames = settings.allowlist.filter { IPNetwork($0) == nil && !$0.contains("/") }
+        allowlistIncludesMembers = settings.allowlistIncludesMembers
         requiresCertificate = settings.tls.map { $0.verifyClient != .none } ?? false
         expectedAuthorization = settings.credentials.map { Base64.encode("\($0.username):\($0.password)") }
         self.time = time
@@ -40,10 +40,10 @@ struct AccessControl: Sendable {
 
     /// Returns the error response, or nil if the client is authorized. If `countsMembers` is false, the members'
     /// addresses neither grant nor deny access (API-028).
-    func refusal(
+    func accessDeniedResponse(
         _ request: ServerRequest, members: [Member], countsMembers: Bool = true
     ) async -> ServerResponse? {
-        let checksMembers = includesMembers && countsMembers
+        let checksMembers = allowlistIncludesMembers && countsMembers
         if hasAllowlist || checksMembers {
             guard await isAllowed(request.clientAddress, checksMembers ? members : []) else {
                 return .text(403, "Access is denied")
@@ -64,9 +64,9 @@ struct AccessControl: Sendable {
 
     private func isAllowed(_ client: String, _ members: [Member]) async -> Bool {
         guard let client = IPAddress(client) else { return false }
-        if networks.contains(where: { $0.contains(client) }) { return true }
+        if allowedNetworks.contains(where: { $0.contains(client) }) { return true }
         let deadline = time.now + .seconds(2)
-        let names = hostNames + members.compactMap { $0.apiURL.flatMap(MemberURL.init)?.host }
+        let names = allowedHostNames + members.compactMap { $0.apiURL.flatMap(MemberURL.init)?.host }
         for name in names {
             for address in await HostResolver.addresses(of: name, by: deadline, time: time)
             where IPAddress(address) == client {

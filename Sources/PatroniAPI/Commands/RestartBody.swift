@@ -13,49 +13,49 @@ struct RestartBody: Sendable, Hashable {
     var request = RestartRequest()
 
     /// Throws the error response for an invalid body.
-    init(_ body: JSONObject, now: WallTime) throws(Rejection) {
+    init(_ body: JSONObject, now: WallTime) throws(RequestRejection) {
         for (key, value) in body.pairs {
             switch key {
-            case "schedule": schedule = try Schedule.parse(value, for: "restart", now: now)
+            case "schedule": schedule = try ScheduledTimeParser.parse(value, for: "restart", now: now)
             case "role":
                 guard let word = value.string, let role = MemberRole(rawValue: word),
                     [.primary, .standbyLeader, .replica].contains(role)
-                else { throw Rejection(400, "PostgreSQL role should be either primary, standby_leader, or replica") }
+                else { throw RequestRejection(400, "PostgreSQL role should be either primary, standby_leader, or replica") }
                 request.role = role
-            case "postgres_version": request.onlyIfVersionBelow = try Self.version(value)
+            case "postgres_version": request.onlyIfVersionBelow = try Self.parsePostgresVersion(value)
             case "timeout":
-                guard let seconds = Self.seconds(value), seconds > 0 else {
-                    throw Rejection(400, "Timeout should be a positive number of seconds")
+                guard let seconds = Self.parseTimeoutSeconds(value), seconds > 0 else {
+                    throw RequestRejection(400, "Timeout should be a positive number of seconds")
                 }
-                request.timeout = .seconds(seconds)
-            case "restart_pending": request.onlyIfPending = !value.isFalsy
-            default: throw Rejection(400, "Unknown filter for the scheduled restart: \(key)")
+                request.startTimeout = .seconds(seconds)
+            case "restart_pending": request.onlyIfRestartPending = !value.isFalsy
+            default: throw RequestRejection(400, "Unknown filter for the scheduled restart: \(key)")
             }
         }
     }
 
-    private static func seconds(_ value: JSON) -> Int64? {
+    private static func parseTimeoutSeconds(_ value: JSON) -> Int64? {
         // Cap the value at one year, so that later arithmetic cannot overflow.
-        SettingNumber.integer(value, unit: "s").map { min($0, 31_536_000) }
+        SettingNumberParser.integer(value, unit: "s").map { min($0, 31_536_000) }
     }
 
     /// Converts a version to its numeric form: `15.4` to 150004, and `9.6.3` to 90603.
-    private static func version(_ value: JSON) throws(Rejection) -> Int {
-        guard let text = value.string else { throw Rejection(400, "Invalid PostgreSQL version: \(value.text())") }
+    private static func parsePostgresVersion(_ value: JSON) throws(RequestRejection) -> Int {
+        guard let text = value.string else { throw RequestRejection(400, "Invalid PostgreSQL version: \(value.text())") }
         let parts = text.split(separator: ".", omittingEmptySubsequences: false)
         let numbers = parts.compactMap { Int($0) }.filter { (0..<1000).contains($0) }
-        guard numbers.count == parts.count else { throw Rejection(400, "Invalid PostgreSQL version: \(text)") }
+        guard numbers.count == parts.count else { throw RequestRejection(400, "Invalid PostgreSQL version: \(text)") }
         switch numbers.count {
         case 2 where numbers[0] >= 10: return numbers[0] * 10000 + numbers[1]
         case 3: return numbers[0] * 10000 + numbers[1] * 100 + numbers[2]
         default:
-            throw Rejection(400, "Invalid PostgreSQL version format: X.Y or X.Y.Z is accepted: \(text)")
+            throw RequestRejection(400, "Invalid PostgreSQL version format: X.Y or X.Y.Z is accepted: \(text)")
         }
     }
 }
 
 /// A rejected request, with the status and the message for the client.
-struct Rejection: Error, Sendable, Hashable {
+struct RequestRejection: Error, Sendable, Hashable {
     var status: Int
     var text: String
     /// The members that could be the switchover candidate, if known. They are sent in a header instead of in the
@@ -75,23 +75,23 @@ struct Rejection: Error, Sendable, Hashable {
 }
 
 /// Parses the time for which a client schedules an action.
-enum Schedule {
+enum ScheduledTimeParser {
     /// The time must include a time zone and must not be in the past (API-144 to API-146, API-166).
-    static func parse(_ value: JSON, for action: String, now: WallTime) throws(Rejection) -> ScheduledTime {
-        guard let parsed = value.string.flatMap(Self.read) else {
-            throw Rejection(
+    static func parse(_ value: JSON, for action: String, now: WallTime) throws(RequestRejection) -> ScheduledTime {
+        guard let parsed = value.string.flatMap(Self.parseDateTime) else {
+            throw RequestRejection(
                 422, "Unable to parse scheduled timestamp. It should be in an unambiguous format, e.g. ISO 8601")
         }
         guard parsed.hasZone else {
-            throw Rejection(400, "Timezone information is mandatory for the scheduled \(action)")
+            throw RequestRejection(400, "Timezone information is mandatory for the scheduled \(action)")
         }
         let schedule = ScheduledTime(WallTime(parsed.parts), utcOffsetSeconds: parsed.parts.utcOffsetSeconds)
-        if schedule.time < now { throw Rejection(422, "Cannot schedule \(action) in the past") }
+        if schedule.time < now { throw RequestRejection(422, "Cannot schedule \(action) in the past") }
         return schedule
     }
 
     /// Parses a date and time. A trailing time zone abbreviation is ambiguous, so it is treated as no time zone.
-    private static func read(_ text: String) -> ParsedDateTime? {
+    private static func parseDateTime(_ text: String) -> ParsedDateTime? {
         if let found = ParsedDateTime(text) { return found }
         let words = text.split(separator: " ")
         guard let last = words.last, last.allSatisfy(\.isLetter) else { return nil }

@@ -26,26 +26,26 @@ struct SwitchoverRequest: Sendable, Hashable {
     var scheduledAt: ScheduledTime?
 
     /// Validates the body in the same order as Patroni, so that the same error is reported if there are several.
-    init(_ action: Action, body: JSONObject, isPaused: Bool, now: WallTime) throws(Rejection) {
+    init(_ action: Action, body: JSONObject, isPaused: Bool, now: WallTime) throws(RequestRejection) {
         leader = Self.name(body, "leader")
         candidate = Self.name(body, "candidate") ?? Self.name(body, "member")
         if action == .failover, candidate == nil {
-            throw Rejection(400, "Failover could be performed only to a specific candidate")
+            throw RequestRejection(400, "Failover could be performed only to a specific candidate")
         }
         if action == .switchover, leader == nil {
-            throw Rejection(400, "Switchover could be performed only from a specific leader")
+            throw RequestRejection(400, "Switchover could be performed only from a specific leader")
         }
         if let time = body["scheduled_at"], !time.isFalsy {
-            if action == .failover { throw Rejection(400, "Failover can't be scheduled") }
-            if isPaused { throw Rejection(400, "Can't schedule switchover in the paused state") }
-            scheduledAt = try Schedule.parse(time, for: action.rawValue, now: now)
+            if action == .failover { throw RequestRejection(400, "Failover can't be scheduled") }
+            if isPaused { throw RequestRejection(400, "Can't schedule switchover in the paused state") }
+            scheduledAt = try ScheduledTimeParser.parse(time, for: action.rawValue, now: now)
         }
         if isPaused, candidate == nil {
-            throw Rejection(400, "Switchover is possible only to a specific candidate in a paused state")
+            throw RequestRejection(400, "Switchover is possible only to a specific candidate in a paused state")
         }
         // A failover that names the leader is a switchover (API-140).
         self.action = leader == nil ? action : .switchover
-        if leader == candidate { throw Rejection(400, "Switchover target and source are the same") }
+        if leader == candidate { throw RequestRejection(400, "Switchover target and source are the same") }
     }
 
     /// Accepts any JSON value as a member name, because a name can be a number (API-148).
@@ -71,13 +71,13 @@ struct SwitchoverCommand: Sendable {
             candidate=\(Self.logText(body["candidate"] ?? body["member"])) \
             scheduled_at=\(Self.logText(body["scheduled_at"]))
             """)
-        do throws(Rejection) {
+        do throws(RequestRejection) {
             let request = try SwitchoverRequest(
                 action, body: body, isPaused: settings.isPaused, now: time.wallTime)
             if action == .failover, request.action == .switchover {
                 log.warning("received failover request with leader specified - performing switchover instead")
             }
-            if request.scheduledAt == nil { try await check(request) }
+            if request.scheduledAt == nil { try await requireEligibleCandidate(for: request) }
             return await submit(request)
         } catch {
             return error.response
@@ -86,41 +86,41 @@ struct SwitchoverCommand: Sendable {
 
     /// Returns the members that could take over according to the DCS alone. Throws if there is none (API-148 to
     /// API-152).
-    private func candidates(for request: SwitchoverRequest) throws(Rejection) -> [Member] {
+    private func candidates(for request: SwitchoverRequest) throws(RequestRejection) -> [Member] {
         if let leader = request.leader, cluster.leader?.name != leader {
-            throw Rejection(412, "leader name does not match")
+            throw RequestRejection(412, "leader name does not match")
         }
         let needsSyncStandby = settings.isSynchronous && settings.synchronousMode != .quorum
         if let candidate = request.candidate {
             if request.action == .switchover, needsSyncStandby, !cluster.sync.hasStandby(candidate) {
-                throw Rejection(
+                throw RequestRejection(
                     412, "candidate name does not match with sync_standby", candidates: cluster.sync.standbys)
             }
-            guard let member = cluster.member(candidate) else { throw Rejection(412, "candidate does not exists") }
+            guard let member = cluster.member(candidate) else { throw RequestRejection(412, "candidate does not exists") }
             return [member]
         }
         if needsSyncStandby {
             let members = cluster.members.filter { cluster.sync.hasStandby($0.name) }
             if !members.isEmpty { return members }
-            throw Rejection(412, "\(request.action.rawValue) is not possible: can not find sync_standby")
+            throw RequestRejection(412, "\(request.action.rawValue) is not possible: can not find sync_standby")
         }
         let members = cluster.members.filter { $0.name != cluster.leader?.name && $0.apiURL != nil }
         if !members.isEmpty { return members }
-        throw Rejection(
+        throw RequestRejection(
             412, "\(request.action.rawValue) is not possible: cluster does not have members except leader")
     }
 
-    private func check(_ request: SwitchoverRequest) async throws(Rejection) {
+    private func requireEligibleCandidate(for request: SwitchoverRequest) async throws(RequestRejection) {
         let members = try candidates(for: request).filter { member in
-            guard Candidacy(cluster, settings).isOutsideFailsafe(member.name) else { return true }
+            guard PromotionEligibility(cluster, settings).isMissingFromFailsafeKey(member.name) else { return true }
             log.warning("\(member.name) \(PromotionObstacle.notInFailsafeMap)")
             return false
         }
         let peers = await backend.peerStatus(of: members)
         // Evaluate the candidates by their own reported status (API-153).
-        let candidacy = Candidacy(nil, settings)
-        if !peers.contains(where: { candidacy.permanentObstacle(for: $0) == nil }) {
-            throw Rejection(
+        let candidacy = PromotionEligibility(nil, settings)
+        if !peers.contains(where: { candidacy.permanentPromotionObstacle(for: $0) == nil }) {
+            throw RequestRejection(
                 412, "\(request.action.rawValue) is not possible: no good candidates have been found")
         }
     }
@@ -145,14 +145,14 @@ struct SwitchoverCommand: Sendable {
             await time.sleep(until: min(deadline, time.now + .milliseconds(250)))
             guard let cluster = try? await backend.readCluster() else { continue }
             if let winner = cluster.leaderName, winner != self.cluster.leader?.name {
-                return .text(200, Self.result(request, winner: winner))
+                return .text(200, Self.successMessage(request, winner: winner))
             }
             if cluster.failover == nil { return .text(503, "\(request.action.title) failed") }
         }
         return .text(503, "\(request.action.title) status unknown")
     }
 
-    private static func result(_ request: SwitchoverRequest, winner: MemberName) -> String {
+    private static func successMessage(_ request: SwitchoverRequest, winner: MemberName) -> String {
         if let candidate = request.candidate, candidate != winner {
             let word = request.action == .switchover ? "Switched" : "Failed"
             return "\(word) over to \"\(winner)\" instead of \"\(candidate)\""

@@ -12,7 +12,7 @@ import PatroniSupport
 actor Dashboard {
     private let status: StatusHolder
     private let liveStatus: LiveStatusCache
-    private let writes: WriteProbeCache
+    private let writeProbeCache: WriteProbeCache
     private let backend: any APIBackend
     private let time: any TimeSource
 
@@ -21,7 +21,7 @@ actor Dashboard {
     /// The state that was last sent to all viewers.
     private var sentState = JSONObject()
     private var lastSentAt = Moment(nanoseconds: 0)
-    private var samples = SampleRing()
+    private var samples = ChartSampleBuffer()
     private var peers = PeerStatusCache()
     private var absentMembers = AbsentMemberTracker()
     /// The last cluster state read from the DCS, which might currently be unreachable.
@@ -33,11 +33,11 @@ actor Dashboard {
     private var updateTask: Task<Void, Never>?
 
     init(
-        _ status: StatusHolder, _ liveStatus: LiveStatusCache, _ writes: WriteProbeCache, _ backend: any APIBackend,
+        _ status: StatusHolder, _ liveStatus: LiveStatusCache, _ writeProbeCache: WriteProbeCache, _ backend: any APIBackend,
         time: any TimeSource
     ) {
-        (self.status, self.liveStatus, self.writes, self.backend, self.time) = (
-            status, liveStatus, writes, backend, time
+        (self.status, self.liveStatus, self.writeProbeCache, self.backend, self.time) = (
+            status, liveStatus, writeProbeCache, backend, time
         )
         Task { [weak self] in await self?.beginSampling() }
     }
@@ -74,7 +74,7 @@ actor Dashboard {
         var everything = sentState
         everything["at"] = .string(time.wallTime.iso8601())
         everything["samples"] = .array(samples.all)
-        viewer.yield(Self.event(everything))
+        viewer.yield(Self.encodeServerSentEvent(everything))
         if updateTask == nil { updateTask = Task { [weak self] in await self?.sendUpdates() } }
         return stream
     }
@@ -107,13 +107,13 @@ actor Dashboard {
 
     private func broadcast(_ changes: JSONObject) {
         lastSentAt = time.now
-        let event = Self.event(changes)
+        let event = Self.encodeServerSentEvent(changes)
         for viewer in viewers.values {
             if case .dropped = viewer.yield(event) { viewer.finish() }
         }
     }
 
-    private static func event(_ fields: JSONObject) -> [UInt8] {
+    private static func encodeServerSentEvent(_ fields: JSONObject) -> [UInt8] {
         Array("data: \(JSON.object(fields).text())\n\n".utf8)
     }
 
@@ -130,7 +130,7 @@ actor Dashboard {
         }
         pollPeers(snapshot)
         return DashboardView(
-            snapshot: snapshot, cluster: lastCluster, log: log, peers: peers, writes: localWriteReport,
+            snapshot: snapshot, cluster: lastCluster, log: log, peers: peers, writeReport: localWriteReport,
             missingSince: absentMembers.absentSince,
             now: time.now, wallTime: time.wallTime, etcd: etcd
         ).fields
@@ -140,13 +140,13 @@ actor Dashboard {
     private func pollPeers(_ snapshot: StatusSnapshot) {
         guard !isPollingPeers, let cluster = lastCluster, peers.isStale(at: time.now) else { return }
         isPollingPeers = true
-        let withStories = peers.beginHistoryPollIfDue(on: cluster.history?.rows.last?.timeline, at: time.now)
-        let (asking, known) = (DashboardPeers(backend: backend, time: time), peers.responses)
+        let withStories = peers.beginWhyPagePollIfDue(on: cluster.history?.rows.last?.timeline, at: time.now)
+        let (asking, known) = (DashboardPeerPoller(backend: backend, time: time), peers.responses)
         let others = absentMembers.allMembers.filter { $0.name != snapshot.name }
         let leader = cluster.leaderName
         Task {
             if leader == snapshot.name {
-                localWriteReport = await writes.recentReport()
+                localWriteReport = await writeProbeCache.recentReport()
             } else {
                 localWriteReport = nil
             }
@@ -163,7 +163,7 @@ actor Dashboard {
         samplingTask = Task { [weak self, time] in
             while !Task.isCancelled {
                 await self?.takeSample()
-                await time.sleep(until: time.now + SampleRing.interval)
+                await time.sleep(until: time.now + ChartSampleBuffer.interval)
             }
         }
     }
@@ -175,7 +175,7 @@ actor Dashboard {
 }
 
 extension ServerResponse {
-    static func events(_ stream: AsyncStream<[UInt8]>) -> Self {
+    static func eventStream(_ stream: AsyncStream<[UInt8]>) -> Self {
         var response = Self(
             status: 200, contentType: "text/event-stream", headers: [("Cache-Control", "no-store")])
         response.stream = stream

@@ -6,7 +6,7 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-struct DashboardPeers {
+struct DashboardPeerPoller {
     let backend: any APIBackend
     let time: any TimeSource
 
@@ -22,7 +22,7 @@ struct DashboardPeers {
             var response = MemberResponse(status: .unreachable("does not answer"))
             if let page = await page, page.object != nil { response.status = .reachable(page) }
             if member.name == leader || response.acceptsWrites {
-                response.writes = WriteReport(json: await backend.fetchJSON("writes", from: member))
+                response.writeReport = WriteReport(json: await backend.fetchJSON("writes", from: member))
             }
             let story = await why
             response.whyResponse = story?["recent"] == nil ? old?.whyResponse : story

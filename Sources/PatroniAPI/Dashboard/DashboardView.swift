@@ -12,7 +12,7 @@ struct DashboardView {
     let cluster: Cluster?
     let log: FlightLog
     let peers: PeerStatusCache
-    let writes: WriteReport?
+    let writeReport: WriteReport?
     let missingSince: [MemberName: WallTime]
     let now: Moment
     let wallTime: WallTime
@@ -22,7 +22,7 @@ struct DashboardView {
         var why = WhyPage(snapshot: snapshot, log: log, now: wallTime, etcd: etcd).json
         let status = JSON.object(StatusPage.json(snapshot, now: now))
         var responses = peers.responses
-        responses[snapshot.name] = MemberResponse(status: .reachable(status), whyResponse: .object(why), writes: writes)
+        responses[snapshot.name] = MemberResponse(status: .reachable(status), whyResponse: .object(why), writeReport: writeReport)
         let cluster = snapshot.cluster == nil ? cluster?.updated(with: responses) : cluster
         let assessment = assessment(cluster, responses)
         // Omit the response's timestamp, which would make every event differ from the previous one.
@@ -30,15 +30,15 @@ struct DashboardView {
         why["remembered"] = nil
         why["etcd"] = nil
         var out: JSONObject = [
-            "member": .string(snapshot.name.text), "why": .object(why), "changes": .array(changes), "lease": lease,
-            "patroni": status, "settings": .array(settings),
+            "member": .string(snapshot.name.text), "why": .object(why), "changes": .array(leaderChanges), "lease": leaderLockExpiry,
+            "patroni": status, "settings": .array(settingRows),
             "headline": .object(assessment.headline.json),
             "judged": .object(JSONObject(assessment.members.map { ($0.name.text, .object($0.json)) })),
             "history": cluster?.history?.json ?? [],
         ]
         if let cluster {
             let page = ClusterOverview(cluster: cluster, settings: snapshot.settings)
-            out["cluster"] = .object(page.json(scope: snapshot.scope, withGuards: true))
+            out["cluster"] = .object(page.json(scope: snapshot.scope, includingFencingMechanisms: true))
         } else {
             out["cluster"] = ["members": [], "scope": .string(snapshot.scope)]
         }
@@ -49,25 +49,25 @@ struct DashboardView {
     private func assessment(_ cluster: Cluster?, _ responses: [MemberName: MemberResponse]) -> Assessment {
         Assessment(
             ClusterFacts(
-                scope: snapshot.scope, cluster: cluster ?? Cluster(), settings: snapshot.settings, at: wallTime,
+                scope: snapshot.scope, cluster: cluster ?? Cluster(), settings: snapshot.settings, observedAt: wallTime,
                 dcsError: snapshot.cluster == nil ? "\(snapshot.name) gets no answer from it" : nil,
                 responses: responses, absentSince: missingSince))
     }
 
     /// The leader changes from this member's flight record and from those of the other members.
-    private var changes: [JSON] {
+    private var leaderChanges: [JSON] {
         let stories = log.transitions.filter(\.isLeaderChange).map(\.json) + peers.leaderChanges
         return stories.sorted { ($0["began"]?.string ?? "") < ($1["began"]?.string ?? "") }.map(JSON.object)
     }
 
     /// The expiry time of the leader lock, or null if it is unknown. The time is exact if this member is the leader.
     /// Otherwise it is estimated as `ttl` after the leader's last contact with the DCS.
-    private var lease: JSON {
-        guard let cluster, !cluster.isUnlocked, let leader = cluster.leader else { return .null }
+    private var leaderLockExpiry: JSON {
+        guard let cluster, !cluster.isLeaderLockFree, let leader = cluster.leader else { return .null }
         let ttl = snapshot.settings.ttl
         let end: WallTime? =
             leader.name == snapshot.name
-            ? snapshot.leaderUntil.map { wallTime + ($0 - now) }
+            ? snapshot.leadershipExpiresAt.map { wallTime + ($0 - now) }
             : peers.lastDCSContact[leader.name].map { $0 + ttl }
         guard let end else { return .null }
         // Round to whole seconds, because otherwise every event would differ.
@@ -75,7 +75,7 @@ struct DashboardView {
         return ["until": .string(until.iso8601()), "ttl": .int(ttl.wholeSeconds)]
     }
 
-    private var settings: [JSON] {
+    private var settingRows: [JSON] {
         let own = cluster?.configuration?.values ?? JSONObject()
         let defaults: [(String, JSON)] = [
             ("ttl", .int(snapshot.settings.ttl.wholeSeconds)),
@@ -83,11 +83,11 @@ struct DashboardView {
             ("retry_timeout", .int(snapshot.settings.retryTimeout.wholeSeconds)),
             ("synchronous_mode", "off"), ("failsafe_mode", false),
         ]
-        let missing = defaults.filter { own[$0.0] == nil }.map { Self.row($0.0, $0.1, from: "default") }
-        return own.leaves.map { Self.row($0.path, $0.value, from: "cluster") } + missing
+        let missing = defaults.filter { own[$0.0] == nil }.map { Self.settingRow($0.0, $0.1, from: "default") }
+        return own.leaves.map { Self.settingRow($0.path, $0.value, from: "cluster") } + missing
     }
 
-    private static func row(_ name: String, _ value: JSON, from origin: String) -> JSON {
+    private static func settingRow(_ name: String, _ value: JSON, from origin: String) -> JSON {
         ["name": .string(name), "value": value, "from": .string(origin)]
     }
 }
@@ -96,10 +96,10 @@ extension Assessment.Member {
     /// The fields that the dashboard adds to the member's row of `GET /cluster`.
     fileprivate var json: JSONObject {
         var out: JSONObject = [
-            "leads": .bool(isLeader), "silent": .bool(isUnreachable), "candidate": .bool(isCandidate),
+            "leads": .bool(isLeader), "silent": .bool(isUnreachable), "candidate": .bool(isFailoverCandidate),
         ]
-        if level != .good { out["level"] = level == .bad ? "bad" : "warn" }
-        out["trouble"] = problem.map { .string($0.brief) }
+        if severity != .good { out["level"] = severity == .bad ? "bad" : "warn" }
+        out["trouble"] = problem.map { .string($0.shortLabel) }
         out["lag"] = lag.map { .int($0.bytes) }
         return out
     }

@@ -11,16 +11,16 @@ struct PeerStatusCache {
     /// poll.
     private(set) var lastDCSContact: [MemberName: WallTime] = [:]
     private var polledAt: Moment?
-    private var historyPolledAt: Moment?
-    private var timeline: Timeline?
+    private var whyPagesPolledAt: Moment?
+    private var timelineAtLastWhyPoll: Timeline?
 
     func isStale(at now: Moment) -> Bool { polledAt.map { now - $0 > .seconds(2) } ?? true }
 
     /// Returns true if it is time to fetch the members' `/why` pages, and records the fetch. The pages are large, so
     /// they are fetched only every six seconds or after a timeline change.
-    mutating func beginHistoryPollIfDue(on timeline: Timeline?, at now: Moment) -> Bool {
-        if let historyPolledAt, now - historyPolledAt < .seconds(6), timeline == self.timeline { return false }
-        (historyPolledAt, self.timeline) = (now, timeline)
+    mutating func beginWhyPagePollIfDue(on timeline: Timeline?, at now: Moment) -> Bool {
+        if let whyPagesPolledAt, now - whyPagesPolledAt < .seconds(6), timeline == self.timelineAtLastWhyPoll { return false }
+        (whyPagesPolledAt, self.timelineAtLastWhyPoll) = (now, timeline)
         return true
     }
 

@@ -4,7 +4,7 @@ import PatroniClusterModel
 import PatroniPorts
 import PatroniSupport
 
-struct SampleRing {
+struct ChartSampleBuffer {
     static let interval: Duration = .seconds(10)
     private static let capacity = 360
 
@@ -15,9 +15,9 @@ struct SampleRing {
         var sample: JSONObject = ["t": .int(now.secondsSince1970), "leader": .null, "wal": .null]
         if let cluster = snapshot.cluster {
             sample["leader"] = JSON(cluster.leaderName?.text)
-            sample["wal"] = cluster.status.position.map { .int(Int64(clamping: $0.rawValue)) } ?? .null
+            sample["wal"] = cluster.status.leaderLSN.map { .int(Int64(clamping: $0.rawValue)) } ?? .null
             let lags = ClusterOverview(cluster: cluster, settings: snapshot.settings).rows.compactMap { row in
-                if case .known(_, let lag)? = row.progress?.current {
+                if case .known(_, let lag)? = row.progress?.furthest {
                     (row.name.text, JSON.int(lag.bytes))
                 } else {
                     nil

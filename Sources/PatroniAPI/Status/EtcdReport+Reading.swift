@@ -13,7 +13,7 @@ extension EtcdReport {
             guard let bytes = try? FileReading.bytes(FilePath(path(scope: scope))) else { return .none }
             return try? JSON.parse(bytes)
         }
-        return EtcdReport(json)?.published(by: member, at: time.wallTime)
+        return EtcdReport(json)?.replacedByWarningIfStale(from: member, at: time.wallTime)
     }
 
     /// The maintenance service's metrics; empty on a node that `patroni init` or `join` has not set up.

@@ -39,11 +39,11 @@ struct HealthCheck: Sendable {
         if path.containsBytes("master") || path.containsBytes("primary") || path.containsBytes("read-write") {
             return leader.isPrimary
         }
-        return passesOther(path, query, leader) && hasTags(query)
+        return passesNonLeaderCheck(path, query, leader) && matchesTagParameters(query)
     }
 
-    private func passesOther(_ path: String, _ query: Query, _ leader: LeaderChecks) -> Bool {
-        let replica = { isReplica(query, leader) }
+    private func passesNonLeaderCheck(_ path: String, _ query: Query, _ leader: LeaderChecks) -> Bool {
+        let replica = { passesReplicaCheck(query, leader) }
         let leads = leader.isPrimary || leader.isStandbyLeader
         if path.containsBytes("replica") { return replica() }
         if path.containsBytes("read-only"), !path.containsBytes("sync"), !path.containsBytes("quorum") {
@@ -70,7 +70,7 @@ struct HealthCheck: Sendable {
         var isStandbyLeader = false
         /// Whether the replica checks must fail. It is set for the leader of a standby cluster, which is in recovery
         /// but does not count as a replica (API-050).
-        var forbidsReplica = false
+        var failsReplicaChecks = false
     }
 
     private var leaderChecks: LeaderChecks {
@@ -85,28 +85,28 @@ struct HealthCheck: Sendable {
         guard snapshot.settings.isStandbyCluster else {
             // Do not report the leader as primary while it is still replaying its local WAL. A restarted replica can
             // win the leader lock long before it has replayed the acknowledged commits in its `pg_wal`.
-            return LeaderChecks(isLeader: true, isPrimary: server.standby?.endOfLocalWAL == nil)
+            return LeaderChecks(isLeader: true, isPrimary: server.standbyProgress?.endOfLocalWAL == nil)
         }
         return LeaderChecks(
             isLeader: true, isStandbyLeader: server.role == .replica || server.role == .standbyLeader,
-            forbidsReplica: true)
+            failsReplicaChecks: true)
     }
 
     // MARK: Replica checks
 
     /// Returns whether this is a running replica that accepts load-balanced traffic and is within the lag limit
     /// (API-047 to API-050).
-    private func isReplica(_ query: Query, _ leader: LeaderChecks) -> Bool {
-        guard !leader.forbidsReplica, server.role == .replica, server.isRunning,
+    private func passesReplicaCheck(_ query: Query, _ leader: LeaderChecks) -> Bool {
+        guard !leader.failsReplicaChecks, server.role == .replica, server.isRunning,
             !snapshot.tags.excludesLoadBalancing
         else { return false }
-        if let desired = Self.value("replication_state", query), desired != server.standby?.replicationState {
+        if let desired = Self.value("replication_state", query), desired != server.standbyProgress?.replicationState {
             return false
         }
-        guard let limit = Self.value("lag", query).flatMap({ SettingNumber.integer($0, unit: "B") }) else {
+        guard let limit = Self.value("lag", query).flatMap({ SettingNumberParser.integer($0, unit: "B") }) else {
             return true
         }
-        return !isLagging(from: server.replayed, limit: limit)
+        return !isLagging(from: server.replayedLSN, limit: limit)
     }
 
     private func isLagging(from position: LSN, limit: Int64) -> Bool {
@@ -117,7 +117,7 @@ struct HealthCheck: Sendable {
     }
 
     /// Returns whether every `tag_<name>=<value>` parameter matches (API-053).
-    private func hasTags(_ query: Query) -> Bool {
+    private func matchesTagParameters(_ query: Query) -> Bool {
         var seen: Set<String> = []
         for (name, value) in query where name.hasPrefix("tag_") && seen.insert(name).inserted {
             guard let tag = snapshot.tags.values[String(name.dropFirst(4))], !tag.isNull else { return false }
@@ -129,7 +129,7 @@ struct HealthCheck: Sendable {
     private static func text(ofTag tag: JSON) -> String {
         switch tag {
         case .string(let text): text
-        default: tag.text(.spaced).lowercased()
+        default: tag.text(.spaceAfterSeparators).lowercased()
         }
     }
 
@@ -150,16 +150,16 @@ struct HealthCheck: Sendable {
     func notReadyReason(_ query: Query = []) -> String? {
         if leaderChecks.isLeader { return server.isRunning ? nil : "PostgreSQL of the leader is \(server.stateText)" }
         if snapshot.state != .running { return "PostgreSQL is not running" }
-        guard server.standby?.isStreaming == true else {
+        guard server.standbyProgress?.isStreaming == true else {
             return "PostgreSQL replication state is not streaming"
         }
-        if snapshot.cluster == nil, server.standby?.latestUpstreamEnd == nil {
+        if snapshot.cluster == nil, server.standbyProgress?.latestUpstreamLSN == nil {
             return snapshot.isFailsafeActive(at: now) ? nil : "DCS is not accessible"
         }
         let mode = Self.value("mode", query) == "write" ? "write" : "apply"
-        let position = mode == "write" ? server.received ?? .zero : server.replayed
+        let position = mode == "write" ? server.receivedLSN ?? .zero : server.replayedLSN
         let limit =
-            Self.value("lag", query).flatMap { SettingNumber.integer($0, unit: "B") }
+            Self.value("lag", query).flatMap { SettingNumberParser.integer($0, unit: "B") }
             ?? snapshot.settings.maximumLagOnFailover.bytes
         let lag = snapshot.leaderPosition(server).number - position.number
         return lag > limit ? "Replication \(mode) lag \(lag) exceeds maximum allowable \(limit)" : nil

@@ -15,21 +15,21 @@ final class LiveStatusCache: Sendable {
     static let lifetime: Duration = .milliseconds(100)
 
     private struct State {
-        var reading: ServerReading?
+        var lastServerReading: ServerStatusQueryResult?
         /// Completes when the running PostgreSQL query returns.
         var pendingQuery: PendingValue<Void>?
         var rendered: RenderedStatus?
         /// The sequence number of the published status from which `rendered` was built.
-        var statusNumber = 0
+        var renderedStatusGeneration = 0
     }
 
-    private let published: StatusHolder
+    private let publishedStatus: StatusHolder
     private let backend: any APIBackend
     private let time: any TimeSource
     private let state = Mutex(State())
 
-    init(_ published: StatusHolder, _ backend: any APIBackend, time: any TimeSource) {
-        self.published = published
+    init(_ publishedStatus: StatusHolder, _ backend: any APIBackend, time: any TimeSource) {
+        self.publishedStatus = publishedStatus
         self.backend = backend
         self.time = time
     }
@@ -50,22 +50,22 @@ final class LiveStatusCache: Sendable {
         }
         // A result older than three seconds is too stale to report.
         if let rendered = cachedStatus(since: time.now - .seconds(3)) { return rendered }
-        let unresponsive = ServerReading(status: .unresponsive("PostgreSQL gives no answer"), requestedAt: time.now)
-        return RenderedStatus(published.current.with(unresponsive))
+        let unresponsive = ServerStatusQueryResult(status: .unresponsive("PostgreSQL gives no answer"), requestedAt: time.now)
+        return RenderedStatus(publishedStatus.current.updated(with: unresponsive))
     }
 
     private func cachedStatus(since: Moment) -> RenderedStatus? {
-        let number = published.generation
+        let number = publishedStatus.generation
         return state.withLock { state in
-            let isFresh = state.reading.map { $0.requestedAt >= since } ?? false
-            if let rendered = state.rendered, state.statusNumber == number {
+            let isFresh = state.lastServerReading.map { $0.requestedAt >= since } ?? false
+            if let rendered = state.rendered, state.renderedStatusGeneration == number {
                 return isFresh || !rendered.snapshot.shouldQueryServer ? rendered : nil
             }
-            let snapshot = published.current
+            let snapshot = publishedStatus.current
             guard isFresh || !snapshot.shouldQueryServer else { return nil }
-            let rendered = RenderedStatus(state.reading.map(snapshot.with) ?? snapshot)
+            let rendered = RenderedStatus(state.lastServerReading.map(snapshot.updated) ?? snapshot)
             state.rendered = rendered
-            state.statusNumber = number
+            state.renderedStatusGeneration = number
             return rendered
         }
     }
@@ -75,16 +75,16 @@ final class LiveStatusCache: Sendable {
     private func joinOrStartQuery(since: Moment) -> PendingValue<Void>? {
         let (query, isNew): (PendingValue<Void>?, Bool) = state.withLock { state in
             if let query = state.pendingQuery { return (query, false) }
-            if let reading = state.reading, reading.requestedAt >= since { return (nil, false) }
+            if let reading = state.lastServerReading, reading.requestedAt >= since { return (nil, false) }
             let query = PendingValue<Void>()
             state.pendingQuery = query
             return (query, true)
         }
         if isNew, let query {
             Task {
-                let reading = await backend.readServer()
+                let reading = await backend.readPostgresStatus()
                 state.withLock { state in
-                    state.reading = reading
+                    state.lastServerReading = reading
                     state.pendingQuery = nil
                     state.rendered = nil
                 }
@@ -116,7 +116,7 @@ final class RenderedStatus: Sendable {
             if let made = pages[page], now - made.at < LiveStatusCache.lifetime { return made.body }
             let text =
                 switch page {
-                case .status: JSON.object(StatusPage.json(snapshot, now: now)).text(.spaced)
+                case .status: JSON.object(StatusPage.json(snapshot, now: now)).text(.spaceAfterSeparators)
                 case .metrics: Metrics.text(snapshot, now: now, writes: writes)
                 }
             let made = CachedPage(body: Array(text.utf8), at: now)

@@ -11,12 +11,12 @@ enum Metrics {
     static func text(_ snapshot: StatusSnapshot, now: Moment, writes: WriteReport? = nil) -> String {
         let server = ServerSummary(snapshot, now: now)
         var page = Page(labels: "{scope=\"\(escaped(snapshot.scope))\",name=\"\(escaped(snapshot.name.text))\"}")
-        addServer(snapshot, server, to: &page)
-        addPositions(server, to: &page)
-        addCluster(snapshot, server, now, to: &page)
-        addState(server, to: &page)
-        addSealing(snapshot, to: &page)
-        if let loss = snapshot.lastDivergedWAL?.loss {
+        addServerMetrics(snapshot, server, to: &page)
+        addReplicationMetrics(server, to: &page)
+        addClusterMetrics(snapshot, server, now, to: &page)
+        addPostgresStateMetric(server, to: &page)
+        addSealedFailoverMetrics(snapshot, to: &page)
+        if let loss = snapshot.lastDivergedWAL?.lossSummary {
             page.gauge(
                 "patroni_lost_transactions",
                 "How many transactions of this member were lost when it last came back to the cluster.",
@@ -47,13 +47,13 @@ enum Metrics {
         mutating func gauge(_ name: String, _ help: String, _ value: Int64) { add(name, "gauge", help, String(value)) }
     }
 
-    private static func addServer(_ snapshot: StatusSnapshot, _ server: ServerSummary, to page: inout Page) {
+    private static func addServerMetrics(_ snapshot: StatusSnapshot, _ server: ServerSummary, to page: inout Page) {
         page.add(
             "patroni_version", "gauge", "Patroni semver without periods.", paddedVersion(snapshot.patroniVersion))
         page.gauge("patroni_postgres_running", "Value is 1 if Postgres is running, 0 otherwise.", server.isRunning)
         page.add(
             "patroni_postmaster_start_time", "gauge", "Epoch seconds since Postgres started.",
-            epoch(server.queryResult?.postmasterStart))
+            epochSecondsText(server.queryResult?.postmasterStartTime))
         page.gauge("patroni_primary", "Value is 1 if this node is the leader, 0 otherwise.", server.role == .primary)
         var written = LSN.zero
         if case .primary(let position)? = server.queryResult?.recovery { written = position }
@@ -72,42 +72,42 @@ enum Metrics {
             server.isQuorumStandby)
     }
 
-    private static func addPositions(_ server: ServerSummary, to page: inout Page) {
+    private static func addReplicationMetrics(_ server: ServerSummary, to page: inout Page) {
         page.add(
             "patroni_xlog_received_location", "counter",
             "Current location of the received Postgres transaction log, 0 if this node is not a replica.",
-            String((server.received ?? .zero).number))
+            String((server.receivedLSN ?? .zero).number))
         page.add(
             "patroni_xlog_replayed_location", "counter",
             "Current location of the replayed Postgres transaction log, 0 if this node is not a replica.",
-            String(server.replayed.number))
+            String(server.replayedLSN.number))
         page.add(
             "patroni_xlog_replayed_timestamp", "gauge",
             "Current timestamp of the replayed Postgres transaction log, 0 if null.",
-            epoch(server.standby?.replayedTimestamp))
+            epochSecondsText(server.standbyProgress?.replayedTimestamp))
         page.gauge(
             "patroni_xlog_paused", "Value is 1 if the Postgres xlog is paused, 0 otherwise.",
-            server.standby?.isReplayPaused ?? false)
+            server.standbyProgress?.isReplayPaused ?? false)
         if server.queryResult != nil {
             page.gauge(
                 "patroni_postgres_streaming", "Value is 1 if Postgres is streaming, 0 otherwise.",
-                server.standby?.isStreaming == true)
+                server.standbyProgress?.isStreaming == true)
             page.gauge(
                 "patroni_postgres_in_archive_recovery",
                 "Value is 1 if Postgres is replicating from archive, 0 otherwise.",
-                server.standby?.replicationState == "in archive recovery")
+                server.standbyProgress?.replicationState == "in archive recovery")
         }
         page.gauge(
             "patroni_postgres_server_version", "Version of Postgres (if running), 0 otherwise.",
             Int64(server.queryResult?.version ?? 0))
     }
 
-    private static func addCluster(
+    private static func addClusterMetrics(
         _ snapshot: StatusSnapshot, _ server: ServerSummary, _ now: Moment, to page: inout Page
     ) {
         page.gauge(
             "patroni_cluster_unlocked", "Value is 1 if the cluster is unlocked, 0 if locked.",
-            snapshot.cluster?.isUnlocked ?? true)
+            snapshot.cluster?.isLeaderLockFree ?? true)
         page.gauge(
             "patroni_failsafe_mode_is_active", "Value is 1 if failsafe mode is active, 0 if inactive.",
             snapshot.isFailsafeActive(at: now))
@@ -127,9 +127,9 @@ enum Metrics {
     /// Adds the sealed failover metrics. They are omitted unless the settings allow for sealed failover, so that the
     /// page otherwise matches Patroni's. Alert rules identify a synchronous cluster by the presence of
     /// `patroni_sealed_failover_possible`, so an asynchronous cluster reports `patroni_successors` instead.
-    private static func addSealing(_ snapshot: StatusSnapshot, to page: inout Page) {
+    private static func addSealedFailoverMetrics(_ snapshot: StatusSnapshot, to page: inout Page) {
         guard snapshot.settings.isSynchronous || snapshot.settings.allowsAsyncSealedFailover else { return }
-        let isPossible = snapshot.cluster.map { $0.reportedSealingObstacle(snapshot.settings) == nil } ?? false
+        let isPossible = snapshot.cluster.map { $0.sealedFailoverObstacleForReports(snapshot.settings) == nil } ?? false
         if snapshot.settings.isSynchronous {
             page.gauge(
                 "patroni_sealed_failover_possible",
@@ -152,7 +152,7 @@ enum Metrics {
     }
 
     /// Adds the `patroni_postgres_state` metric. Its value is the position of the state in `MemberState` (API-126).
-    private static func addState(_ server: ServerSummary, to page: inout Page) {
+    private static func addPostgresStateMetric(_ server: ServerSummary, to page: inout Page) {
         let names = MemberState.allCases.map(metricName)
         let values = names.enumerated().map { "\($0.offset)=\($0.element)" }.joined(separator: ", ")
         let number = server.state.flatMap { MemberState.allCases.firstIndex(of: $0) } ?? -1
@@ -189,7 +189,7 @@ enum Metrics {
     }
 
     /// Formats a time as fractional seconds since 1970, or `0` if it is nil.
-    private static func epoch(_ time: WallTime?) -> String {
+    private static func epochSecondsText(_ time: WallTime?) -> String {
         time.map { String(Double($0.microseconds) / 1_000_000) } ?? "0"
     }
 

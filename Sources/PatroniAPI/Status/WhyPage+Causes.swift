@@ -11,9 +11,9 @@ extension WhyPage {
     /// The state of the decision rules at the start of the last recorded HA cycle.
     private var ruleState: RuleState? { log.entries.last { $0.cycle != nil }?.cycle?.ruleState }
 
-    func addCauses(to page: inout JSONObject) {
+    func addPersistentProblems(to page: inout JSONObject) {
         page["full_volume"] = snapshot.conditions.directoryOnFullVolume.map(JSON.string)
-        page["apply_delay"] = snapshot.conditions.applyDelay.map(JSON.string)
+        page["apply_delay"] = snapshot.conditions.recoveryMinApplyDelay.map(JSON.string)
         // Report a clone failure only while the member has no usable data. If a reinitialization was refused, the
         // existing data is still in place.
         if snapshot.state == .creatingReplica || snapshot.role == .uninitialized {
@@ -23,14 +23,14 @@ extension WhyPage {
 
     /// Why this member cannot rejoin the cluster after its timeline has diverged. This reason is reported in preference
     /// to the failed PostgreSQL starts that it causes.
-    var rewindProblem: ReportedTrouble? {
+    var rewindProblem: ReportedMemberProblem? {
         guard snapshot.state != .creatingReplica,
             snapshot.server.running.map({ $0.isStreaming || $0.isPrimary }) != true
         else { return nil }
         switch ruleState?.divergence {
-        case .rewindFailed(let why)?: return ReportedTrouble(.needsReinit(why), of: snapshot.name)
+        case .rewindFailed(let why)?: return ReportedMemberProblem(.needsReinit(why), of: snapshot.name)
         case .diverged?:
-            return snapshot.conditions.rewindObstacle.map { ReportedTrouble("could not run pg_rewind: \($0)") }
+            return snapshot.conditions.rewindObstacle.map { ReportedMemberProblem("could not run pg_rewind: \($0)") }
         default: return nil
         }
     }

@@ -14,7 +14,7 @@ struct WhyPage: Sendable {
     var etcd: EtcdReport?
 
     /// The number of individual changes that are listed in addition to the summaries.
-    static let recentLimit = 20
+    static let recentChangeLimit = 20
 
     var json: JSONObject {
         let stories = log.transitions
@@ -25,18 +25,18 @@ struct WhyPage: Sendable {
         out["leader"] = JSON(snapshot.cluster?.leaderName?.text)
         out["nobody_leads"] = log.currentElection.map { .object($0.json) } ?? .null
         currentProblem?.add(to: &out)
-        addCauses(to: &out)
+        addPersistentProblems(to: &out)
         if let sealedFailoverStatus { out["sealed_failover"] = .object(sealedFailoverStatus) }
         out["last_change"] = stories.last.map { .object($0.json) } ?? .null
         out["last_leader_change"] = stories.last(where: \.isLeaderChange).map { .object($0.json) } ?? .null
-        out["last_failure"] = lastFailure.map { .object($0) } ?? .null
+        out["last_failure"] = lastFailedJob.map { .object($0) } ?? .null
         if let lost = snapshot.lastDivergedWAL {
             // Table names are omitted, because this endpoint requires no authentication.
             out["lost"] = [
                 "at": .string(lost.discardedAt.iso8601()), "timeline": .int(Int64(lost.commonTimeline.rawValue)),
                 "fork": .string("\(lost.forkLSN)"),
-                "transactions": lost.loss.map { .int(Int64($0.transactionCount)) } ?? .null,
-                "rows": lost.loss.map { .int(Int64($0.rowCount)) } ?? .null, "text": .string(lost.summary),
+                "transactions": lost.lossSummary.map { .int(Int64($0.transactionCount)) } ?? .null,
+                "rows": lost.lossSummary.map { .int(Int64($0.rowCount)) } ?? .null, "text": .string(lost.summary),
             ]
         }
         out["recent"] = .array(recentLines.map { .object($0.json) })
@@ -63,15 +63,15 @@ struct WhyPage: Sendable {
         else {
             return nil
         }
-        let obstacle = cluster.reportedSealingObstacle(snapshot.settings)
+        let obstacle = cluster.sealedFailoverObstacleForReports(snapshot.settings)
         return ["possible": .bool(obstacle == nil), "obstacle": obstacle.map { .string("\($0)") } ?? .null]
     }
 
     /// The agent's most recent failed background job, such as a reinitialization. It lets the client that requested the
     /// job detect the failure.
-    private var lastFailure: JSONObject? {
+    private var lastFailedJob: JSONObject? {
         for entry in log.entries.reversed() {
-            guard case .ended(let job, .failed(let why), _) = entry.event else { continue }
+            guard case .jobEnded(let job, .failed(let why), _) = entry.event else { continue }
             return [
                 "at": .string(entry.at.iso8601()), "task": .string(job.name), "why": .string(why),
                 "kind": .string(FailedJobKind(job).rawValue),
@@ -80,18 +80,18 @@ struct WhyPage: Sendable {
         return nil
     }
 
-    private var currentProblem: ReportedTrouble? {
-        rewindProblem ?? lastCycleTrouble ?? snapshot.duplicateWarning.map { ReportedTrouble($0) }
+    private var currentProblem: ReportedMemberProblem? {
+        rewindProblem ?? lastCycleProblem ?? snapshot.duplicateMemberNameWarning.map { ReportedMemberProblem($0) }
     }
 
     /// The problem that the last HA cycle reported, or nil if that cycle gave no warning. Cycles that only waited for a
     /// timeline comparison or a PostgreSQL start are skipped, so that the warning that caused them stays visible.
-    private var lastCycleTrouble: ReportedTrouble? {
+    private var lastCycleProblem: ReportedMemberProblem? {
         for case let cycle? in log.entries.reversed().map(\.cycle) {
             guard let reason = cycle.steps.last?.verdict.decision.reason else { return nil }
             switch reason {
             case .jobInProgress(.checkDivergence), .jobInProgress(.start): continue
-            default: return reason.isWarning ? ReportedTrouble(reason, of: snapshot.name) : nil
+            default: return reason.isWarning ? ReportedMemberProblem(reason, of: snapshot.name) : nil
             }
         }
         return nil
@@ -99,7 +99,7 @@ struct WhyPage: Sendable {
 
     /// One line with the outcome of each recent change.
     private var recentLines: [TransitionReport.Line] {
-        log.entries.suffix(Self.recentLimit).compactMap { $0.lines(after: $0.cycle).last }
+        log.entries.suffix(Self.recentChangeLimit).compactMap { $0.reportLines(after: $0.cycle).last }
     }
 
     func text(zone: (WallTime) -> Int) -> String {

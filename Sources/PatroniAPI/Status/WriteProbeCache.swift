@@ -16,7 +16,7 @@ actor WriteProbeCache {
 
     private let backend: any APIBackend
     private let time: any TimeSource
-    private var last: [WriteProbeKind: (at: Moment, report: WriteReport?)] = [:]
+    private var lastReports: [WriteProbeKind: (at: Moment, report: WriteReport?)] = [:]
     private var runningProbes: [WriteProbeKind: Task<WriteReport?, Never>] = [:]
 
     init(_ backend: any APIBackend, time: any TimeSource) {
@@ -26,12 +26,12 @@ actor WriteProbeCache {
 
     /// Returns a recent report, or nil if this member is not a primary.
     func recentReport(_ kind: WriteProbeKind = .commit) async -> WriteReport? {
-        if let last = last[kind], time.now - last.at < Self.lifetime { return last.report }
+        if let last = lastReports[kind], time.now - last.at < Self.lifetime { return last.report }
         if let probe = runningProbes[kind] { return await probe.value }
         let task = Task { [backend] in await backend.probeWrite(kind) }
         runningProbes[kind] = task
         let report = await task.value
-        last[kind] = (time.now, report)
+        lastReports[kind] = (time.now, report)
         runningProbes[kind] = nil
         return report
     }

@@ -12,7 +12,7 @@ struct ConfigurationDraft {
 
     var tree: JSONObject
     /// Further steps for the administrator, each written as a comment.
-    var notes: [String] = []
+    var administratorNotes: [String] = []
 
     /// Creates a draft for a new cluster on this host. `address` is the address at which other hosts reach it. If it is
     /// nil, the draft uses the host name and listens on all addresses. `version` is the major version of PostgreSQL, or
@@ -21,10 +21,10 @@ struct ConfigurationDraft {
         let (own, listen) = (address ?? host, address ?? "0.0.0.0")
         let version = version ?? .max
         let method = version < 10 ? "md5" : "scram-sha-256"
-        var users: JSONObject = ["superuser": Self.user("postgres"), "replication": Self.user("replicator")]
-        if version >= 11 { users["rewind"] = Self.user("rewinder") }
+        var users: JSONObject = ["superuser": Self.placeholderCredentials(for: "postgres"), "replication": Self.placeholderCredentials(for: "replicator")]
+        if version >= 11 { users["rewind"] = Self.placeholderCredentials(for: "rewinder") }
         var parameters = JSONObject(
-            ControlledParameter.all.compactMap { parameter in parameter.defaultValue.map { (parameter.name, $0) } })
+            AgentControlledParameter.all.compactMap { parameter in parameter.defaultValue.map { (parameter.name, $0) } })
         parameters["wal_level"] = "replica"
         // Set the value 64 only before PostgreSQL 19 or if the version is unknown. From PostgreSQL 19 on, the default
         // is 128 because locks are counted differently.
@@ -54,10 +54,10 @@ struct ConfigurationDraft {
         ]
     }
 
-    private static func user(_ name: String) -> JSON { ["username": .string(name), "password": .string(placeholder)] }
+    private static func placeholderCredentials(for name: String) -> JSON { ["username": .string(name), "password": .string(placeholder)] }
 
     /// `PATRONI_*` variables override guessed values.
-    mutating func apply(_ environment: JSONObject) {
+    mutating func applyEnvironmentSettings(_ environment: JSONObject) {
         tree.apply(patch: environment)
         let stores = ["consul", "embedded", "etcd", "etcd3", "exhibitor", "kubernetes", "zookeeper"]
         if !stores.contains(where: { tree[$0] != nil }) { tree["etcd3"] = ["host": .string(Self.placeholder)] }
@@ -71,11 +71,11 @@ struct ConfigurationDraft {
         let sections = (order + others + last).compactMap { key in
             tree[key].map { YAML.text(.object([key: $0])) }
         }
-        let reference = FileReading.exists(EditorSchema.installedPath) ? EditorSchema.reference + "\n" : ""
+        let reference = FileReading.exists(EditorJSONSchema.installedPath) ? EditorJSONSchema.yamlLanguageServerComment + "\n" : ""
         return """
             \(reference)# Replace every \(Self.placeholder), then see what `patroni --validate-config` and `patroni preflight` say of this file.
             # `bootstrap` counts once, when the cluster is created. Later `patronictl edit-config` changes `bootstrap.dcs`.
-            \(notes.map { "# \($0)\n" }.joined())\(sections.joined(separator: "\n"))
+            \(administratorNotes.map { "# \($0)\n" }.joined())\(sections.joined(separator: "\n"))
             """
     }
 

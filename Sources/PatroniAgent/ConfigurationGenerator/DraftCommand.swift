@@ -8,39 +8,39 @@ import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 
-struct DraftCommand {
+struct GenerateConfigurationCommand {
     enum Source {
         case sample
         /// A running local server, with an optional connection string.
-        case server(String?)
+        case runningServer(String?)
     }
 
     /// The settings from `PATRONI_*` variables.
-    let environment: JSONObject
+    let environmentSettings: JSONObject
 
     func run(from source: Source, to path: FilePath?) async throws {
-        let address = await Self.address()
+        let address = await Self.detectHostAddress()
         var draft: ConfigurationDraft
         switch source {
         case .sample:
-            let directory = environment["postgresql"]?["bin_dir"]?.string.map { FilePath($0) }
+            let directory = environmentSettings["postgresql"]?["bin_dir"]?.string.map { FilePath($0) }
             let binaries = await offPool { directory ?? BinDirectoryLocator.installedDirectory() ?? "" }
             let version = await PostgresBinaries(binDirectory: binaries).majorVersion(
                 by: SystemTime().now + .seconds(10))
             draft = ConfigurationDraft(address: address, version: version, binaries: binaries)
-        case .server(let text):
+        case .runningServer(let text):
             let login = try await connectionString(text)
-            let server = try await ServerFacts.fetch(login, by: SystemTime().now + .seconds(30))
+            let server = try await RunningServerConfiguration.fetch(login, by: SystemTime().now + .seconds(30))
             draft = ConfigurationDraft(address: address, version: server.version / 10_000)
             try draft.importConfiguration(server, login, EnvironmentVariables.current, address: address)
         }
-        draft.apply(environment)
+        draft.applyEnvironmentSettings(environmentSettings)
         try draft.write(to: path)
     }
 
     /// Returns the address at which other hosts reach this one. Loopback addresses are skipped, because Debian maps the
     /// host name to one.
-    private static func address() async -> String? {
+    private static func detectHostAddress() async -> String? {
         let addresses = await HostResolver.addresses(of: SystemInfo.hostName, by: SystemTime().now + .seconds(5))
             .filter { !$0.hasPrefix("127.") && $0 != "::1" && !$0.hasPrefix("fe80") }
         return addresses.first { !$0.contains(":") } ?? addresses.first.map { "[\($0)]" }
@@ -50,7 +50,7 @@ struct DraftCommand {
     /// server does not require it (CFG-310).
     private func connectionString(_ text: String?) async throws -> ConnectionString {
         var login = try ConnectionString(userInput: text ?? "")
-        let known = environment["postgresql"]?["authentication"]?["superuser"]
+        let known = environmentSettings["postgresql"]?["authentication"]?["superuser"]
         login["user"] = login["user"] ?? EnvironmentVariables.value("PGUSER") ?? known?["username"]?.string
         login["password"] =
             login["password"] ?? EnvironmentVariables.value("PGPASSWORD") ?? known?["password"]?.pythonText

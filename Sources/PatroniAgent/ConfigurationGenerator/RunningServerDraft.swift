@@ -23,13 +23,13 @@ extension ConfigurationDraft {
     /// Imports the configuration of a running PostgreSQL server. `login` is the connection string that was used to
     /// query that server. Its user, password and options become the agent's superuser settings.
     mutating func importConfiguration(
-        _ server: ServerFacts, _ login: ConnectionString, _ variables: [String: String], address: String?
-    ) throws(DraftFailure) {
+        _ server: RunningServerConfiguration, _ login: ConnectionString, _ variables: [String: String], address: String?
+    ) throws(ConfigurationGenerationError) {
         let facts = server.instanceDetails
         guard let data = facts["data"].map({ FilePath($0) }),
             let binaries = BinDirectoryLocator.directory(ofServerIn: data)
         else {
-            throw DraftFailure(
+            throw ConfigurationGenerationError(
                 "its process can't be found by \(facts["data"] ?? "its data directory")/postmaster.pid: run this on the"
                     + " server's machine, as the user that PostgreSQL runs as")
         }
@@ -40,7 +40,7 @@ extension ConfigurationDraft {
             "listen": .string("\(listen):\(port)"),
             "connect_address": .string("\(address ?? SystemInfo.hostName):\(port)"),
             "authentication": [
-                "superuser": .object(Self.superuser(login, variables, server)),
+                "superuser": .object(Self.superuserSettings(from: login, environment: variables, server: server)),
                 // Without a dedicated user, pg_rewind runs as the superuser, which is known to exist.
                 "rewind": .null,
             ],
@@ -48,14 +48,14 @@ extension ConfigurationDraft {
         // Debian keeps the configuration files in a separate directory.
         let directory = facts["config"].map { FilePath($0).parent } ?? data
         if directory != data { postgres["config_dir"] = .string(directory.string) }
-        let access = try Self.lines(of: facts["hba"].map { FilePath($0) })
+        let access = try Self.linesWithoutComments(of: facts["hba"].map { FilePath($0) })
         postgres["pg_hba"] = access.isEmpty ? .null : .array(access.map(JSON.string))
-        let names = try Self.lines(of: facts["ident"].map { FilePath($0) })
+        let names = try Self.linesWithoutComments(of: facts["ident"].map { FilePath($0) })
         postgres["pg_ident"] = names.isEmpty ? .null : .array(names.map(JSON.string))
         tree.apply(patch: ["postgresql": .object(postgres)])
         if let scope = Self.scope(facts["cluster"] ?? "") { tree["scope"] = .string(scope) }
         importSettings(of: server)
-        importReplicationUser(of: server, access)
+        importReplicationUser(of: server, hbaRules: access)
     }
 
     /// Returns the cluster name without slashes, which are path separators in the DCS. Debian uses names such as
@@ -65,11 +65,11 @@ extension ConfigurationDraft {
         return parts.isEmpty ? nil : parts.joined(separator: "-")
     }
 
-    private mutating func importSettings(of server: ServerFacts) {
+    private mutating func importSettings(of server: RunningServerConfiguration) {
         var (cluster, local) = (JSONObject(), JSONObject())
         for (name, value) in server.settings where !Self.excludedParameters.contains(name) {
             // A value that the agent would reject is left at its default.
-            guard ControlledParameter.read([name: .string(value)]).warnings.isEmpty else { continue }
+            guard AgentControlledParameter.validatedValues(in: [name: .string(value)]).warnings.isEmpty else { continue }
             if Self.localParameters.contains(name) {
                 local[name] = .string(value)
             } else {
@@ -89,11 +89,11 @@ extension ConfigurationDraft {
 
     /// Selects the replication user. Replicas need a role with REPLICATION, which the agent creates only when it
     /// bootstraps a new cluster.
-    private mutating func importReplicationUser(of server: ServerFacts, _ access: [String]) {
+    private mutating func importReplicationUser(of server: RunningServerConfiguration, hbaRules access: [String]) {
         if let name = server.replicationRoles.first {
             tree.apply(patch: ["postgresql": ["authentication": ["replication": ["username": .string(name)]]]])
         } else {
-            notes.append(
+            administratorNotes.append(
                 "Before other members join, this server needs the user of postgresql.authentication.replication:"
                     + " CREATE ROLE replicator LOGIN REPLICATION PASSWORD '…'")
         }
@@ -103,7 +103,7 @@ extension ConfigurationDraft {
                 && !["127.0.0.1", "::1", "localhost", "samehost"].contains { words[3].hasPrefix($0) }
         }
         if !isOpen {
-            notes.append(
+            administratorNotes.append(
                 "Before other members join, pg_hba has to let them replicate:"
                     + " host replication replicator <their network> scram-sha-256")
         }
@@ -111,19 +111,19 @@ extension ConfigurationDraft {
 
     /// The first PostgreSQL version that supports each libpq option. Options that the server's binaries do not support
     /// are omitted (CFG-316).
-    private static let minimumVersions = [
+    private static let minimumVersionByLibpqOption = [
         "gssencmode": 120_000, "channel_binding": 130_000, "sslpassword": 130_000, "sslcrldir": 140_000,
         "sslnegotiation": 170_000,
     ]
 
-    private static func superuser(
-        _ login: ConnectionString, _ variables: [String: String], _ server: ServerFacts
+    private static func superuserSettings(
+        from login: ConnectionString, environment variables: [String: String], server: RunningServerConfiguration
     ) -> JSONObject {
         var user: JSONObject = [
             "username": .string(server.instanceDetails["login"] ?? "postgres"),
             "password": .string(login["password"] ?? placeholder),
         ]
-        for option in Schema.connectionOptions where server.version >= minimumVersions[option] ?? 0 {
+        for option in Schema.connectionOptions where server.version >= minimumVersionByLibpqOption[option] ?? 0 {
             // For example, the variable for `channel_binding` is PGCHANNELBINDING.
             let variable = "PG" + option.filter { $0 != "_" }.uppercased()
             if let value = login[option] ?? variables[variable], !value.isEmpty { user[option] = .string(value) }
@@ -132,11 +132,11 @@ extension ConfigurationDraft {
     }
 
     /// Returns the lines of a file without comments.
-    private static func lines(of path: FilePath?) throws(DraftFailure) -> [String] {
+    private static func linesWithoutComments(of path: FilePath?) throws(ConfigurationGenerationError) -> [String] {
         guard let path, !path.isEmpty else { return [] }
         let text: String
         do throws(FileError) { text = try FileReading.text(path) } catch {
-            throw DraftFailure("\(error): run this as the user that PostgreSQL runs as")
+            throw ConfigurationGenerationError("\(error): run this as the user that PostgreSQL runs as")
         }
         return text.split(separator: "\n").map { line in
             // A line with quotes is kept as it is, because a quoted name can contain any character.

@@ -12,31 +12,31 @@ import Synchronization
 final class FlightRecorder: FlightRecording {
     private let file: RotatingLineFile
     /// The last bytes of the flight record as it was before the agent restarted, kept until the HA loop requests them.
-    private let previousRunBytes: Mutex<[UInt8]>
+    private let recordTailFromPreviousRun: Mutex<[UInt8]>
 
     /// How many bytes are read from the end of the existing flight record at startup.
     private static let previousRunByteLimit = 1 << 20
 
     /// Creates the recorder and reads the end of the existing flight record. This call blocks.
     init(_ settings: FlightRecordSettings, logger: Logger) {
-        let place = settings.isEnabled ? RotatingLineFile.Destination(path: settings.path, size: settings.size) : nil
+        let place = settings.isEnabled ? RotatingLineFile.Destination(path: settings.path, maximumFileSize: settings.maximumFileSize) : nil
         file = RotatingLineFile(place) { problem in
             logger.warning(
                 "the flight record has gaps: \(problem) (flight_record.path says where it is, flight_record.enabled: false switches it off)"
             )
         }
-        previousRunBytes = Mutex(
+        recordTailFromPreviousRun = Mutex(
             place.flatMap { try? FileReading.tail(of: $0.path, atMost: Self.previousRunByteLimit) } ?? [])
     }
 
     func write(_ entry: FlightEntry) {
-        file.write { try? entry.line() }
+        file.write { try? entry.encodedLine() }
     }
 
     func flush(by deadline: Moment) { file.flush(by: deadline) }
 
     func earlierEntries() async -> [FlightEntry] {
-        let left = previousRunBytes.withLock { left in
+        let left = recordTailFromPreviousRun.withLock { left in
             defer { left = [] }
             return left
         }

@@ -11,7 +11,7 @@ import PatroniPostgres
 import PatroniSupport
 import Synchronization
 
-final class NoticeSender: Notifier {
+final class NotificationSender: Notifier {
     private struct State {
         var settings: NotificationSettings
         /// The task that delivers the newest notification. Each delivery task waits for the previous task, so
@@ -21,8 +21,8 @@ final class NoticeSender: Notifier {
     }
 
     /// The maximum number of notifications that are queued while the receiver is unresponsive.
-    private static let capacity = 50
-    private static let attempts = 5
+    private static let maximumQueuedNotifications = 50
+    private static let maximumDeliveryAttempts = 5
 
     private let state: Mutex<State>
     private let scope: String
@@ -43,12 +43,12 @@ final class NoticeSender: Notifier {
 
     func apply(_ settings: NotificationSettings) { state.withLock { $0.settings = settings } }
 
-    func send(_ notice: Notice) {
+    func send(_ notice: OperatorNotification) {
         let at = time.wallTime
         let isAccepted = state.withLock { state in
             let settings = state.settings
             if settings.url == nil, settings.command == nil { return true }
-            guard state.pendingCount < Self.capacity else { return false }
+            guard state.pendingCount < Self.maximumQueuedNotifications else { return false }
             state.pendingCount += 1
             let before = state.lastDelivery
             state.lastDelivery = Task {
@@ -64,7 +64,7 @@ final class NoticeSender: Notifier {
     /// Waits until every notification has been delivered or abandoned. Used by tests.
     func drain() async { await state.withLock { $0.lastDelivery }?.value }
 
-    private func deliver(_ notice: Notice, _ settings: NotificationSettings, at: WallTime) async {
+    private func deliver(_ notice: OperatorNotification, _ settings: NotificationSettings, at: WallTime) async {
         if let url = settings.url {
             await deliverWithRetries("the webhook", notice) { await self.post(notice, to: url, at: at) }
         }
@@ -73,23 +73,23 @@ final class NoticeSender: Notifier {
         }
     }
 
-    private enum Attempt {
+    private enum DeliveryResult {
         case delivered
-        case failed(String)
+        case retryableFailure(String)
         /// Another attempt would fail in the same way.
-        case refused(String)
+        case permanentFailure(String)
     }
 
-    private func deliverWithRetries(_ what: String, _ notice: Notice, _ attempt: () async -> Attempt) async {
+    private func deliverWithRetries(_ what: String, _ notice: OperatorNotification, _ attempt: () async -> DeliveryResult) async {
         var pause = Duration.seconds(1)
-        for number in 1...Self.attempts {
+        for number in 1...Self.maximumDeliveryAttempts {
             switch await attempt() {
             case .delivered: return
-            case .refused(let why):
+            case .permanentFailure(let why):
                 return log.error("notification not delivered, \(what) refuses it: \(why); it was: \(notice.text)")
-            case .failed(let why) where number == Self.attempts:
+            case .retryableFailure(let why) where number == Self.maximumDeliveryAttempts:
                 return log.error("notification not delivered in \(number) attempts: \(why); it was: \(notice.text)")
-            case .failed: break
+            case .retryableFailure: break
             }
             await time.sleep(until: time.now + pause)
             pause = pause * 3
@@ -98,7 +98,7 @@ final class NoticeSender: Notifier {
 
     /// Posts the notification to the webhook. The HTTP client's error messages contain only the host and never the URL
     /// path, which holds the secret.
-    private func post(_ notice: Notice, to url: String, at: WallTime) async -> Attempt {
+    private func post(_ notice: OperatorNotification, to url: String, at: WallTime) async -> DeliveryResult {
         var request = HTTPRequest(.post, url)
         request.headers = [("Content-Type", "application/json"), ("User-Agent", "Patroni/\(PatroniVersion.text)")]
         request.body = Array(notice.json(scope: scope, from: memberName, at: at).text().utf8)
@@ -112,21 +112,21 @@ final class NoticeSender: Notifier {
             let status = try result.get().status
             if (200..<300).contains(status) { return .delivered }
             let isTransient = status >= 500 || status == 408 || status == 429
-            return isTransient ? .failed("status \(status)") : .refused("status \(status)")
+            return isTransient ? .retryableFailure("status \(status)") : .permanentFailure("status \(status)")
         } catch {
-            return .failed("\(error)")
+            return .retryableFailure("\(error)")
         }
     }
 
-    private func run(_ command: String, _ notice: Notice) async -> Attempt {
-        guard let words = ParsedCommand(command) else { return .refused("can't make out the words of: \(command)") }
+    private func run(_ command: String, _ notice: OperatorNotification) async -> DeliveryResult {
+        guard let words = ParsedCommand(command) else { return .permanentFailure("can't make out the words of: \(command)") }
         let arguments = words.arguments + [notice.event.rawValue, notice.member.text, scope, notice.text]
         do throws(ProgramError) {
             let result = try await ProgramRun([words.executable] + arguments, output: .inherited)
                 .result(by: time.now + .seconds(60))
-            return result.isSuccess ? .delivered : .failed("it ended with \(result.termination)")
+            return result.isSuccess ? .delivered : .retryableFailure("it ended with \(result.termination)")
         } catch {
-            return .failed("\(error)")
+            return .retryableFailure("\(error)")
         }
     }
 }

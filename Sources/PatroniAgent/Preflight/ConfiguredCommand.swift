@@ -11,73 +11,73 @@ import SystemPackage
 struct ConfiguredCommand: Sendable {
     enum Kind: Sendable {
         /// The agent runs it without a shell.
-        case direct
+        case runWithoutShell
         /// The agent would run it only to bootstrap the cluster, which has already happened.
-        case unused
+        case bootstrapOnly
         /// PostgreSQL runs it through a shell, with the data directory as the working directory.
-        case shell
+        case runThroughShell
     }
 
-    let setting: String
-    let text: String
+    let settingName: String
+    let commandLine: String
     let kind: Kind
 
     /// Returns a finding for each command that cannot be executed, or a single finding if all can. This call blocks.
-    static func findings(_ local: AgentConfiguration, standby: StandbyClusterSource?, isBootstrapped: Bool) -> [Finding]
+    static func findings(_ local: AgentConfiguration, standby: StandbyClusterSource?, isBootstrapped: Bool) -> [PreflightFinding]
     {
         let commands = all(local, standby: standby, isBootstrapped: isBootstrapped)
-        let problems = commands.compactMap(\.finding)
+        let problems = commands.compactMap(\.findingIfNotExecutable)
         if commands.isEmpty || !problems.isEmpty { return problems }
-        return [.ok("commands", "found: \(commands.map(\.setting).joined(separator: ", "))")]
+        return [.ok("commands", "found: \(commands.map(\.settingName).joined(separator: ", "))")]
     }
 
     private static func all(_ local: AgentConfiguration, standby: StandbyClusterSource?, isBootstrapped: Bool) -> [Self]
     {
         var commands: [Self] = []
-        func add(_ setting: String, _ text: String?, _ kind: Kind = .direct) {
+        func add(_ setting: String, _ text: String?, _ kind: Kind = .runWithoutShell) {
             guard let text, !text.isEmpty else { return }
-            let command = ConfiguredCommand(setting: setting, text: text, kind: kind)
-            if kind != .shell || command.startsWithExecutable { commands.append(command) }
+            let command = ConfiguredCommand(settingName: setting, commandLine: text, kind: kind)
+            if kind != .runThroughShell || command.startsWithExecutable { commands.append(command) }
         }
         let postgres = local.postgres
-        for method in Set(postgres.replicaMethods + (standby?.createReplicaMethods ?? [])).sorted()
+        for method in Set(postgres.replicaCreationMethods + (standby?.createReplicaMethods ?? [])).sorted()
         where method != "basebackup" {
-            add("postgresql.\(method).command", postgres.methods[method]?["command"]?.string ?? method)
+            add("postgresql.\(method).command", postgres.replicaMethodSections[method]?["command"]?.string ?? method)
         }
         if let bootstrap = local.bootstrap {
-            let kind: Kind = isBootstrapped ? .unused : .direct
-            if bootstrap.isCustom {
-                let (prefix, section) = ("bootstrap.\(bootstrap.method)", bootstrap.methods[bootstrap.method])
+            let kind: Kind = isBootstrapped ? .bootstrapOnly : .runWithoutShell
+            if bootstrap.usesCustomMethod {
+                let (prefix, section) = ("bootstrap.\(bootstrap.method)", bootstrap.customMethodSections[bootstrap.method])
                 let text = section?["command"]?.string ?? ""
-                commands.append(ConfiguredCommand(setting: "\(prefix).command", text: text, kind: kind))
-                for name in shellParameters {
-                    add("\(prefix).recovery_conf.\(name)", section?["recovery_conf"]?[name]?.string, .shell)
+                commands.append(ConfiguredCommand(settingName: "\(prefix).command", commandLine: text, kind: kind))
+                for name in shellCommandParameters {
+                    add("\(prefix).recovery_conf.\(name)", section?["recovery_conf"]?[name]?.string, .runThroughShell)
                 }
             }
-            add("bootstrap.post_bootstrap", bootstrap.postBootstrap, kind)
+            add("bootstrap.post_bootstrap", bootstrap.postBootstrapCommand, kind)
         }
         for event in postgres.callbacks.keys.sorted() {
             add("postgresql.callbacks.\(event)", postgres.callbacks[event])
         }
-        add("postgresql.pre_promote", postgres.prePromote)
-        add("postgresql.before_stop", postgres.beforeStop)
+        add("postgresql.pre_promote", postgres.prePromoteCommand)
+        add("postgresql.before_stop", postgres.beforeStopCommand)
         add("notifications.command", local.notifications.command)
-        for name in shellParameters {
-            add("postgresql.parameters.\(name)", postgres.parameters[name]?.string, .shell)
-            add("postgresql.recovery_conf.\(name)", postgres.recoveryConfiguration[name]?.string, .shell)
+        for name in shellCommandParameters {
+            add("postgresql.parameters.\(name)", postgres.parameters[name]?.string, .runThroughShell)
+            add("postgresql.recovery_conf.\(name)", postgres.recoveryConfiguration[name]?.string, .runThroughShell)
         }
-        add("standby_cluster.restore_command", standby?.restoreCommand, .shell)
-        add("standby_cluster.archive_cleanup_command", standby?.archiveCleanupCommand, .shell)
+        add("standby_cluster.restore_command", standby?.restoreCommand, .runThroughShell)
+        add("standby_cluster.archive_cleanup_command", standby?.archiveCleanupCommand, .runThroughShell)
         return commands
     }
 
-    private static let shellParameters = [
+    private static let shellCommandParameters = [
         "archive_command", "restore_command", "archive_cleanup_command", "recovery_end_command",
         "ssl_passphrase_command",
     ]
 
     /// Shell keywords and built-in commands for which there is usually no file.
-    private static let shellWords: Set = [
+    private static let shellKeywordsAndBuiltins: Set = [
         ".", "case", "cd", "command", "eval", "exec", "exit", "export", "for", "if", "read", "set", "source", "trap",
         "ulimit",
         "umask", "unset", "until", "while",
@@ -86,23 +86,23 @@ struct ConfiguredCommand: Sendable {
     /// Whether the first word names an executable that can be checked here. False for shell keywords, shell syntax and
     /// relative paths, which only a shell running in the data directory can resolve.
     private var startsWithExecutable: Bool {
-        guard let word = ParsedCommand(text)?.executable, !Self.shellWords.contains(word) else { return false }
+        guard let word = ParsedCommand(commandLine)?.executable, !Self.shellKeywordsAndBuiltins.contains(word) else { return false }
         return word.allSatisfy { $0.isLetter || $0.isNumber || "/._-+".contains($0) }
             && (word.hasPrefix("/") || !word.contains("/"))
     }
 
     /// The finding if the command cannot be executed. It blocks on the disk.
-    private var finding: Finding? {
-        guard let problem else { return nil }
-        return Finding(
-            "commands", kind == .direct ? .failure : .warning, "\(setting): \(problem)",
-            remedy: kind == .unused
+    private var findingIfNotExecutable: PreflightFinding? {
+        guard let reasonNotExecutable else { return nil }
+        return PreflightFinding(
+            "commands", kind == .runWithoutShell ? .failure : .warning, "\(settingName): \(reasonNotExecutable)",
+            remedy: kind == .bootstrapOnly
                 ? "the command is needed only to bootstrap a new cluster"
                 : "install the command on this node, or correct the setting")
     }
 
-    private var problem: String? {
-        guard let name = ParsedCommand(text)?.executable else {
+    private var reasonNotExecutable: String? {
+        guard let name = ParsedCommand(commandLine)?.executable else {
             return "the command is empty or has an unmatched quote"
         }
         guard let path = Self.executableFile(name) else {

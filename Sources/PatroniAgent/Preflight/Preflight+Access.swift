@@ -11,11 +11,11 @@ import PatroniSupport
 extension Preflight {
     /// Checks the configured pg_hba rules, and tries to connect if PostgreSQL is running. Returns nil if neither check
     /// gives a result.
-    func connectionFinding(isRunning: Bool) async -> Finding? {
+    func connectionFinding(isRunning: Bool) async -> PreflightFinding? {
         let name = "agent's connection"
-        let access = await AgentAccess(postgres)
+        let access = await AgentHBACheck(postgres)
         let remedy = access?.remedy(isLocal: configuration.localTree["postgresql"]?["pg_hba"] != nil)
-        if let access, access.verdict == .denied { return Finding(name, .failure, access.problem, remedy: remedy) }
+        if let access, access.verdict == .denied { return PreflightFinding(name, .failure, access.denialMessage, remedy: remedy) }
         guard isRunning else { return nil }
         do throws(SQLError) {
             try await SQLConnection.open(postgres.agentConnection, by: time.now + .seconds(5)).close()
@@ -23,27 +23,27 @@ extension Preflight {
         } catch {
             guard let refusal = LoginRefusal(error), [.hostBasedAuthentication, .credentials].contains(refusal.cause)
             else { return nil }
-            if refusal.cause == .credentials { return Finding(name, .failure, refusal.message, remedy: refusal.advice) }
+            if refusal.cause == .credentials { return PreflightFinding(name, .failure, refusal.message, remedy: refusal.advice) }
             guard access?.verdict == .allowed else {
-                return Finding(
+                return PreflightFinding(
                     name, .failure, refusal.message, remedy: remedy ?? "add a rule for the agent to pg_hba.conf")
             }
-            return Finding(
+            return PreflightFinding(
                 name, .warning, refusal.message,
                 remedy: "postgresql.pg_hba admits the agent but is not loaded yet: run \"systemctl reload patroni\"")
         }
     }
 
-    func ownershipFindings() async -> [Finding] {
-        var findings = await DebianCluster.owning(postgres.dataDirectory).map { cluster in
-            Finding(
+    func debianRegistrationAndRemovalFindings() async -> [PreflightFinding] {
+        var findings = await DebianCluster.clusters(containing: postgres.dataDirectory).map { cluster in
+            PreflightFinding(
                 "Debian cluster", .warning,
                 "the data directory is registered as \(cluster.version)/\(cluster.name): purging the package "
                     + "postgresql-\(cluster.version) deletes it", remedy: "run \"patroni unregister\" as root")
         }
         if await offPool({ EtcdMembership.read(EtcdMembership.path(scope: local.scope)) })?.isRemoved == true {
             findings.append(
-                Finding("membership", .failure, EtcdMembership.removalMessage, remedy: EtcdMembership.removalHint))
+                PreflightFinding("membership", .failure, EtcdMembership.removalMessage, remedy: EtcdMembership.removalHint))
         }
         return findings
     }

@@ -16,27 +16,27 @@ extension Preflight {
     /// The number of timed reads. It is enough to reveal a slow read without burdening the DCS.
     private static let timedReadCount = 7
 
-    func dcsFindings() async -> (findings: [Finding], manifest: String) {
-        let deadline = time.now + timeout
+    func dcsFindings() async -> (findings: [PreflightFinding], manifest: String) {
+        let deadline = time.now + dcsTimeout
         var quiet = Logger(label: "patroni.dcs")
         quiet.logLevel = .critical
         let dcs: any DCSClient
         do throws(DCSError) {
             dcs = try DCSFactory.make(configuration: local, isControl: true, time: time, logger: quiet)
-        } catch { return ([Finding("store", .failure, error.description)] + (await commandFindings(nil)), "") }
+        } catch { return ([PreflightFinding("store", .failure, error.description)] + (await commandFindings(nil)), "") }
         var found: Cluster?
-        var findings: [Finding] = []
+        var findings: [PreflightFinding] = []
         do throws(DCSError) {
             let (times, cluster) = try await measureReads(dcs, by: deadline)
             found = cluster
             findings.append(.ok("store", "\(dcs.dcsType): \(Self.summary(cluster))"))
             findings.append(Self.latencyFinding(times, settings: configuration.cluster))
             findings.append(await systemIdentifierFinding(cluster))
-            if ClusterLocation.needsCheck(cluster) { findings += [await clusterLocationFinding()].compactMap(\.self) }
+            if ClusterDCSLocation.needsSearchOfAlternateLocations(cluster) { findings += [await clusterLocationFinding()].compactMap(\.self) }
         } catch {
             let text = "\(error)"
             findings.append(
-                Finding(
+                PreflightFinding(
                     "store", .failure, text.hasPrefix(dcs.dcsType) ? text : "\(dcs.dcsType): \(text)",
                     remedy: error.kind == .denied ? "it answers, and refuses us: see what it says" : nil))
         }
@@ -44,11 +44,11 @@ extension Preflight {
         let (rights, manifest) = Self.permissionFindings(
             await DCSProbe.checkPermissions(local, time: time, by: deadline))
         findings += rights
-        if let leaves = await DCSProbe.leavesWhenStopped(local, time: time, by: deadline) {
-            findings.append(Self.consulFinding(leaves: leaves))
+        if let leaves = await DCSProbe.consulAgentLeavesClusterWhenStopped(local, time: time, by: deadline) {
+            findings.append(Self.consulFinding(agentLeavesWhenStopped: leaves))
         }
         switch await DCSProbe.compareClocks(local, time: time, by: deadline) {
-        case .difference(let difference): findings.append(Self.clockFinding(difference))
+        case .localClockAheadBy(let difference): findings.append(Self.clockSkewFinding(difference))
         case .sameHost, .unknown: break
         }
         return (findings + (await commandFindings(found)), manifest)
@@ -56,7 +56,7 @@ extension Preflight {
 
     /// Checks that the configured commands can be executed, including commands in the dynamic configuration. If the DCS
     /// has no dynamic configuration or is unreachable, the locally saved copy is used.
-    func commandFindings(_ cluster: Cluster?) async -> [Finding] {
+    func commandFindings(_ cluster: Cluster?) async -> [PreflightFinding] {
         var current = configuration
         if let stored = cluster?.configuration { _ = try? current.adopt(stored) }
         let isInitialized = cluster.map { $0.initialize != .absent } ?? false
@@ -67,24 +67,24 @@ extension Preflight {
         }
     }
 
-    static func permissionFindings(_ rights: DCSProbe.PermissionReport) -> (findings: [Finding], manifest: String) {
+    static func permissionFindings(_ rights: DCSProbe.PermissionReport) -> (findings: [PreflightFinding], manifest: String) {
         switch rights {
-        case .none: return ([], "")
-        case .unknown(let failure): return ([Finding("rights", .failure, "can't be asked for: \(failure)")], "")
-        case .known(let missing, let all, let account):
+        case .notApplicable: return ([], "")
+        case .checkFailed(let failure): return ([PreflightFinding("rights", .failure, "can't be asked for: \(failure)")], "")
+        case .checked(let missing, let all, let account):
             let who = "\(account.namespace)/\(account.name)"
             if missing.isEmpty { return ([.ok("rights", "all \(all.count) that \(who) needs")], "") }
-            let needed = missing.filter { $0.necessity == .always }.map(\.displayText)
-            var findings: [Finding] = []
+            let needed = missing.filter { $0.necessity == .alwaysRequired }.map(\.displayText)
+            var findings: [PreflightFinding] = []
             if !needed.isEmpty {
                 findings.append(
-                    Finding(
+                    PreflightFinding(
                         "rights", .failure, "\(who) may not: \(needed.joined(separator: ", "))", remedy: "see below"))
             }
             for right in missing {
-                guard case .optional(let purpose) = right.necessity else { continue }
+                guard case .onlyForFeature(let purpose) = right.necessity else { continue }
                 findings.append(
-                    Finding(
+                    PreflightFinding(
                         "rights", .warning, "\(who) may not \(right.displayText)", remedy: "only needed for \(purpose)")
                 )
             }
@@ -98,10 +98,10 @@ extension Preflight {
 
     /// Warns if the Consul agent leaves its cluster when it is stopped. Consul then invalidates the sessions that were
     /// created through that agent, which releases the leader lock.
-    static func consulFinding(leaves: Bool) -> Finding {
+    static func consulFinding(agentLeavesWhenStopped: Bool) -> PreflightFinding {
         let name = "Consul's agent"
-        guard leaves else { return .ok(name, "keeps its sessions when it is stopped") }
-        return Finding(
+        guard agentLeavesWhenStopped else { return .ok(name, "keeps its sessions when it is stopped") }
+        return PreflightFinding(
             name, .warning,
             "leaves when it is stopped, and takes the leader key with it: a restart of Consul beside the primary is a"
                 + " failover, with two primaries for a moment",
@@ -132,55 +132,55 @@ extension Preflight {
 
     /// Evaluates the measured DCS response times. Every HA cycle needs a response within `retry_timeout`, and a primary
     /// that receives none is demoted within `ttl`.
-    static func latencyFinding(_ times: [Duration], settings: ClusterSettings) -> Finding {
+    static func latencyFinding(_ times: [Duration], settings: ClusterSettings) -> PreflightFinding {
         let sorted = times.sorted()
         guard let worst = sorted.last else {
-            return Finding("store's speed", .warning, "there was no time to measure")
+            return PreflightFinding("store's speed", .warning, "there was no time to measure")
         }
         let median = sorted[sorted.count / 2]
         let detail =
             "median \(median.preciseDescription), longest \(worst.preciseDescription) of \(times.count) reads; retry_timeout "
             + "\(settings.retryTimeout.preciseDescription), loop_wait \(settings.loopWait.preciseDescription)"
         if worst >= settings.retryTimeout {
-            return Finding(
+            return PreflightFinding(
                 "store's speed", .failure, detail, remedy: "a primary would be demoted: make it faster, or raise ttl")
         }
         if worst * 4 >= settings.retryTimeout || median * 10 >= settings.loopWait {
-            return Finding("store's speed", .warning, detail, remedy: "slow disks under the store are the usual reason")
+            return PreflightFinding("store's speed", .warning, detail, remedy: "slow disks under the store are the usual reason")
         }
         return .ok("store's speed", detail)
     }
 
     /// Evaluates the difference between this host's clock and the DCS clock. The leader lock does not depend on
     /// synchronized clocks, but certificates, tokens and schedules do.
-    static func clockFinding(_ difference: Duration) -> Finding {
+    static func clockSkewFinding(_ difference: Duration) -> PreflightFinding {
         let distance = difference < .zero ? .zero - difference : difference
         let detail = "ours is \(distance.preciseDescription) \(difference < .zero ? "behind" : "ahead of") the store's"
         // Tolerate two seconds, because the DCS reports its time in whole seconds.
         if distance <= .seconds(2) { return .ok("clock", "agrees with the store's") }
         let remedy =
             "let something like chrony set it: certificates and tokens are refused, schedules come at wrong times"
-        return Finding("clock", distance > .seconds(60) ? .failure : .warning, detail, remedy: remedy)
+        return PreflightFinding("clock", distance > .seconds(60) ? .failure : .warning, detail, remedy: remedy)
     }
 
     /// Checks whether the cluster's keys exist at another DCS location. This matters before a member bootstraps or
     /// takes over a cluster that appears empty at the configured location. Returns nil if there is no conflict.
-    private func clusterLocationFinding() async -> Finding? {
+    private func clusterLocationFinding() async -> PreflightFinding? {
         let directory = await controlDataReader.inspect(by: time.now + .seconds(5))
-        let places = OtherLocationScanner(local, time: time)
-        let home = ClusterLocation.find(directory, await places.scan(), me: local.name)
-        guard let text = home.text(directory, here: places.configuredLocation) else { return nil }
-        if case .moved = home { return Finding("cluster's place", .warning, text) }
-        return Finding("cluster's place", .failure, text)
+        let places = AlternateLocationScanner(local, time: time)
+        let home = ClusterDCSLocation.locateCluster(owning: directory, among: await places.scan(), me: local.name)
+        guard let text = home.operatorMessage(directory, configuredLocation: places.configuredLocation) else { return nil }
+        if case .moved = home { return PreflightFinding("cluster's place", .warning, text) }
+        return PreflightFinding("cluster's place", .failure, text)
     }
 
     /// Compares the system identifiers, because a member must never become the leader with another cluster's data.
-    private func systemIdentifierFinding(_ cluster: Cluster) async -> Finding {
+    private func systemIdentifierFinding(_ cluster: Cluster) async -> PreflightFinding {
         let ours = (try? await controlDataReader.read(by: time.now + .seconds(5)))?.systemIdentifier
         return Self.systemIdentifierFinding(ours: ours, cluster.initialize, scope: local.scope)
     }
 
-    static func systemIdentifierFinding(ours: SystemIdentifier?, _ stored: InitializeKey, scope: String) -> Finding {
+    static func systemIdentifierFinding(ours: SystemIdentifier?, _ stored: InitializeKey, scope: String) -> PreflightFinding {
         let name = "cluster's identity"
         switch stored {
         case .absent:
@@ -188,12 +188,12 @@ extension Preflight {
             return .ok(name, "not in the store yet; our data are of system \(ours)")
         case .inProgress: return .ok(name, "somebody is making the cluster")
         case .invalid(let text):
-            return Finding(
+            return PreflightFinding(
                 name, .failure, "the store's initialize key is no system identifier: \(text)",
                 remedy: "if the cluster is to be made anew: patronictl remove \(scope)")
         case .done(let theirs):
             guard let ours, ours != theirs else { return .ok(name, "system \(theirs)") }
-            return Finding(
+            return PreflightFinding(
                 name, .failure, "our data are of system \(ours), the cluster's of \(theirs)",
                 remedy: "another cluster's data directory, or another cluster's scope: check scope and data_dir")
         }

@@ -11,7 +11,7 @@ import SystemPackage
 
 extension Preflight {
     /// Checks the control file, which PostgreSQL reads at every start. Returns nil if there is no data directory yet.
-    func controlDataFinding() async -> Finding? {
+    func controlDataFinding() async -> PreflightFinding? {
         let name = "control data"
         switch await controlDataReader.inspect(by: time.now + .seconds(5)) {
         case .empty: return nil
@@ -19,12 +19,12 @@ extension Preflight {
             let file = postgres.dataDirectory.appending("global/pg_control")
             // An inaccessible data directory is reported by the check "data directory".
             guard await offPool({ FileReading.exists(file) }) else { return nil }
-            return Finding(
+            return PreflightFinding(
                 name, .failure, reason,
                 remedy: "chown it to uid \(SystemInfo.userID) and set its mode to 0600; the data are there")
         case .initialized(let control): return .ok(name, control.state.rawValue)
-        case .unreadable(let reason):
-            return Finding(
+        case .systemIdentifierUnreadable(let reason):
+            return PreflightFinding(
                 name, .failure, reason,
                 remedy:
                     "PostgreSQL can't start with it: \"patronictl reinit \(local.scope) \(local.name)\" copies the leader's "
@@ -33,21 +33,21 @@ extension Preflight {
     }
 
     /// The finding for `config_dir`, or nil if the configuration is in the data directory. It blocks on the disk.
-    var configurationDirectoryFinding: Finding? {
+    var configurationDirectoryFinding: PreflightFinding? {
         let directory = postgres.configDirectory
         if directory == postgres.dataDirectory { return nil }
         guard FileReading.exists(directory) else {
             // The agent creates the directory and populates it from the data directory.
-            let parent = Self.nearestExisting(directory)
+            let parent = Self.nearestExistingPath(directory)
             if (try? FileReading.kind(parent)) == .directory, SystemInfo.isWritable(parent) {
                 return .ok("config_dir", "\(directory) will be made")
             }
-            return Finding(
+            return PreflightFinding(
                 "config_dir", .failure, "\(directory) is not there",
                 remedy: "make it, owned by uid \(SystemInfo.userID), or correct postgresql.config_dir")
         }
         guard SystemInfo.isWritable(directory) else {
-            return Finding(
+            return PreflightFinding(
                 "config_dir", .failure, "\(directory) can't be written to",
                 remedy: "chown it to uid \(SystemInfo.userID)")
         }
@@ -55,11 +55,11 @@ extension Preflight {
     }
 
     /// The findings for the configured certificates. It blocks on the disk.
-    var certificateFindings: [Finding] {
-        let named = EtcdCommonNameCheck.warning(local.dcs).map { Finding("certificates", .warning, $0) }
+    var certificateFindings: [PreflightFinding] {
+        let named = EtcdCommonNameCheck.warning(local.dcs).map { PreflightFinding("certificates", .warning, $0) }
         return CertificateProblem.find(in: local, at: time.wallTime).map { problem in
-            Finding(
-                "certificates", problem.isInvalid ? .failure : .warning, problem.description,
+            PreflightFinding(
+                "certificates", problem.isOutsideValidityPeriod ? .failure : .warning, problem.description,
                 remedy: "renew it; then \"patronictl reload\", or SIGHUP, makes a running member read it")
         } + [named].compactMap(\.self)
     }

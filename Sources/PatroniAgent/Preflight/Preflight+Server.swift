@@ -10,44 +10,44 @@ import SystemPackage
 extension Preflight {
     // MARK: User and binaries
 
-    var userFinding: Finding {
+    var systemUserFinding: PreflightFinding {
         let user = SystemInfo.userID
         if user == 0 {
-            return Finding(
+            return PreflightFinding(
                 "user", .failure, "root, as whom PostgreSQL refuses to run",
                 remedy: "start patroni as the user that owns the data directory")
         }
         if let found = SystemUser.current { return .ok("user", "\(found.name) (uid \(user))") }
         let isNeeded = !FileReading.exists(postgres.dataDirectory.appending("PG_VERSION"))
-        return Finding(
+        return PreflightFinding(
             "user", isNeeded ? .failure : .warning, "uid \(user) has no name",
             remedy: BootstrapError.missingUserNameHint)
     }
 
-    func binariesFinding(_ version: Int?) -> Finding {
+    func binariesFinding(_ version: Int?) -> PreflightFinding {
         let missing = PostgresProgram.allCases.map(binaries.path).filter { SystemInfo.findExecutable($0) == nil }
         let place = postgres.binDirectory.isEmpty ? "PATH" : postgres.binDirectory.string
         if !missing.isEmpty {
-            return Finding(
+            return PreflightFinding(
                 "programs", .failure, "not found: \(missing.joined(separator: ", "))",
                 remedy:
                     "set postgresql.bin_dir (or PATRONI_POSTGRESQL_BIN_DIR) to the folder with PostgreSQL's programs")
         }
         guard let version else {
-            return Finding("programs", .failure, "\(binaries.path(.postgres)) does not tell its version")
+            return PreflightFinding("programs", .failure, "\(binaries.path(.postgres)) does not tell its version")
         }
-        if let obstacle = OldestVersion.unsupportedReason(version) { return Finding("programs", .failure, obstacle) }
+        if let obstacle = OldestSupportedVersion.unsupportedReason(version) { return PreflightFinding("programs", .failure, obstacle) }
         return .ok("programs", "PostgreSQL \(version) in \(place)")
     }
 
     // MARK: Data directory
 
     /// Checks the ownership, version and free space of the data directory. This call blocks.
-    func directoryFindings(_ version: Int?) -> [Finding] {
+    func dataDirectoryFindings(binaryVersion version: Int?) -> [PreflightFinding] {
         let path = postgres.dataDirectory
-        guard DataDirectoryRemoval.isRemovable(path) else {
+        guard DataDirectoryRemoval.isPathSafeToRemove(path) else {
             return [
-                Finding(
+                PreflightFinding(
                     "data directory", .failure,
                     "\(path) belongs to the system: it would never be emptied for a new copy",
                     remedy: "set postgresql.data_dir to a directory of its own, without .. in it")
@@ -57,19 +57,19 @@ extension Preflight {
             guard let found = try FileOwnership.of(path) else {
                 return [absentDirectoryFinding(path), spaceFinding(path)]
             }
-            let access = Self.accessFinding(path, found, user: SystemInfo.userID)
-            return [access, Self.versionFinding(DataDirectoryVersion.read(path), version), spaceFinding(path)]
+            let access = Self.dataDirectoryPermissionsFinding(path, found, user: SystemInfo.userID)
+            return [access, Self.versionFinding(dataVersion: DataDirectoryVersion.read(path), binaryVersion: version), spaceFinding(path)]
         } catch {
-            return [Finding("data directory", .failure, error.description)]
+            return [PreflightFinding("data directory", .failure, error.description)]
         }
     }
 
     /// Checks a data directory that does not exist yet. The agent can create it if it has write permission on the
     /// nearest existing parent.
-    private func absentDirectoryFinding(_ path: FilePath) -> Finding {
-        let parent = Self.nearestExisting(path)
+    private func absentDirectoryFinding(_ path: FilePath) -> PreflightFinding {
+        let parent = Self.nearestExistingPath(path)
         if SystemInfo.isWritable(parent) { return .ok("data directory", "\(path) will be made") }
-        return Finding(
+        return PreflightFinding(
             "data directory", .failure, "\(path) is not there, and uid \(SystemInfo.userID) may not write to \(parent)",
             remedy:
                 "give the volume to us: securityContext.fsGroup on Kubernetes, or chown \(SystemInfo.userID) \(parent)"
@@ -77,49 +77,49 @@ extension Preflight {
     }
 
     /// Returns the path if it exists, and otherwise its closest existing ancestor.
-    static func nearestExisting(_ path: FilePath) -> FilePath {
-        FileReading.exists(path) || path == "/" || path == "." ? path : nearestExisting(path.parent)
+    static func nearestExistingPath(_ path: FilePath) -> FilePath {
+        FileReading.exists(path) || path == "/" || path == "." ? path : nearestExistingPath(path.parent)
     }
 
-    static func accessFinding(_ path: FilePath, _ found: FileOwnership, user: UInt32) -> Finding {
-        let mode = FileOwnership.text(mode: found.mode)
+    static func dataDirectoryPermissionsFinding(_ path: FilePath, _ found: FileOwnership, user: UInt32) -> PreflightFinding {
+        let mode = FileOwnership.octalString(mode: found.mode)
         guard found.user == user else {
             let obstacle = DataDirectoryAccessError.wrongOwner(path: path, owner: found.user, us: user)
-            return Finding(
+            return PreflightFinding(
                 "data directory", .failure, "mode \(mode), owned by uid \(found.user)", remedy: obstacle.description)
         }
-        if DataDirectoryAccess.isAccepted(found.mode) { return .ok("data directory", "\(path), mode \(mode), ours") }
-        return Finding(
+        if DataDirectoryAccess.isModeAcceptedByPostgres(found.mode) { return .ok("data directory", "\(path), mode \(mode), ours") }
+        return PreflightFinding(
             "data directory", .warning, "\(path) has mode \(mode), which PostgreSQL refuses",
             remedy: "it is corrected at the start; to keep a volume's fsGroup from doing it again: "
                 + "fsGroupChangePolicy: OnRootMismatch")
     }
 
-    static func versionFinding(_ data: Int?, _ binaries: Int?) -> Finding {
+    static func versionFinding(dataVersion data: Int?, binaryVersion binaries: Int?) -> PreflightFinding {
         guard let data else { return .ok("data", "none yet: a new cluster, or a copy of the leader") }
         guard let binaries, data != binaries else { return .ok("data", "of PostgreSQL \(data)") }
-        return Finding(
+        return PreflightFinding(
             "data", .failure, "of PostgreSQL \(data), but the programs are version \(binaries)",
             remedy: "use the programs of \(data), or upgrade the data with pg_upgrade")
     }
 
     /// Checks the free space on the file system of `path`. This call blocks.
-    private func spaceFinding(_ path: FilePath) -> Finding {
+    private func spaceFinding(_ path: FilePath) -> PreflightFinding {
         do throws(FileError) {
-            return Self.spaceFinding(try FileSystemSpace.at(Self.nearestExisting(path)))
-        } catch { return Finding("free space", .warning, error.description) }
+            return Self.spaceFinding(try FileSystemSpace.at(Self.nearestExistingPath(path)))
+        } catch { return PreflightFinding("free space", .warning, error.description) }
     }
 
-    static func spaceFinding(_ space: FileSystemSpace) -> Finding {
-        let detail = "\(formatSize(space.available)) of \(formatSize(space.size)) free"
-        if space.isReadOnly { return Finding("free space", .failure, "the file system is mounted read-only") }
-        if space.available < 64 << 20 {
-            return Finding(
+    static func spaceFinding(_ space: FileSystemSpace) -> PreflightFinding {
+        let detail = "\(formatSize(space.availableBytes)) of \(formatSize(space.totalBytes)) free"
+        if space.isReadOnly { return PreflightFinding("free space", .failure, "the file system is mounted read-only") }
+        if space.availableBytes < 64 << 20 {
+            return PreflightFinding(
                 "free space", .failure, detail, remedy: "PostgreSQL stops when it can't write its WAL: make room")
         }
         // Warn below the space for sixteen WAL segments and a checkpoint, or below 5% of the volume.
-        if space.available < 1 << 30 || space.available < space.size / 20 {
-            return Finding(
+        if space.availableBytes < 1 << 30 || space.availableBytes < space.totalBytes / 20 {
+            return PreflightFinding(
                 "free space", .warning, detail, remedy: "a replica that is away lets the WAL grow: make room")
         }
         return .ok("free space", detail)
@@ -134,7 +134,7 @@ extension Preflight {
 
     /// Checks that the directories the member writes to, other than the data directory, are writable. It blocks on the
     /// disk.
-    var writablePathFindings: [Finding] {
+    var writablePathFindings: [PreflightFinding] {
         var places = [("postgresql.pgpass", postgres.passfile.parent)]
         if let directory = local.log.options.directory { places.append(("log.dir", directory)) }
         if local.flightRecord.isEnabled {
@@ -144,10 +144,10 @@ extension Preflight {
         for directory in sockets.split(separator: ",") {
             places.append(("unix_socket_directories", FilePath(String(directory.drop { $0 == " " }))))
         }
-        let refused = places.filter { !$0.1.isEmpty && !SystemInfo.isWritable(Self.nearestExisting($0.1)) }
+        let refused = places.filter { !$0.1.isEmpty && !SystemInfo.isWritable(Self.nearestExistingPath($0.1)) }
         if refused.isEmpty { return [.ok("places", "all that is written to can be written to")] }
         return refused.map { name, directory in
-            Finding(
+            PreflightFinding(
                 "places", name == "flight_record.path" ? .warning : .failure,
                 "\(name): \(directory) can't be written to",
                 remedy: "let \(name) point to a volume; with a read-only root file system to an emptyDir")
@@ -156,33 +156,33 @@ extension Preflight {
 
     // MARK: Ports
 
-    func postgresPortFinding(_ server: Postmaster?) async -> Finding {
+    func postgresPortFinding(_ server: Postmaster?) async -> PreflightFinding {
         let port = postgres.port
         if let server { return .ok("PostgreSQL's port", "\(port): our PostgreSQL runs (pid \(server.pid))") }
         let first = postgres.listenAddresses.split(separator: ",").first.map(String.init)
         return await portFinding("PostgreSQL's port", port, at: first ?? "")
     }
 
-    func restPortFinding() async -> Finding {
+    func restPortFinding() async -> PreflightFinding {
         let listen = local.restAPI.listen
         let port = listen.port
-        if let patroni = await LocalAgentProbe.identity(
-            at: listen, isTLS: local.restAPI.tls != nil, client: local.control.tls, timeout: .seconds(2))
+        if let patroni = await LocalAgentProbe.fetchMemberIdentity(
+            at: listen, isTLS: local.restAPI.tls != nil, client: local.apiClient.tls, timeout: .seconds(2))
         {
             let name = patroni["name"]?.string ?? "?"
             if name == local.name.text, patroni["scope"]?.string == local.scope {
                 return .ok("REST API's port", "\(port): this member's agent runs already")
             }
-            return Finding(
+            return PreflightFinding(
                 "REST API's port", .failure, "\(port) belongs to member \(name)", remedy: "set restapi.listen")
         }
         return await portFinding("REST API's port", port, at: listen.host)
     }
 
-    private func portFinding(_ name: String, _ port: Int, at host: String) async -> Finding {
-        guard let number = UInt16(exactly: port) else { return Finding(name, .failure, "\(port) is no port") }
+    private func portFinding(_ name: String, _ port: Int, at host: String) async -> PreflightFinding {
+        guard let number = UInt16(exactly: port) else { return PreflightFinding(name, .failure, "\(port) is no port") }
         if await offPool({ SystemInfo.isPortFree(number, at: host) }) { return .ok(name, "\(port) is free") }
-        return Finding(
+        return PreflightFinding(
             name, .failure, "\(port) is used by somebody else", remedy: "ss -ltnp 'sport = :\(port)' tells by whom")
     }
 }

@@ -12,7 +12,7 @@ import PatroniSupport
 struct Preflight: Sendable {
     let configuration: LayeredConfiguration
     /// The total timeout for the DCS checks.
-    let timeout: Duration
+    let dcsTimeout: Duration
     let time = SystemTime()
 
     var local: AgentConfiguration { configuration.local }
@@ -30,39 +30,39 @@ struct Preflight: Sendable {
         let search = await Postmaster.find(
             dataDirectory: postgres.dataDirectory, binaries: binaries, by: time.now + .seconds(2), time: time)
         let server: Postmaster? = if case .found(let postmaster) = search { postmaster } else { nil }
-        var findings = [configurationFinding, accessFinding, userFinding]
+        var findings = [configurationFinding, restAPIProtectionFinding, systemUserFinding]
         findings.append(binariesFinding(version))
-        findings += await offPool { directoryFindings(version) }
+        findings += await offPool { dataDirectoryFindings(binaryVersion: version) }
         findings += [await controlDataFinding()].compactMap { $0 }
         findings += await offPool { [configurationDirectoryFinding].compactMap { $0 } + writablePathFindings }
         findings.append(await postgresPortFinding(server))
         findings += [await connectionFinding(isRunning: server != nil)].compactMap { $0 }
-        findings += await ownershipFindings()
+        findings += await debianRegistrationAndRemovalFindings()
         findings.append(await restPortFinding())
         findings += await offPool { certificateFindings }
-        findings.append(await offPool { guardFinding(search) })
+        findings.append(await offPool { fencerAndWatchdogFinding(search) })
         let (ofDCS, manifest) = await dcs
-        return PreflightReport(findings: findings + ofDCS + (await etcdFindings()), manifest: manifest)
+        return PreflightReport(findings: findings + ofDCS + (await etcdFindings()), missingPermissionsManifest: manifest)
     }
 
     /// Returns the status of the etcd that `patroni init` has set up, as reported by the patroni-care maintenance
     /// service. Problems are only warnings, because the DCS checks determine whether the member can start.
-    private func etcdFindings() async -> [Finding] {
+    private func etcdFindings() async -> [PreflightFinding] {
         guard let report = await EtcdReport.read(scope: local.scope, by: local.name, time: time) else { return [] }
         return (report.summary.isEmpty ? [] : [.ok("etcd", report.summary)])
-            + report.problems.map { Finding("etcd", .warning, $0) }
+            + report.problems.map { PreflightFinding("etcd", .warning, $0) }
     }
 
-    private var configurationFinding: Finding {
+    private var configurationFinding: PreflightFinding {
         let warnings = configuration.warnings
         if warnings.isEmpty { return .ok("configuration", "cluster \(local.scope), member \(local.name)") }
-        return Finding("configuration", .warning, warnings.joined(separator: "; "))
+        return PreflightFinding("configuration", .warning, warnings.joined(separator: "; "))
     }
 
-    private var accessFinding: Finding {
+    private var restAPIProtectionFinding: PreflightFinding {
         guard let openness = configuration.unprotectedAPIWarning else {
             return .ok("REST API's access", "not open to everybody")
         }
-        return Finding("REST API's access", .warning, openness)
+        return PreflightFinding("REST API's access", .warning, openness)
     }
 }

@@ -27,7 +27,7 @@ struct PreflightCommand: AsyncParsableCommand {
     func run() async throws {
         LogSystem.bootstrap(LogSettings().options)
         let report = await report()
-        Output.write(json ? report.json.text(.spaced) + "\n" : report.text, to: 1)
+        Output.write(json ? report.json.text(.spaceAfterSeparators) + "\n" : report.text, to: 1)
         if report.exitStatus != 0 { throw ExitCode(report.exitStatus) }
     }
 
@@ -37,8 +37,8 @@ struct PreflightCommand: AsyncParsableCommand {
             let loader = ConfigurationLoader.capturingEnvironment(path: configfile)
             configuration = try LayeredConfiguration(loader: loader, loaded: try loader.load(), at: .current)
         } catch {
-            return PreflightReport(findings: [Finding("configuration", .failure, "\(error)")])
+            return PreflightReport(findings: [PreflightFinding("configuration", .failure, "\(error)")])
         }
-        return await Preflight(configuration: configuration, timeout: .seconds(Int64(max(1, timeout)))).run()
+        return await Preflight(configuration: configuration, dcsTimeout: .seconds(Int64(max(1, timeout)))).run()
     }
 }

@@ -69,7 +69,7 @@ package struct PatroniCommand: AsyncParsableCommand {
         do {
             let loader = ConfigurationLoader.capturingEnvironment(path: configfile)
             let loaded = try loader.load()
-            if validateConfig { return try await check(loaded, loader) }
+            if validateConfig { return try await validateAndReport(loaded, loader) }
             do {
                 configuration = try LayeredConfiguration(loader: loader, loaded: loaded, at: .current)
             } catch {
@@ -85,7 +85,7 @@ package struct PatroniCommand: AsyncParsableCommand {
     }
 
     /// Reports the errors that Patroni also reports, and then those that would prevent this agent from starting.
-    private func check(_ loaded: LocalConfiguration, _ loader: ConfigurationLoader) async throws {
+    private func validateAndReport(_ loaded: LocalConfiguration, _ loader: ConfigurationLoader) async throws {
         let errors = await ConfigurationCheck(ignoresListenPorts: ignoreListenPort).errors(in: loaded.values)
         for message in errors { Output.printError(message) }
         if !errors.isEmpty {
@@ -101,7 +101,7 @@ package struct PatroniCommand: AsyncParsableCommand {
     /// Prints the warnings for a rejected configuration, because the cause might be a quote or an invisible character
     /// that the error does not mention.
     private static func printWarnings(_ loaded: LocalConfiguration) {
-        for warning in loaded.warnings + ConfigurationWarnings.inFile(loaded.values) {
+        for warning in loaded.warnings + ConfigurationWarnings.warnings(inLocal: loaded.values) {
             Output.printError("warning: \(warning)")
         }
     }
@@ -109,8 +109,8 @@ package struct PatroniCommand: AsyncParsableCommand {
     private func generateConfiguration() async throws {
         do {
             let environment = try ConfigurationLoader.capturingEnvironment(path: nil).load(allowsEmpty: true).values
-            try await DraftCommand(environment: environment).run(
-                from: generateConfig ? .server(dsn) : .sample, to: configfile.map { FilePath($0) })
+            try await GenerateConfigurationCommand(environmentSettings: environment).run(
+                from: generateConfig ? .runningServer(dsn) : .sample, to: configfile.map { FilePath($0) })
         } catch {
             Output.printError("patroni: \(error)")
             throw ExitCode(1)
@@ -132,12 +132,12 @@ package struct PatroniCommand: AsyncParsableCommand {
     /// The entry point of the executable, on its main thread.
     package static func start() -> Never {
         AsyncMain.run {
-            await begin()
+            await dispatchCommandLine()
             exit()
         }
     }
 
-    private static func begin() async {
+    private static func dispatchCommandLine() async {
         // As PID 1 of a container, the process has to reap children and forward signals (HA-002).
         if SystemInfo.processID == 1 { exit(withError: ExitCode(await ContainerInit().run())) }
         // Dispatch `replay` and `preflight` manually instead of as ArgumentParser subcommands, because any other first

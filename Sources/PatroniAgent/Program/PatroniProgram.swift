@@ -25,7 +25,7 @@ struct PatroniProgram: Sendable {
         self.configuration = configuration
         LogSystem.bootstrap(configuration.local.log.options)
         log = Logger(label: "patroni")
-        serviceReporter = ServiceStatusReporter(ServiceManager(), time: time)
+        serviceReporter = ServiceStatusReporter(SystemdNotifier(), time: time)
     }
 
     private var local: AgentConfiguration { configuration.local }
@@ -48,7 +48,7 @@ struct PatroniProgram: Sendable {
 
     private func runAgent() async throws(StartFailure) -> Int32 {
         let version = await offPool { [local] in DataDirectoryVersion.read(local.postgres.dataDirectory) }
-        if let obstacle = version.flatMap(OldestVersion.unsupportedReason) { throw StartFailure(obstacle) }
+        if let obstacle = version.flatMap(OldestSupportedVersion.unsupportedReason) { throw StartFailure(obstacle) }
         let signals = try signalStream()
         let guards = await LeaseGuards(local, configuration.cluster, time: time)
         if let obstacle = await guards.startupError { throw StartFailure(obstacle) }
@@ -56,14 +56,14 @@ struct PatroniProgram: Sendable {
         let recorder = await offPool { [settings = local.flightRecord] in
             FlightRecorder(settings, logger: Logger(label: "patroni.flight"))
         }
-        ports.recorder = recorder
-        ports.notifier = NoticeSender(
+        ports.flightRecorder = recorder
+        ports.notifier = NotificationSender(
             local.notifications, scope: local.scope, memberName: local.name, time: time,
             logger: Logger(label: "patroni.notices"))
         let agent = Agent(ports: ports, configuration: configuration)
         let signalHandling = Task { await Self.handleSignals(signals, agent) }
-        let certificates = Task { await warnOfCertificates(agent) }
-        let access = Task { await warnOfLockout(agent) }
+        let certificates = Task { await monitorCertificates(agent) }
+        let access = Task { await monitorHBALockout(agent) }
         let serviceReporting = Task { await serviceReporter?.reportPeriodically(for: agent) }
         defer {
             serviceReporting.cancel()
@@ -71,7 +71,7 @@ struct PatroniProgram: Sendable {
             certificates.cancel()
             access.cancel()
         }
-        guard try await agent.connect() else { return 0 }
+        guard try await agent.connectAndVerifyName() else { return 0 }
         await agent.watchForMissingData()
         let server = APIServer(
             status: ports.status, backend: AgentBackend(agent: agent), settings: local.restAPI,
@@ -82,7 +82,7 @@ struct PatroniProgram: Sendable {
         await agent.attach(server)
         serviceReporter?.enter(.running)
         let end = await agent.run()
-        await guards.finish()
+        await guards.prepareForAgentExit()
         await server.stop(by: time.now + .seconds(1))
         await close(ports)
         await offPool { recorder.flush(by: SystemTime().now + .seconds(1)) }
@@ -95,7 +95,7 @@ struct PatroniProgram: Sendable {
     private func close(_ ports: AgentPorts) async {
         _ = await withDeadline(time.now + Self.dcsCloseTimeout) {
             await ports.dcs.close()
-            await ports.citus?.groups.close()
+            await ports.citus?.groupReader.close()
         }
         let isDone =
             await withDeadline(time.now + Self.callbackDrainTimeout) { await ports.callbacks.waitForCallbacks() } != nil
@@ -109,7 +109,7 @@ struct PatroniProgram: Sendable {
 
     /// Checks the certificates every hour. A problem is logged when it first appears or changes, and again every day
     /// for as long as it persists.
-    private func warnOfCertificates(_ agent: Agent) async {
+    private func monitorCertificates(_ agent: Agent) async {
         let dcs = await agent.localConfiguration.dcs
         if let warning = await offPool({ EtcdCommonNameCheck.warning(dcs) }) { log.warning("\(warning)") }
         var lastLogged: (problems: [CertificateProblem], at: Moment)?
@@ -118,7 +118,7 @@ struct PatroniProgram: Sendable {
             let problems = await offPool { [now = time.wallTime] in CertificateProblem.find(in: local, at: now) }
             if lastLogged?.problems != problems || lastLogged.map({ time.now - $0.at >= .seconds(86400) }) ?? true {
                 for problem in problems {
-                    log.log(level: problem.isInvalid ? .error : .warning, "\(problem): renew it, then reload patroni")
+                    log.log(level: problem.isOutsideValidityPeriod ? .error : .warning, "\(problem): renew it, then reload patroni")
                 }
                 lastLogged = (problems, time.now)
             }
@@ -127,12 +127,12 @@ struct PatroniProgram: Sendable {
     }
 
     /// Warns once for each configuration whose `pg_hba` rejects the agent's next connection.
-    private func warnOfLockout(_ agent: Agent) async {
+    private func monitorHBALockout(_ agent: Agent) async {
         var checked: PostgresSettings?
         while !Task.isCancelled {
             let postgres = await agent.localConfiguration.postgres
-            if postgres != checked, let access = await AgentAccess(postgres), access.verdict == .denied {
-                log.warning("\(access.problem). Run \"patroni preflight\" for the rule to add")
+            if postgres != checked, let access = await AgentHBACheck(postgres), access.verdict == .denied {
+                log.warning("\(access.denialMessage). Run \"patroni preflight\" for the rule to add")
             }
             checked = postgres
             await time.sleep(until: time.now + .seconds(10))
@@ -152,7 +152,7 @@ struct PatroniProgram: Sendable {
         let status = StatusHolder(first)
         let members: MemberClient
         do throws(HTTPFailure) {
-            members = try MemberClient(local.control, time: time, logger: Logger(label: "patroni.api")) {
+            members = try MemberClient(local.apiClient, time: time, logger: Logger(label: "patroni.api")) {
                 status.current.identity
             }
         } catch { throw StartFailure("ctl: \(error)") }
@@ -160,28 +160,28 @@ struct PatroniProgram: Sendable {
             BaseComponents(
                 local, cluster: configuration.cluster, time: time, logger: Logger(label: "patroni.postgresql"),
                 guards: guards))
-        let citus = try citusPart(database)
+        let citus = try makeCitusDependencies(database)
         var ports = AgentPorts(
             time: time, dcs: ClusterPathGuard(dcs, of: local, time: time, logger: Logger(label: "patroni.dcs")),
             server: database.server, peers: members, callbacks: database.callbacks,
             logger: Logger(label: "patroni.ha"), status: status,
             host: SystemHost(
-                serviceReporter: serviceReporter, clients: .init(dcs: dcs, groups: citus?.groups, members: members)))
+                serviceReporter: serviceReporter, clients: .init(dcs: dcs, groups: citus?.groupReader, members: members)))
         ports.instance = AgentInstance(dataDirectory: local.postgres.dataDirectory, at: time.wallTime)
         ports.citus = citus
         ports.leaseGuard = guards
         return ports
     }
 
-    private func citusPart(_ server: LocalDatabase) throws(StartFailure) -> CitusDependencies? {
+    private func makeCitusDependencies(_ server: LocalDatabase) throws(StartFailure) -> CitusDependencies? {
         guard let citus = local.citus else { return nil }
         let groups: any CitusGroupReader
         do throws(DCSError) {
-            groups = try DCSFactory.groups(configuration: local, time: time, logger: Logger(label: "patroni.dcs"))
+            groups = try DCSFactory.makeCitusGroupReader(configuration: local, time: time, logger: Logger(label: "patroni.dcs"))
         } catch { throw StartFailure(error.description) }
         return CitusDependencies(
-            group: citus.group, groups: groups,
-            nodes: citus.isCoordinator
+            group: citus.group, groupReader: groups,
+            nodeTable: citus.isCoordinator
                 ? server.citusNodes(in: citus.database, logger: Logger(label: "patroni.citus")) : nil)
     }
 

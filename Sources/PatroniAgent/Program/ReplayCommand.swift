@@ -32,9 +32,9 @@ struct ReplayCommand: ParsableCommand {
             Output.printError("patroni replay: \(error)")
             throw ExitCode(2)
         }
-        let replay = Replay(bytes)
+        let replay = FlightRecordReplay(bytes)
         if json {
-            Output.write(replay.json.text(.spaced) + "\n", to: 1)
+            Output.write(replay.json.text(.spaceAfterSeparators) + "\n", to: 1)
         } else {
             replay.render(quiet: quiet, zone: LocalTimeZone.offset) { Output.write($0, to: 1) }
         }
@@ -43,40 +43,40 @@ struct ReplayCommand: ParsableCommand {
 }
 
 /// Parses a flight record line by line and replays it against the rules.
-struct Replay {
+struct FlightRecordReplay {
     /// The unreadable lines, with their one-based line numbers.
     private(set) var parseErrors: [(line: Int, problem: String)] = []
-    private(set) var differences: [(line: Int, text: String)] = []
-    private(set) var cycles = 0
-    private(set) var decisions = 0
-    private(set) var isTruncated = false
+    private(set) var decisionMismatches: [(line: Int, text: String)] = []
+    private(set) var cycleCount = 0
+    private(set) var decisionCount = 0
+    private(set) var isLastLineTruncated = false
     private(set) var entries: [(line: Int, entry: FlightEntry)] = []
 
     init(_ bytes: [UInt8]) {
         let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
         for (index, line) in lines.enumerated() where !line.isEmpty {
             let isLast = index == lines.count - 1
-            do throws(RecordError) {
-                replayEntry(try FlightEntry(line: String(decoding: line, as: UTF8.self)), index + 1)
+            do throws(RecordDecodingError) {
+                replayEntry(try FlightEntry(line: String(decoding: line, as: UTF8.self)), lineNumber: index + 1)
             } catch {
                 // A last line without a newline was interrupted while being written, which is not corruption.
-                if isLast { isTruncated = true } else { parseErrors.append((index + 1, error.description)) }
+                if isLast { isLastLineTruncated = true } else { parseErrors.append((index + 1, error.description)) }
             }
         }
-        if entries.isEmpty, parseErrors.isEmpty, !isTruncated { parseErrors.append((1, "the file is empty")) }
-        if entries.isEmpty, isTruncated { parseErrors.append((1, "it is no flight record")) }
+        if entries.isEmpty, parseErrors.isEmpty, !isLastLineTruncated { parseErrors.append((1, "the file is empty")) }
+        if entries.isEmpty, isLastLineTruncated { parseErrors.append((1, "it is no flight record")) }
     }
 
-    var exitStatus: Int32 { differences.isEmpty ? parseErrors.isEmpty ? 0 : 2 : 1 }
+    var exitStatus: Int32 { decisionMismatches.isEmpty ? parseErrors.isEmpty ? 0 : 2 : 1 }
 
-    private mutating func replayEntry(_ entry: FlightEntry, _ line: Int) {
+    private mutating func replayEntry(_ entry: FlightEntry, lineNumber line: Int) {
         entries.append((line, entry))
         switch entry.event {
         case .cycle(let cycle):
-            cycles += 1
-            decisions += cycle.steps.count
-            if let found = cycle.replay() {
-                differences.append(
+            cycleCount += 1
+            decisionCount += cycle.steps.count
+            if let found = cycle.firstReplayDifference() {
+                decisionMismatches.append(
                     (
                         line,
                         "step \(found.step) was decided by \(found.recorded.summary(entry.member)), "
@@ -84,25 +84,25 @@ struct Replay {
                     ))
             }
         case .shutdown(let record):
-            decisions += record.steps.count
-            if let step = record.replay() {
-                differences.append((line, "step \(step) of letting the leadership go would be another one now"))
+            decisionCount += record.steps.count
+            if let step = record.firstStepDifferingOnReplay() {
+                decisionMismatches.append((line, "step \(step) of letting the leadership go would be another one now"))
             }
         case .promotion(let record):
-            decisions += record.steps.count
-            if let step = record.replay() {
-                differences.append((line, "step \(step) of the promotion would be another one now"))
+            decisionCount += record.steps.count
+            if let step = record.firstStepDifferingOnReplay() {
+                decisionMismatches.append((line, "step \(step) of the promotion would be another one now"))
             }
-        case .started, .requested, .ended, .noLeader, .fenced, .suspended, .resumed, .transactionsLost: break
+        case .agentStarted, .jobRequested, .jobEnded, .noLeader, .fenced, .primarySuspended, .primaryResumed, .transactionsLost: break
         }
     }
 
     var verdict: String {
         var lines = parseErrors.map { "line \($0.line): \($0.problem)\n" }
-        if isTruncated { lines.append("the last line is torn: the agent ended while it wrote it\n") }
-        if let first = differences.first { lines.append("line \(first.line): \(first.text)\n") }
-        let summary = "\(cycles) turns, \(decisions) decisions"
-        switch (differences.count, parseErrors.count) {
+        if isLastLineTruncated { lines.append("the last line is torn: the agent ended while it wrote it\n") }
+        if let first = decisionMismatches.first { lines.append("line \(first.line): \(first.text)\n") }
+        let summary = "\(cycleCount) turns, \(decisionCount) decisions"
+        switch (decisionMismatches.count, parseErrors.count) {
         case (0, 0): lines.append("\(summary): this version decides the same\n")
         case (0, let count): lines.append("\(summary): this version decides the same; \(count) lines can't be read\n")
         case (let count, _): lines.append("\(summary): this version decides \(count) turns otherwise\n")
@@ -116,7 +116,7 @@ struct Replay {
             for (line, entry) in entries {
                 let day = entry.at.iso8601(offset: zone(entry.at)).prefix(10)
                 out("line \(line), \(day), \(entry.member)\n")
-                for told in entry.lines(after: previous) { out(told.text(zone: zone)) }
+                for told in entry.reportLines(after: previous) { out(told.text(zone: zone)) }
                 previous = entry.cycle ?? previous
             }
         }
@@ -129,16 +129,16 @@ struct Replay {
             defer { previous = entry.cycle ?? previous }
             return [
                 "line": .int(Int64(line)), "at": .string(entry.at.iso8601()), "member": .string(entry.member.text),
-                "steps": .array(entry.lines(after: previous).map { .object($0.json) }),
+                "steps": .array(entry.reportLines(after: previous).map { .object($0.json) }),
             ]
         }
         func list(_ found: [(line: Int, text: String)]) -> JSON {
             .array(found.map { ["line": .int(Int64($0.line)), "text": .string($0.text)] })
         }
         return [
-            "turns": .int(Int64(cycles)), "decisions": .int(Int64(decisions)), "same": .bool(differences.isEmpty),
-            "differences": list(differences), "damages": list(parseErrors.map { ($0.line, $0.problem) }),
-            "torn": .bool(isTruncated), "entries": .array(told),
+            "turns": .int(Int64(cycleCount)), "decisions": .int(Int64(decisionCount)), "same": .bool(decisionMismatches.isEmpty),
+            "differences": list(decisionMismatches), "damages": list(parseErrors.map { ($0.line, $0.problem) }),
+            "torn": .bool(isLastLineTruncated), "entries": .array(told),
         ]
     }
 }
@@ -150,10 +150,10 @@ extension RuleVerdict {
             case .fetch(.statusOfPeers): "ask the others"
             case .fetch: "ask for a fact"
             case .act(let action, _): action.text
-            case .settled(let reason, let again):
-                "settled: \(reason.text(me))" + (again.map { ", again in \($0.preciseDescription)" } ?? "")
-            case .halt(let reason), .withdraw(let reason): "end: \(reason.text(me))"
+            case .endCycle(let reason, let again):
+                "settled: \(reason.logLine(for: me))" + (again.map { ", again in \($0.preciseDescription)" } ?? "")
+            case .exitAgent(let reason), .exitLeavingPostgresUntouched(let reason): "end: \(reason.logLine(for: me))"
             }
-        return "\(rule) (\(what))"
+        return "\(ruleName) (\(what))"
     }
 }

@@ -10,12 +10,12 @@ import Synchronization
 /// Reports the agent's phase to systemd, extends systemd's timeout during startup and shutdown, and sends systemd
 /// watchdog notifications while the HA loop is running.
 final class ServiceStatusReporter: Sendable {
-    private let manager: ServiceManager
+    private let manager: SystemdNotifier
     private let time: any TimeSource
     private let phase = Mutex(ServicePhase.starting)
 
     /// Fails if no service manager expects notifications.
-    init?(_ manager: ServiceManager?, time: any TimeSource) {
+    init?(_ manager: SystemdNotifier?, time: any TimeSource) {
         guard let manager else { return nil }
         self.manager = manager
         self.time = time
@@ -35,7 +35,7 @@ final class ServiceStatusReporter: Sendable {
         switch new {
         case .starting: break
         case .running: manager.notify("READY=1")
-        case .reloading: manager.notify("RELOADING=1\nMONOTONIC_USEC=\(ServiceManager.monotonicMicroseconds)")
+        case .reloading: manager.notify("RELOADING=1\nMONOTONIC_USEC=\(SystemdNotifier.monotonicMicroseconds)")
         case .stopping: manager.notify("STOPPING=1")
         }
     }
@@ -50,7 +50,7 @@ final class ServiceStatusReporter: Sendable {
         var jobs = 0
         while !Task.isCancelled {
             let phase = phase.withLock { $0 }
-            let liveness = await agent.liveness
+            let liveness = await agent.loopActivity
             switch phase {
             case .starting, .stopping:
                 manager.notify("EXTEND_TIMEOUT_USEC=\(Self.timeoutExtension.inNanoseconds / 1000)")

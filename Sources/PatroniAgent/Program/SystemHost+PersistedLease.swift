@@ -32,7 +32,7 @@ extension SystemHost {
                     return note == nil
                 }
                 try AtomicFile.write(
-                    path, note.text(boot: boot), mode: GroupAccess.fileMode(in: directory), policy: .unsynced)
+                    path, note.serialized(bootID: boot), mode: GroupAccess.fileMode(in: directory), policy: .unsynced)
             } catch { return false }
             return true
         }

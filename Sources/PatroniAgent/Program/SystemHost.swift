@@ -25,7 +25,7 @@ struct SystemHost: AgentHost {
         let members: MemberClient
     }
 
-    func enter(_ phase: ServicePhase) { serviceReporter?.enter(phase) }
+    func notifyServiceManager(of phase: ServicePhase) { serviceReporter?.enter(phase) }
 
     func load(_ loader: ConfigurationLoader) async throws(ConfigurationError) -> LocalConfiguration {
         try await offPool { () throws(ConfigurationError) in try loader.load() }
@@ -54,7 +54,7 @@ struct SystemHost: AgentHost {
     func save(
         _ seal: Seal, of member: MemberName, in directory: FilePath, by deadline: Moment, time: any TimeSource
     ) async -> String? {
-        await write(Self.sealFile(directory), seal.text(of: member), by: deadline, time: time)
+        await write(Self.sealFile(directory), seal.serialized(for: member), by: deadline, time: time)
     }
 
     func loadSeal(of member: MemberName, in directory: FilePath) async -> Seal? {
@@ -62,11 +62,11 @@ struct SystemHost: AgentHost {
         return (text ?? nil).flatMap { Seal($0, of: member) }
     }
 
-    private static func othersFile(_ directory: FilePath) -> FilePath { directory.appending("patroni.others") }
+    private static func otherMembersMarkerFile(_ directory: FilePath) -> FilePath { directory.appending("patroni.others") }
 
-    func recordOtherMembers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> String? {
+    func recordClusterHasHadOtherMembers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> String? {
         await write(
-            Self.othersFile(directory),
+            Self.otherMembersMarkerFile(directory),
             "This server's cluster has had other members, who may come back and take over.\n",
             by: deadline, time: time)
     }
@@ -74,7 +74,7 @@ struct SystemHost: AgentHost {
     /// Returns whether a marker file in the data directory records that this cluster has had other members. If the disk
     /// does not respond, the result is true.
     func hasHadOtherMembers(in directory: FilePath) async -> Bool {
-        await offPool(by: SystemTime().now + .seconds(1)) { FileReading.exists(Self.othersFile(directory)) } ?? true
+        await offPool(by: SystemTime().now + .seconds(1)) { FileReading.exists(Self.otherMembersMarkerFile(directory)) } ?? true
     }
 
     func configureLog(_ options: LogOptions) { LogSystem.configure(options) }
@@ -91,7 +91,7 @@ struct SystemHost: AgentHost {
             if let groups = clients.groups {
                 _ = await DCSFactory.reloadCredentials(of: groups, configuration.dcs, by: end)
             }
-            do throws(HTTPFailure) { try await clients.members.reload(configuration.control) } catch {
+            do throws(HTTPFailure) { try await clients.members.reload(configuration.apiClient) } catch {
                 log.error("ctl keeps its old login: \(error)")
             }
         }

@@ -14,28 +14,28 @@ struct ConfigurationCheck: Sendable {
     /// Whether ports in use are accepted, for a host on which the member is already running (CFG-293).
     var ignoresListenPorts = false
     /// The timeout for each address.
-    var timeout = Duration.seconds(5)
+    var portProbeTimeout = Duration.seconds(5)
 
     /// Returns all errors, one line each.
     func errors(in tree: JSONObject) async -> [String] {
-        let validation = Validation(tree)
+        let validation = ConfigurationValidation(tree)
         var complaints = validation.issues
         var check = self
         // Accept ports that are in use if this member is already running, because it occupies its own ports.
-        if !ignoresListenPorts { check.ignoresListenPorts = await LocalAgentProbe.isRunning(tree, timeout: timeout) }
+        if !ignoresListenPorts { check.ignoresListenPorts = await LocalAgentProbe.isRunning(tree, timeout: portProbeTimeout) }
         for (requirement, path, value) in validation.hostRequirements {
-            complaints += await check.verify(requirement).map { ValidationIssue(path: path, value: value, message: $0) }
+            complaints += await check.errors(for: requirement).map { ValidationIssue(path: path, value: value, message: $0) }
         }
         return complaints.map(\.description)
     }
 
     /// Returns the errors for one requirement. The result is empty if it is met.
-    private func verify(_ requirement: HostRequirement) async -> [String] {
+    private func errors(for requirement: HostRequirement) async -> [String] {
         switch requirement {
-        case .portIsFree(let hosts, let port): return Self.failed(await offPool { listenError(hosts: hosts, port) })
-        case .reachable(let servers): return Self.failed(await offPool { reachabilityError(servers: servers) })
+        case .portIsFree(let hosts, let port): return Self.validationFailureMessages(await offPool { listenError(hosts: hosts, port) })
+        case .reachable(let servers): return Self.validationFailureMessages(await offPool { reachabilityError(servers: servers) })
         case .hasBinary(let name, let folder):
-            return Self.failed(name.isEmpty ? "is an empty string" : Self.missingBinaryError(name, in: folder))
+            return Self.validationFailureMessages(name.isEmpty ? "is an empty string" : Self.missingBinaryError(name, in: folder))
         case .hasBinaries(let names, let folder):
             if !folder.isEmpty {
                 guard let kind = try? FileReading.kind(FilePath(folder)) else {
@@ -46,11 +46,11 @@ struct ConfigurationCheck: Sendable {
             return names.compactMap { Self.missingBinaryError($0, in: folder) }
         case .compatibleDataDirectory(let directory, let folder, let postgres):
             let binaries = PostgresBinaries(binDirectory: FilePath(folder), programNames: ["postgres": postgres])
-            return Self.failed(await Self.dataDirectoryError(at: FilePath(directory), binaries))
+            return Self.validationFailureMessages(await Self.dataDirectoryError(at: FilePath(directory), binaries))
         }
     }
 
-    private static func failed(_ problem: String?) -> [String] {
+    private static func validationFailureMessages(_ problem: String?) -> [String] {
         problem.map { ["didn't pass validation: \($0)"] } ?? []
     }
 
@@ -59,7 +59,7 @@ struct ConfigurationCheck: Sendable {
     private func listenError(hosts: [String], _ port: Int) -> String? {
         if hosts.count > 1, hosts.contains("*") { return "expecting '*' alone" }
         for host in hosts {
-            switch PortProbe.probe(host, port, timeout: timeout) {
+            switch PortProbe.probe(host, port, timeout: portProbeTimeout) {
             case .unknownHost(let reason): return reason
             case .accepted where !ignoresListenPorts: return "Port \(port) is already in use."
             case .accepted, .unreachable: break
@@ -70,7 +70,7 @@ struct ConfigurationCheck: Sendable {
 
     private func reachabilityError(servers: [Endpoint]) -> String? {
         for server in servers {
-            switch PortProbe.probe(server.host, server.port, timeout: timeout) {
+            switch PortProbe.probe(server.host, server.port, timeout: portProbeTimeout) {
             case .unknownHost(let reason): return reason
             case .unreachable: return "\(server) is not reachable"
             case .accepted: break

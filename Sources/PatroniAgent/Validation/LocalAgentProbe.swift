@@ -10,9 +10,9 @@ enum LocalAgentProbe {
     /// Returns whether the REST API responds with the cluster and member name in `tree`.
     static func isRunning(_ tree: JSONObject, timeout: Duration) async -> Bool {
         guard let name = tree["name"]?.string, let scope = tree["scope"]?.string, let api = tree["restapi"],
-            let listen = api["listen"]?.string, let (host, port) = Endpoint.split(listen, defaultPort: 8008)
+            let listen = api["listen"]?.string, let (host, port) = Endpoint.splitHostAndPort(listen, defaultPort: 8008)
         else { return false }
-        let member = await identity(
+        let member = await fetchMemberIdentity(
             at: Endpoint(host: host, port: port), isTLS: api["certfile"]?.string != nil, client: ClientTLSSettings(),
             timeout: timeout)
         return member?["name"]?.string == name && member?["scope"]?.string == scope
@@ -20,7 +20,7 @@ enum LocalAgentProbe {
 
     /// Returns the `patroni` section of the status page at `restapi.listen`, which has the cluster and member name.
     /// Returns nil if no agent responds there.
-    static func identity(
+    static func fetchMemberIdentity(
         at listen: Endpoint, isTLS: Bool, client: ClientTLSSettings, timeout: Duration
     ) async -> JSONObject? {
         let host = ["", "*", "0.0.0.0", "::"].contains(listen.host) ? "127.0.0.1" : listen.host

@@ -7,7 +7,7 @@ package enum CitusGroup {
 
     /// Parses a group number from a DCS path or label. Returns nil unless the text is a canonical non-negative integer
     /// (DCS-060).
-    package static func number(_ text: some StringProtocol) -> Int? {
+    package static func parseGroupNumber(_ text: some StringProtocol) -> Int? {
         Int(text).flatMap { $0 >= 0 && String($0) == text ? $0 : nil }
     }
 }

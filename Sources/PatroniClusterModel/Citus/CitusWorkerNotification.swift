@@ -17,16 +17,16 @@ package struct CitusWorkerNotification: Sendable, Hashable {
     package var group: Int
     package var leader: MemberName
     /// The maximum time that clients are paused while the coordinator waits for the next notification.
-    package var timeout: Duration
+    package var clientPauseTimeout: Duration
     /// How long running statements can continue before they are terminated.
-    package var cooldown: Duration
+    package var runningStatementGracePeriod: Duration
 
-    package init(_ kind: Kind, group: Int, leader: MemberName, timeout: Duration, cooldown: Duration) {
+    package init(_ kind: Kind, group: Int, leader: MemberName, clientPauseTimeout: Duration, runningStatementGracePeriod: Duration) {
         self.kind = kind
         self.group = group
         self.leader = leader
-        self.timeout = timeout
-        self.cooldown = cooldown
+        self.clientPauseTimeout = clientPauseTimeout
+        self.runningStatementGracePeriod = runningStatementGracePeriod
     }
 
     /// Returns nil if the type, the group or the leader is missing.
@@ -36,14 +36,14 @@ package struct CitusWorkerNotification: Sendable, Hashable {
         else { return nil }
         func seconds(_ key: String, _ fallback: Int64) -> Duration { .seconds(body[key]?.int ?? fallback) }
         self.init(
-            kind, group: Int(clamping: group), leader: MemberName(leader), timeout: seconds("timeout", 30),
-            cooldown: seconds("cooldown", 10))
+            kind, group: Int(clamping: group), leader: MemberName(leader), clientPauseTimeout: seconds("timeout", 30),
+            runningStatementGracePeriod: seconds("cooldown", 10))
     }
 
     package var json: JSONObject {
         [
             "type": .string(kind.rawValue), "group": .int(Int64(group)), "leader": .string(leader.text),
-            "timeout": .int(timeout.wholeSeconds), "cooldown": .int(cooldown.wholeSeconds),
+            "timeout": .int(clientPauseTimeout.wholeSeconds), "cooldown": .int(runningStatementGracePeriod.wholeSeconds),
         ]
     }
 }

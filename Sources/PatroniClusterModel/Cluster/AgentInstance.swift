@@ -8,36 +8,36 @@ package struct AgentInstance: Sendable, Hashable, Codable {
     package var id: String
     /// Identifies the host, its current boot and the data directory. A restarted agent has the same origin as its
     /// predecessor, but a cloned or rebooted host has a different one.
-    package var origin: String
+    package var hostBootAndDataDirectoryID: String
     /// A timestamp that orders agents with the same member name. The agent with the lowest value is the original and
     /// keeps the name. The value is initially the start time of the process.
-    package var orderingTime: WallTime
+    package var seniorityTimestamp: WallTime
 
-    private enum CodingKeys: String, CodingKey { case id, origin, orderingTime = "since" }
+    private enum CodingKeys: String, CodingKey { case id, hostBootAndDataDirectoryID = "origin", seniorityTimestamp = "since" }
 
-    package init(id: String, origin: String, orderingTime: WallTime) {
+    package init(id: String, hostBootAndDataDirectoryID: String, seniorityTimestamp: WallTime) {
         self.id = id
-        self.origin = origin
-        self.orderingTime = orderingTime
+        self.hostBootAndDataDirectoryID = hostBootAndDataDirectoryID
+        self.seniorityTimestamp = seniorityTimestamp
     }
 
     /// Whether this agent comes before `other`. The order is total, so two agents with the same member name agree on
     /// which of them is the original.
-    package func precedes(_ other: AgentInstance) -> Bool { (orderingTime, id) < (other.orderingTime, other.id) }
+    package func precedes(_ other: AgentInstance) -> Bool { (seniorityTimestamp, id) < (other.seniorityTimestamp, other.id) }
 
     /// Adjusts this agent's timestamp so that it sorts after `earlier`, even if the clock of a cloned host is behind.
     /// If `earlier` is the previous agent process with the same origin, this agent sorts directly after it.
-    package mutating func order(after earlier: AgentInstance) {
-        let next = earlier.orderingTime + .microseconds(1)
-        orderingTime = earlier.origin == origin ? next : max(orderingTime, next)
+    package mutating func adjustTimestamp(toSortAfter earlier: AgentInstance) {
+        let next = earlier.seniorityTimestamp + .microseconds(1)
+        seniorityTimestamp = earlier.hostBootAndDataDirectoryID == hostBootAndDataDirectoryID ? next : max(seniorityTimestamp, next)
     }
 
-    var json: JSON { ["id": .string(id), "origin": .string(origin), "since": .int(orderingTime.microseconds)] }
+    var json: JSON { ["id": .string(id), "origin": .string(hostBootAndDataDirectoryID), "since": .int(seniorityTimestamp.microseconds)] }
 
     init?(json: JSON) {
         guard let id = json["id"]?.string, let origin = json["origin"]?.string, let since = json["since"]?.int,
             (0..<Int64.max / 2).contains(since)
         else { return nil }
-        self.init(id: id, origin: origin, orderingTime: WallTime(microseconds: since))
+        self.init(id: id, hostBootAndDataDirectoryID: origin, seniorityTimestamp: WallTime(microseconds: since))
     }
 }

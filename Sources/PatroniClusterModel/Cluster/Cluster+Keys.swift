@@ -43,14 +43,14 @@ extension Cluster {
     /// Parses `keys`, whose names are relative to the cluster's path. Unknown keys are ignored. A malformed value is
     /// treated as absent and produces a warning, so that it never stops the cluster.
     package init(keys: [String: StoredKey]) {
-        var reader = ClusterReader()
+        var reader = IncrementalClusterParser()
         self = reader.read(keys)
     }
 }
 
 /// Parses the keys of one cluster incrementally and skips those that have not changed. With many members, a full parse
 /// would cost more than the rest of an HA cycle's observation.
-package struct ClusterReader: Sendable {
+package struct IncrementalClusterParser: Sendable {
     private var keys: [String: StoredKey] = [:]
     private var cluster = Cluster()
     /// The parse warning for each malformed key.
@@ -62,13 +62,13 @@ package struct ClusterReader: Sendable {
         let known = warnings
         let old = keys
         keys = new
-        for key in old.keys where new[key] == nil { apply(key, nil) }
-        for (key, stored) in new where old[key] != stored { apply(key, stored) }
+        for key in old.keys where new[key] == nil { apply(key: key, storedValue: nil) }
+        for (key, stored) in new where old[key] != stored { apply(key: key, storedValue: stored) }
         if warnings != known { cluster.warnings = warnings.sorted { $0.key < $1.key }.map(\.value) }
         return cluster
     }
 
-    private mutating func apply(_ key: String, _ stored: StoredKey?) {
+    private mutating func apply(key: String, storedValue stored: StoredKey?) {
         warnings[key] = nil
         switch key {
         case ClusterKey.initialize:
@@ -88,7 +88,7 @@ package struct ClusterReader: Sendable {
         case ClusterKey.sync: cluster.sync = SyncState(stored: stored?.value, version: stored?.version)
         case ClusterKey.successors: cluster.successors = TakeoverList(stored: stored?.value, version: stored?.version)
         case ClusterKey.history: cluster.history = stored.flatMap { TimelineHistory(stored: $0.value) }
-        case ClusterKey.timeline: cluster.claimedTimeline = stored.flatMap { Timeline(stored: $0.value) }
+        case ClusterKey.timeline: cluster.newestReservedTimeline = stored.flatMap { Timeline(stored: $0.value) }
         case ClusterKey.upgrade: cluster.upgrade = stored.flatMap { MajorUpgrade(stored: $0.value) }
         case ClusterKey.failsafe: cluster.failsafe = stored.flatMap { Self.parseFailsafe($0.value) }
         default: if key.hasPrefix(ClusterKey.members) { applyMember(key, stored) }

@@ -38,7 +38,7 @@ package enum InitializeKey: Sendable, Hashable, Codable {
         }
     }
 
-    package var identifier: SystemIdentifier? { if case .done(let value) = self { value } else { nil } }
+    package var systemIdentifier: SystemIdentifier? { if case .done(let value) = self { value } else { nil } }
 }
 
 /// The dynamic configuration as stored (`config`, DCS-002), with the version for compare-and-swap.
@@ -58,7 +58,7 @@ package struct StoredConfiguration: Sendable, Hashable, Codable {
 
     /// Whether the text is a JSON object. Any other text is treated as a missing configuration, which the leader
     /// replaces.
-    package static func isReadable(_ text: String) -> Bool { (try? values(of: text)) != nil }
+    package static func isJSONObject(_ text: String) -> Bool { (try? values(of: text)) != nil }
 }
 
 /// One consistent view of a cluster.
@@ -74,13 +74,13 @@ package struct Cluster: Sendable, Hashable {
         var successors: TakeoverList = .noSuccessors
         var history: TimelineHistory?
         var failsafe: [MemberName: String]?
-        var claimedTimeline: Timeline?
+        var newestReservedTimeline: Timeline?
         var upgrade: MajorUpgrade?
-        var complaints: [String] = []
+        var warnings: [String] = []
 
         private enum CodingKeys: String, CodingKey {
             case initialize, configuration, leader, status, members, failover, sync, successors, history, failsafe
-            case claimedTimeline, upgrade, complaints
+            case newestReservedTimeline = "claimedTimeline", upgrade, warnings = "complaints"
         }
     }
 
@@ -146,9 +146,9 @@ package struct Cluster: Sendable, Hashable {
 
     /// The newest timeline assigned to a promotion, whether or not the promotion succeeded. It is nil if all leaders so
     /// far have run Patroni.
-    package var claimedTimeline: Timeline? {
-        get { keys[0].claimedTimeline }
-        set { keys[0].claimedTimeline = newValue }
+    package var newestReservedTimeline: Timeline? {
+        get { keys[0].newestReservedTimeline }
+        set { keys[0].newestReservedTimeline = newValue }
     }
 
     /// The current or most recent major upgrade.
@@ -159,15 +159,15 @@ package struct Cluster: Sendable, Hashable {
 
     /// Warnings about malformed keys, for the agent's log. A malformed value is reported and never guessed.
     package var warnings: [String] {
-        get { keys[0].complaints }
-        set { keys[0].complaints = newValue }
+        get { keys[0].warnings }
+        set { keys[0].warnings = newValue }
     }
 
     package func member(_ name: MemberName?) -> Member? { members.first { $0.name == name } }
     package var leaderMember: Member? { leader.flatMap { member($0.name) } }
-    package var isUnlocked: Bool { leader == nil || leader?.name.text.isEmpty == true }
+    package var isLeaderLockFree: Bool { leader == nil || leader?.name.text.isEmpty == true }
     /// The holder of the leader lock, or nil if the key is missing or empty.
-    package var leaderName: MemberName? { isUnlocked ? nil : leader?.name }
+    package var leaderName: MemberName? { isLeaderLockFree ? nil : leader?.name }
 
     /// Whether the DCS has a key for the member.
     package func hasMember(_ name: MemberName) -> Bool { members.contains { $0.name == name } }

@@ -6,13 +6,13 @@ package struct ClusterID: Sendable, Hashable, CustomStringConvertible {
     package var namespace: String
     package var scope: String
     /// The Citus group, or nil if this is not a Citus cluster.
-    package var group: Int?
+    package var citusGroup: Int?
 
-    package init(namespace: String, scope: String, group: Int? = nil) {
+    package init(namespace: String, scope: String, citusGroup: Int? = nil) {
         self.namespace = namespace
         self.scope = scope
-        self.group = group
+        self.citusGroup = citusGroup
     }
 
-    package var description: String { group.map { "\(scope), group \($0)" } ?? scope }
+    package var description: String { citusGroup.map { "\(scope), group \($0)" } ?? scope }
 }

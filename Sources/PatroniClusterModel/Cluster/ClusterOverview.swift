@@ -21,7 +21,7 @@ package struct ClusterOverview: Sendable, Hashable {
         /// Patroni.
         package var fencingMechanisms: String?
         /// The replication progress, or nil for the leader.
-        package var progress: Progress?
+        package var progress: ReplicationProgress?
     }
 
     package enum Role: String, Sendable, Hashable {
@@ -33,11 +33,11 @@ package struct ClusterOverview: Sendable, Hashable {
     }
 
     /// The replication progress of a replica.
-    package struct Progress: Sendable, Hashable {
+    package struct ReplicationProgress: Sendable, Hashable {
         package var received: PositionWithLag
         package var replayed: PositionWithLag
         /// The larger of the received and replayed LSN, as reported by the member.
-        package var current: PositionWithLag
+        package var furthest: PositionWithLag
     }
 
     /// An LSN and its lag behind the LSN that the leader last reported.
@@ -75,8 +75,8 @@ package struct ClusterOverview: Sendable, Hashable {
 
     /// Returns the overview as JSON. The REST API passes `scope`, which becomes the last field (API-101). `withGuards`
     /// adds each member's fencing mechanisms, and is used only for display.
-    package func json(scope: String? = nil, withGuards: Bool = false) -> JSONObject {
-        var out: JSONObject = ["members": .array(rows.map { .object($0.json(withGuards: withGuards)) })]
+    package func json(scope: String? = nil, includingFencingMechanisms: Bool = false) -> JSONObject {
+        var out: JSONObject = ["members": .array(rows.map { .object($0.json(includingFencingMechanisms: includingFencingMechanisms)) })]
         if isPaused { out["pause"] = true }
         if let scheduledSwitchover { out["scheduled_switchover"] = .object(scheduledSwitchover.json) }
         out["scope"] = scope.map(JSON.string)
@@ -105,17 +105,17 @@ extension ClusterOverview.Row {
         scheduledRestart = member.scheduledRestart
         tags = member.tags.values
         fencingMechanisms = member.fencingMechanisms
-        let leader = cluster.status.position ?? .zero
+        let leader = cluster.status.leaderLSN ?? .zero
         progress =
             isLeader
             ? nil
-            : ClusterOverview.Progress(
+            : ClusterOverview.ReplicationProgress(
                 received: .init(member.receivedPosition, leader: leader),
                 replayed: .init(member.replayedPosition, leader: leader),
-                current: .init(member.position, leader: leader))
+                furthest: .init(member.position, leader: leader))
     }
 
-    fileprivate func json(withGuards: Bool) -> JSONObject {
+    fileprivate func json(includingFencingMechanisms: Bool) -> JSONObject {
         var out: JSONObject = [
             "name": .string(name.text), "role": .string(role.rawValue), "state": .string(state),
             "api_url": .init(apiURL),
@@ -131,10 +131,10 @@ extension ClusterOverview.Row {
         }
         out["scheduled_restart"] = scheduledRestart.map(JSON.object)
         if !tags.isEmpty { out["tags"] = .object(tags) }
-        if withGuards { out["guards"] = fencingMechanisms.map(JSON.string) }
+        if includingFencingMechanisms { out["guards"] = fencingMechanisms.map(JSON.string) }
         if let progress {
             for (name, distance) in [
-                ("receive_", progress.received), ("replay_", progress.replayed), ("", progress.current),
+                ("receive_", progress.received), ("replay_", progress.replayed), ("", progress.furthest),
             ] {
                 switch distance {
                 case .unknown:
@@ -152,7 +152,7 @@ extension ClusterOverview.Row {
 
 extension ClusterOverview.ScheduledSwitchover {
     fileprivate var json: JSONObject {
-        var out: JSONObject = ["at": .string(at.iso)]
+        var out: JSONObject = ["at": .string(at.iso8601Text)]
         out["from"] = from.map { .string($0.text) }
         out["to"] = to.map { .string($0.text) }
         return out

@@ -59,7 +59,7 @@ package struct ClusterSettings: Sendable, Hashable, Codable {
     package init() {}
 
     /// How long before its lease expires a primary starts to shut down.
-    package var safetyMargin: Duration { min(.seconds(5), ttl / 4) }
+    package var shutdownMarginBeforeLeaseExpiry: Duration { min(.seconds(5), ttl / 4) }
     package var isStandbyCluster: Bool { standbyCluster != nil }
     /// Synchronous replication is ignored in a standby cluster (HA-193).
     package var isSynchronous: Bool { synchronousMode != .off && !isStandbyCluster }

@@ -4,28 +4,28 @@ import PatroniSupport
 
 /// The leader's current LSN and the positions of its replication slots (DCS-033).
 package struct ClusterStatus: Sendable, Hashable, Codable {
-    package var position: LSN?
+    package var leaderLSN: LSN?
     package var slots: [String: LSN]?
     package var retainedSlots: [String]?
 
-    private enum CodingKeys: String, CodingKey { case position, slots, retainedSlots }
+    private enum CodingKeys: String, CodingKey { case leaderLSN = "position", slots, retainedSlots }
 
-    package init(position: LSN? = nil, slots: [String: LSN]? = nil, retainedSlots: [String]? = nil) {
-        self.position = position
+    package init(leaderLSN: LSN? = nil, slots: [String: LSN]? = nil, retainedSlots: [String]? = nil) {
+        self.leaderLSN = leaderLSN
         self.slots = slots
         self.retainedSlots = retainedSlots
     }
 
     /// Returns this status with every nil field taken from `last` (DCS-033).
-    package func merged(over last: ClusterStatus) -> ClusterStatus {
+    package func fillingMissingFields(from last: ClusterStatus) -> ClusterStatus {
         ClusterStatus(
-            position: position ?? last.position, slots: slots ?? last.slots,
+            leaderLSN: leaderLSN ?? last.leaderLSN, slots: slots ?? last.slots,
             retainedSlots: retainedSlots ?? last.retainedSlots)
     }
 
     package var json: JSONObject {
         var out = JSONObject()
-        out["optime"] = position.map { .int($0.number) }
+        out["optime"] = leaderLSN.map { .int($0.number) }
         if let slots {
             out["slots"] = .object(JSONObject(slots.sorted { $0.key < $1.key }.map { ($0.key, .int($0.value.number)) }))
         }
@@ -39,10 +39,10 @@ package struct ClusterStatus: Sendable, Hashable, Codable {
         self.init()
         guard let parsed = try? JSON.parse(text) else { return }
         if let number = parsed.int {
-            position = LSN(number: number)
+            leaderLSN = LSN(number: number)
             return
         }
-        position = parsed["optime"]?.int.flatMap(LSN.init(number:))
+        leaderLSN = parsed["optime"]?.int.flatMap(LSN.init(number:))
         if let object = Self.unwrapEmbeddedJSON(parsed["slots"])?.object {
             slots = Dictionary(
                 object.pairs.compactMap { pair in pair.value.int.flatMap(LSN.init(number:)).map { (pair.key, $0) } },

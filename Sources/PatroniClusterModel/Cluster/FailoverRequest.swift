@@ -29,7 +29,7 @@ package struct FailoverRequest: Sendable, Hashable, Codable {
         var out = JSONObject()
         out["leader"] = leader.map { .string($0.text) }
         out["member"] = candidate.map { .string($0.text) }
-        out["scheduled_at"] = scheduledAt.map { .string($0.iso) }
+        out["scheduled_at"] = scheduledAt.map { .string($0.iso8601Text) }
         return out
     }
 

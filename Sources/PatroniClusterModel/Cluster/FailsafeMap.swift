@@ -40,7 +40,7 @@ package struct FailsafeMap: Sendable, Hashable {
 
     /// Returns the members whose consent `me` needs to continue without the DCS. Returns nil if `me` is not known to be
     /// listed in the `failsafe` key, in which case it cannot use failsafe mode.
-    package func peers(of me: MemberName) -> [MemberName: String]? {
+    package func peersThatMustConsent(for me: MemberName) -> [MemberName: String]? {
         guard confirmedMembers[me] != nil else { return nil }
         var all = confirmedMembers
         for map in unconfirmedWrites { all.merge(map) { $1 } }
@@ -51,8 +51,8 @@ package struct FailsafeMap: Sendable, Hashable {
     /// Returns the `failsafe` map that the leader publishes, which lists the leader and all other members. A member
     /// whose member key has disappeared stays in the map for one `ttl`, because all member keys are briefly missing
     /// after a DCS outage. A member outside the map can neither give its consent nor be promoted.
-    package mutating func nextMap(
-        _ members: [Member], me: MemberName, apiURL: String, at now: Moment, ttl: Duration
+    package mutating func mapToPublish(
+        members: [Member], me: MemberName, apiURL: String, at now: Moment, ttl: Duration
     ) -> [MemberName: String] {
         var map = [me: apiURL]
         for member in members where member.name != me {

@@ -10,7 +10,7 @@ package enum Heartbeat {
     package static let period: Duration = .milliseconds(500)
     /// The minimum time, from the arrival of a heartbeat, for which a standby promises not to take over. A
     /// ``TakeoverList`` can require a longer time.
-    package static let promiseDuration: Duration = .seconds(2)
+    package static let noTakeoverPromiseDuration: Duration = .seconds(2)
     /// The leader suspends writes this long before its standbys' promises not to take over expire, to allow for clock
     /// drift and signal delivery.
     package static let suspensionMargin: Duration = .milliseconds(300)
@@ -21,47 +21,47 @@ package enum Heartbeat {
 
 /// A member's response to a heartbeat.
 package enum HeartbeatResponse: Sendable, Hashable {
-    case promised(Duration)
+    case promisedNoTakeover(Duration)
     /// The member has stopped receiving WAL from this leader for a sealed failover, and waits for a newer version of
     /// the takeover list.
     case sealed
     /// The member has seen a different leader.
-    case refused
+    case refusedBecauseOfOtherLeader
     /// The heartbeat was not processed, for example because access was denied. This does not indicate that there is
     /// another leader.
     case failed(String)
 }
 
 /// The sealed failover status in a member key. Its presence shows that the member supports sealed failover.
-package struct SealingStatus: Sendable, Hashable, Codable {
+package struct SealedFailoverStatus: Sendable, Hashable, Codable {
     /// The leader, if this member can reach neither its agent nor its PostgreSQL.
     package var unreachableLeader: MemberName?
     /// The version of the takeover list on which this member has sealed (stopped receiving WAL from the leader). The
     /// member's LSN does not change after that.
-    package var sealedVersion: KeyVersion?
+    package var sealedTakeoverListVersion: KeyVersion?
     /// The members that do not accept the leader's heartbeats. Only the leader publishes this.
     package var unresponsiveMembers: [MemberName]?
 
     private enum CodingKeys: String, CodingKey {
-        case unreachableLeader = "missed", sealedVersion = "sealed", unresponsiveMembers = "unanswered"
+        case unreachableLeader = "missed", sealedTakeoverListVersion = "sealed", unresponsiveMembers = "unanswered"
     }
 
-    package init(unreachableLeader: MemberName? = nil, sealedVersion: KeyVersion? = nil) {
+    package init(unreachableLeader: MemberName? = nil, sealedTakeoverListVersion: KeyVersion? = nil) {
         self.unreachableLeader = unreachableLeader
-        self.sealedVersion = sealedVersion
+        self.sealedTakeoverListVersion = sealedTakeoverListVersion
     }
 
     var json: JSONObject {
         var out = JSONObject()
         out["misses"] = unreachableLeader.map { .string($0.text) }
-        out["sealed"] = sealedVersion.map { .string($0.text) }
+        out["sealed"] = sealedTakeoverListVersion.map { .string($0.text) }
         out["unanswered"] = unresponsiveMembers.map { .array($0.map { .string($0.text) }) }
         return out
     }
 
     init(_ object: JSONObject) {
         unreachableLeader = object["misses"]?.string.map { MemberName($0) }
-        sealedVersion = object["sealed"]?.string.map { KeyVersion($0) }
+        sealedTakeoverListVersion = object["sealed"]?.string.map { KeyVersion($0) }
         unresponsiveMembers = object["unanswered"]?.array?.compactMap { $0.string.map { MemberName($0) } }
     }
 }
@@ -71,7 +71,7 @@ extension Member {
     /// has published its LSN. If the LSN is missing, the member's PostgreSQL is unresponsive and might have more WAL
     /// than the local server.
     package func hasSealed(on version: KeyVersion?) -> Bool {
-        version != nil && sealing?.sealedVersion == version && position != nil
+        version != nil && sealedFailoverStatus?.sealedTakeoverListVersion == version && position != nil
     }
 }
 
@@ -79,7 +79,7 @@ extension Cluster {
     /// Returns `/sync` reduced to `me`, which is taking over, and the standbys that have sealed (stopped receiving WAL
     /// from the old leader). The other standbys are removed, because they might still receive WAL that no other member
     /// has, on a timeline with the same ID as the new timeline.
-    package func sealedSyncState(including me: MemberName) -> SyncState {
+    package func syncStateReducedToSealedStandbys(and me: MemberName) -> SyncState {
         var sealed = sync
         sealed.standbys.removeAll { name in
             !name.matches(me) && !members.contains { $0.name.matches(name) && $0.hasSealed(on: sync.version) }

@@ -10,10 +10,10 @@ extension Member {
         out["api_url"] = apiURL.map(JSON.string)
         out["state"] = state.map { .string($0.rawValue) }
         out["role"] = role.map { .string($0.rawValue) }
-        out["version"] = version.map(JSON.string)
+        out["version"] = patroniVersion.map(JSON.string)
         out["proxy_url"] = proxyURL.map(JSON.string)
-        if awaitsCheckpoint { out["checkpoint_after_promote"] = false }
-        let published = tags.published
+        if awaitsCheckpointAfterPromotion { out["checkpoint_after_promote"] = false }
+        let published = tags.valuesForMemberKey
         if !published.isEmpty { out["tags"] = .object(published) }
         if pendingRestart {
             out["pending_restart"] = true
@@ -27,7 +27,7 @@ extension Member {
         out["scheduled_restart"] = scheduledRestart.map(JSON.object)
         if isPaused { out["pause"] = true }
         out["guards"] = fencingMechanisms.map(JSON.string)
-        out["sealing"] = sealing.map { .object($0.json) }
+        out["sealing"] = sealedFailoverStatus.map { .object($0.json) }
         out["upgrade_protocol"] = upgradeProtocolVersion.map { .int(Int64($0)) }
         out["instance"] = instance?.json
         out["contender"] = conflictingInstance?.json
@@ -57,9 +57,9 @@ extension Member {
         apiURL = object["api_url"]?.string
         state = object["state"]?.string.flatMap(MemberState.init(rawValue:))
         role = object["role"]?.string.flatMap(MemberRole.init(parsing:))
-        version = object["version"]?.string
+        patroniVersion = object["version"]?.string
         proxyURL = object["proxy_url"]?.string
-        awaitsCheckpoint = object["checkpoint_after_promote"] == .bool(false)
+        awaitsCheckpointAfterPromotion = object["checkpoint_after_promote"] == .bool(false)
         tags = Tags(object["tags"]?.object ?? JSONObject())
         pendingRestart = object["pending_restart"]?.bool ?? false
         pendingRestartReason = object["pending_restart_reason"]?.object
@@ -71,7 +71,7 @@ extension Member {
         scheduledRestart = object["scheduled_restart"]?.object
         isPaused = object["pause"]?.bool ?? false
         fencingMechanisms = object["guards"]?.string
-        sealing = object["sealing"]?.object.map { SealingStatus($0) }
+        sealedFailoverStatus = object["sealing"]?.object.map { SealedFailoverStatus($0) }
         upgradeProtocolVersion = object["upgrade_protocol"]?.int.map { Int($0) }
         instance = object["instance"].flatMap(AgentInstance.init(json:))
         conflictingInstance = object["contender"].flatMap(AgentInstance.init(json:))

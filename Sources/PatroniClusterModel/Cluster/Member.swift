@@ -13,10 +13,10 @@ package struct Member: Sendable, Hashable, Codable {
     package var state: MemberState?
     package var role: MemberRole?
     /// Patroni's version, as text.
-    package var version: String?
+    package var patroniVersion: String?
     package var proxyURL: String?
     /// The leader has been promoted but has not written a checkpoint yet, so pg_rewind must wait (DCS-018).
-    package var awaitsCheckpoint = false
+    package var awaitsCheckpointAfterPromotion = false
     package var tags = Tags()
     package var pendingRestart = false
     package var pendingRestartReason: JSONObject?
@@ -34,7 +34,7 @@ package struct Member: Sendable, Hashable, Codable {
     /// not have this field.
     package var fencingMechanisms: String?
     /// The member's sealed failover status, or nil if it does not support sealed failover.
-    package var sealing: SealingStatus?
+    package var sealedFailoverStatus: SealedFailoverStatus?
     /// The agent process that published this key; nil for Patroni and older builds.
     package var instance: AgentInstance?
     /// Another agent process that uses the same member name. That process adds itself to this key to report the
@@ -44,9 +44,9 @@ package struct Member: Sendable, Hashable, Codable {
     package var upgradeProtocolVersion: Int?
 
     private enum CodingKeys: String, CodingKey {
-        case name, connectionURL, apiURL, state, role, version, proxyURL, awaitsCheckpoint, tags, pendingRestart
+        case name, connectionURL, apiURL, state, role, patroniVersion = "version", proxyURL, awaitsCheckpointAfterPromotion = "awaitsCheckpoint", tags, pendingRestart
         case pendingRestartReason, position, replayedPosition, receivedPosition, replicationState, timeline
-        case scheduledRestart, isPaused, fencingMechanisms = "guards", sealing, instance, conflictingInstance =
+        case scheduledRestart, isPaused, fencingMechanisms = "guards", sealedFailoverStatus = "sealing", instance, conflictingInstance =
             "contender", upgradeProtocolVersion = "upgradeProtocol"
     }
 
@@ -82,12 +82,12 @@ package struct Endpoint: Sendable, Hashable, Codable, CustomStringConvertible {
             rest = rest[..<slash]
         }
         if let at = rest.lastIndex(of: "@") { rest = rest[rest.index(after: at)...] }
-        guard let split = Self.split(String(rest), defaultPort: 5432) else { return nil }
+        guard let split = Self.splitHostAndPort(String(rest), defaultPort: 5432) else { return nil }
         (host, port) = split
     }
 
     /// Splits `host[:port]` at the last colon and removes the brackets around an IPv6 address (CFG-043).
-    package static func split(_ text: String, defaultPort: Int) -> (host: String, port: Int)? {
+    package static func splitHostAndPort(_ text: String, defaultPort: Int) -> (host: String, port: Int)? {
         var host = Substring(text)
         var port = defaultPort
         if let colon = text.lastIndex(of: ":"), !text[colon...].contains("]"),

@@ -13,7 +13,7 @@ package struct MemberURL: Sendable, Hashable {
         guard scheme == "http" || scheme == "https" else { return nil }
         var authority = text[mark.upperBound...].prefix { $0 != "/" && $0 != "?" && $0 != "#" }
         if let at = authority.lastIndex(of: "@") { authority = authority[authority.index(after: at)...] }
-        guard let parts = Endpoint.split(String(authority), defaultPort: scheme == "https" ? 443 : 80) else {
+        guard let parts = Endpoint.splitHostAndPort(String(authority), defaultPort: scheme == "https" ? 443 : 80) else {
             return nil
         }
         (host, port) = parts

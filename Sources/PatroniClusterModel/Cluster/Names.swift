@@ -33,7 +33,7 @@ package struct MemberName: Sendable, Hashable, Comparable, Codable, ExpressibleB
             switch scalar {
             case "a"..."z", "0"..."9", "_": slot.unicodeScalars.append(scalar)
             case "-", ".": slot += "_"
-            default: slot += "u" + Int(scalar.value).padded(4)
+            default: slot += "u" + Int(scalar.value).zeroPadded(4)
             }
         }
         return String(slot.prefix(63))
@@ -79,7 +79,7 @@ extension MemberName {
     package static let maximumApplicationNameLength = 63
 
     /// The truncated, lowercase name, for sets that must compare names as PostgreSQL does.
-    package var normalized: String { isLowerCase ? applicationName : applicationName.lowercased() }
+    package var lowercasedApplicationName: String { isLowerCase ? applicationName : applicationName.lowercased() }
 
     /// Whether the name is ASCII without uppercase letters, as nearly all names are. Such a name needs no case
     /// conversion, which speeds up a comparison that runs every second.

@@ -57,7 +57,7 @@ package struct PeerIdentity: Sendable, Hashable {
 
     /// This identity without system identifiers, so that it matches a member of any Citus group. The groups of a Citus
     /// cluster share their scope, but each group has its own system identifier.
-    package var inAnyGroup: PeerIdentity {
+    package var matchingAnyCitusGroup: PeerIdentity {
         var identity = self
         identity.systemIdentifiers = []
         return identity

@@ -49,7 +49,7 @@ package struct StandbyClusterSource: Sendable, Hashable, Codable {
     }
 
     /// Whether there is a server to stream from, and not just an archive.
-    package var hasServer: Bool { hosts != nil || ports != nil }
+    package var hasRemoteServer: Bool { hosts != nil || ports != nil }
 
     /// Whether several hosts are listed. Any of them might currently be a replica.
     package var hasSeveralHosts: Bool { hosts?.contains(",") ?? false }

@@ -58,7 +58,7 @@ extension MemberName {
         if text == other.text { return true }
         let (own, theirs) = (text.utf8.count, other.text.utf8.count)
         if max(own, theirs) > Self.maximumApplicationNameLength, min(own, theirs) <= Self.maximumApplicationNameLength {
-            return normalized == other.normalized
+            return lowercasedApplicationName == other.lowercasedApplicationName
         }
         return !(isLowerCase && other.isLowerCase) && text.lowercased() == other.text.lowercased()
     }

@@ -57,7 +57,7 @@ package struct Tags: Sendable, Hashable, Codable {
     package var syncPriority: Int { flag("nosync") == true ? 0 : priority("sync_priority") ?? 1 }
 
     /// These tags, changed so that the member cannot be a synchronous standby (HA-155).
-    package var withoutSynchronous: Tags {
+    package var withNoSyncTag: Tags {
         var copy = self
         copy.values["nosync"] = true
         copy.values["sync_priority"] = 0
@@ -69,16 +69,16 @@ package struct Tags: Sendable, Hashable, Codable {
     /// Whether the member restores WAL only from the archive and never streams (CFG-200).
     package var isArchiveOnly: Bool { flag("nostream") ?? false }
     /// The member to stream from, according to the `replicatefrom` tag (CFG-199).
-    package var upstream: MemberName? { values["replicatefrom"]?.string.map { MemberName($0) } }
+    package var replicateFrom: MemberName? { values["replicatefrom"]?.string.map { MemberName($0) } }
 
-    private static let builtin: Set<String> = ["clonefrom", "nofailover", "noloadbalance", "nosync", "nostream"]
+    private static let builtInTagNames: Set<String> = ["clonefrom", "nofailover", "noloadbalance", "nosync", "nostream"]
 
     /// The tags to publish in the member key. Built-in tags that are false are omitted, except for `nofailover` and
     /// `nosync` if `failover_priority` or `sync_priority` is also set (CFG-202).
-    package var published: JSONObject {
+    package var valuesForMemberKey: JSONObject {
         JSONObject(
             values.pairs.filter { pair in
-                guard Self.builtin.contains(pair.key), pair.value.isFalsy else { return true }
+                guard Self.builtInTagNames.contains(pair.key), pair.value.isFalsy else { return true }
                 if pair.key == "nofailover" { return values["failover_priority"] != nil }
                 return pair.key == "nosync" && values["sync_priority"] != nil
             })

@@ -6,12 +6,12 @@ import PatroniSupport
 /// list is `/sync`. With asynchronous replication it is the `successors` key, because `/sync` must stay empty for
 /// Patroni and its tools. Any one standby in `successors` can take over, so the quorum of that list is zero.
 package struct TakeoverList: Sendable, Hashable, Codable {
-    package enum Key: String, Sendable, Hashable, Codable {
+    package enum DCSKey: String, Sendable, Hashable, Codable {
         case sync
         case successors
     }
 
-    package let key: Key
+    package let key: DCSKey
     package let leader: MemberName?
     package let standbys: [MemberName]
     /// A takeover requires `quorum + 1` standbys to have sealed, that is, to have stopped receiving WAL from the
@@ -20,26 +20,26 @@ package struct TakeoverList: Sendable, Hashable, Codable {
     /// How long a standby must wait after the last heartbeat before it can start a sealed failover on this list
     /// version. The value is stored in the list, so that the leader and the standbys use the same timeout even if their
     /// settings differ.
-    package let silenceTimeout: Duration
+    package let heartbeatSilenceTimeout: Duration
     package var version: KeyVersion?
 
     private enum CodingKeys: String, CodingKey {
-        case key, leader, standbys, quorum, silenceTimeout = "silence", version
+        case key, leader, standbys, quorum, heartbeatSilenceTimeout = "silence", version
     }
 
-    package static let noSuccessors = TakeoverList(of: nil, [], after: Heartbeat.promiseDuration)
+    package static let noSuccessors = TakeoverList(of: nil, [], after: Heartbeat.noTakeoverPromiseDuration)
 
     package init(_ sync: SyncState) {
         (key, leader, standbys, quorum) = (.sync, sync.leader, sync.standbys, sync.quorum)
-        (silenceTimeout, version) = (Heartbeat.promiseDuration, sync.version)
+        (heartbeatSilenceTimeout, version) = (Heartbeat.noTakeoverPromiseDuration, sync.version)
     }
 
     /// Creates the `successors` list of `leader`.
     package init(
-        of leader: MemberName?, _ standbys: [MemberName], after silenceTimeout: Duration, version: KeyVersion? = nil
+        of leader: MemberName?, _ standbys: [MemberName], after heartbeatSilenceTimeout: Duration, version: KeyVersion? = nil
     ) {
         (key, self.leader, self.standbys, quorum) = (.successors, leader, standbys, 0)
-        (self.silenceTimeout, self.version) = (max(silenceTimeout, Heartbeat.promiseDuration), version)
+        (self.heartbeatSilenceTimeout, self.version) = (max(heartbeatSilenceTimeout, Heartbeat.noTakeoverPromiseDuration), version)
     }
 
     package func isLed(by name: MemberName) -> Bool { leader?.matches(name) == true }
@@ -47,11 +47,11 @@ package struct TakeoverList: Sendable, Hashable, Codable {
 
     /// The list's version as used in heartbeats and seals. For the `successors` key it includes the key name, because
     /// `/sync` and `successors` can have equal versions.
-    package var qualifiedVersion: KeyVersion? {
+    package var versionQualifiedByKey: KeyVersion? {
         key == .sync ? version : version.map { KeyVersion("\(key.rawValue) \($0)") }
     }
 
-    package func with(_ version: KeyVersion?) -> TakeoverList {
+    package func withVersion(_ version: KeyVersion?) -> TakeoverList {
         var copy = self
         copy.version = version
         return copy
@@ -65,7 +65,7 @@ extension TakeoverList {
         guard let leader else { return [:] }
         return [
             "leader": .string(leader.text), "standbys": .array(standbys.map { .string($0.text) }),
-            "silence": .int(Int64(silenceTimeout.wholeSeconds)),
+            "silence": .int(Int64(heartbeatSilenceTimeout.wholeSeconds)),
         ]
     }
 
@@ -74,7 +74,7 @@ extension TakeoverList {
         guard let text, let parsed = try? JSON.parse(text), let name = parsed["leader"]?.string, !name.isEmpty,
             let silence = parsed["silence"]?.int.flatMap(Int32.init(exactly:))
         else {
-            self = .noSuccessors.with(version)
+            self = .noSuccessors.withVersion(version)
             return
         }
         let standbys = (parsed["standbys"]?.array ?? []).compactMap(\.string).map { MemberName($0) }
@@ -85,27 +85,27 @@ extension TakeoverList {
 extension ClusterSettings {
     /// The DCS key that lists the standbys for a sealed failover outside maintenance mode. It is nil if sealed failover
     /// is not used, so that standbys wait for the leader lock to expire.
-    package var takeoverKey: TakeoverList.Key? {
+    package var takeoverListKey: TakeoverList.DCSKey? {
         guard allowsSealedFailover, !isStandbyCluster else { return nil }
         return isSynchronous ? .sync : allowsAsyncSealedFailover ? .successors : nil
     }
 
     /// How long the leader must be unreachable before the standbys start a sealed failover. The default is longer with
     /// asynchronous replication, because a failover then loses the latest commits.
-    package var takeoverSilence: Duration {
-        sealedFailoverSilence ?? (takeoverKey == .successors ? .seconds(5) : Heartbeat.promiseDuration)
+    package var effectiveSealedFailoverSilence: Duration {
+        sealedFailoverSilence ?? (takeoverListKey == .successors ? .seconds(5) : Heartbeat.noTakeoverPromiseDuration)
     }
 
     /// How long a standby promises not to take over after it receives a heartbeat. With asynchronous replication this
     /// is only the minimum, because the `successors` key stores its own timeout.
     package var heartbeatPromiseDuration: Duration {
-        takeoverKey == .sync ? takeoverSilence : Heartbeat.promiseDuration
+        takeoverListKey == .sync ? effectiveSealedFailoverSilence : Heartbeat.noTakeoverPromiseDuration
     }
 }
 
 extension Cluster {
     /// Returns the takeover list that applies under these settings.
     package func takeoverList(_ settings: ClusterSettings) -> TakeoverList {
-        settings.takeoverKey == .successors ? successors : TakeoverList(sync)
+        settings.takeoverListKey == .successors ? successors : TakeoverList(sync)
     }
 }

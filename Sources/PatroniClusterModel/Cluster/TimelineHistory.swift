@@ -38,7 +38,7 @@ package struct TimelineHistory: Sendable, Hashable, Codable {
 
     /// Adds a placeholder row if timeline IDs were skipped, because readers of the `history` key assume that the
     /// current timeline ID is one more than the ID in the last row.
-    package mutating func fillGap(upTo timeline: Timeline) {
+    package mutating func addPlaceholderForSkippedTimelines(before timeline: Timeline) {
         guard let last = rows.last, last.timeline.next < timeline else { return }
         let before = Timeline(timeline.rawValue - 1)
         let reason = "up to timeline \(before) no part of this history"

@@ -20,14 +20,14 @@ package struct LostTransaction: Sendable, Hashable {
         (self.transactionID, self.committedAt) = (transactionID, committedAt)
     }
 
-    package var isExact: Bool { reasonsNotToExecute.isEmpty }
+    package var isDecodedExactly: Bool { reasonsNotToExecute.isEmpty }
 
     /// All fields except the statements.
-    package var header: JSONObject {
+    package var jsonWithoutStatements: JSONObject {
         [
             "transaction": .int(Int64(transactionID)), "committed": .string(committedAt.iso8601()),
             "database": .string(database),
-            "exact": .bool(isExact), "reasons": .array(reasonsNotToExecute.map(JSON.string)),
+            "exact": .bool(isDecodedExactly), "reasons": .array(reasonsNotToExecute.map(JSON.string)),
             "checks": .array(schemaChecks.map(JSON.string)),
         ]
     }
@@ -35,7 +35,7 @@ package struct LostTransaction: Sendable, Hashable {
     package func json(of statement: String) -> JSON { ["database": .string(database), "sql": .string(statement)] }
 
     package var json: JSONObject {
-        var out = header
+        var out = jsonWithoutStatements
         out["statements"] = .array(statements.map(json(of:)))
         return out
     }
@@ -63,23 +63,23 @@ package struct LostChanges: Sendable, Hashable {
     package var divergedWAL: DivergedWAL
     package var transactions: [LostTransaction]
     /// Why the list of transactions is incomplete, or nil if it is complete.
-    package var problem: String?
+    package var incompletenessReason: String?
 
-    package init(_ divergedWAL: DivergedWAL, _ transactions: [LostTransaction], problem: String?) {
-        (self.divergedWAL, self.transactions, self.problem) = (divergedWAL, transactions, problem)
+    package init(_ divergedWAL: DivergedWAL, _ transactions: [LostTransaction], incompletenessReason: String?) {
+        (self.divergedWAL, self.transactions, self.incompletenessReason) = (divergedWAL, transactions, incompletenessReason)
     }
 
     package var json: JSONObject {
         var out = divergedWAL.json
         out["changes"] = .array(transactions.map { .object($0.json) })
-        out["changes_problem"] = problem.map(JSON.string) ?? .null
+        out["changes_problem"] = incompletenessReason.map(JSON.string) ?? .null
         return out
     }
 
     package init?(json: JSON) {
         guard let tail = DivergedWAL(json: json), let changes = json["changes"]?.array else { return nil }
         self.init(
-            tail, changes.compactMap { LostTransaction(json: $0) }, problem: json["changes_problem"]?.string)
+            tail, changes.compactMap { LostTransaction(json: $0) }, incompletenessReason: json["changes_problem"]?.string)
     }
 }
 
@@ -88,42 +88,42 @@ package struct LostChanges: Sendable, Hashable {
 /// only of SQL comments, so that executing it has no effect.
 package struct LostChangesCollector {
     package private(set) var changes: LostChanges
-    private var setup: [String] = []
-    private var current: LostTransaction?
+    private var sessionSetupStatements: [String] = []
+    private var currentTransaction: LostTransaction?
     private var problems: [String] = []
-    private var hasEnded = false
+    private var hasReceivedEndMarker = false
 
-    package init(_ tail: DivergedWAL) { changes = LostChanges(tail, [], problem: nil) }
+    package init(_ tail: DivergedWAL) { changes = LostChanges(tail, [], incompletenessReason: nil) }
 
-    package mutating func add(_ event: LossEvent) {
+    package mutating func add(_ event: LostTransactionStreamEvent) {
         switch event {
-        case .setup(let statements): setup = statements
-        case .begin(let transaction): current = transaction
-        case .statement(let text): current?.statements.append(text)
+        case .sessionSetup(let statements): sessionSetupStatements = statements
+        case .begin(let transaction): currentTransaction = transaction
+        case .statement(let text): currentTransaction?.statements.append(text)
         case .commit:
-            guard var transaction = current.take() else { return }
+            guard var transaction = currentTransaction.take() else { return }
             transaction.statements =
-                transaction.isExact
-                ? setup + transaction.schemaChecks + transaction.statements
+                transaction.isDecodedExactly
+                ? sessionSetupStatements + transaction.schemaChecks + transaction.statements
                 : (transaction.reasonsNotToExecute + transaction.statements).map { "-- " + $0.escapedForDisplay }
             transaction.schemaChecks = []
             changes.transactions.append(transaction)
-        case .gap(let reason): problems.append(reason)
-        case .progress: break
-        case .end: hasEnded = true
+        case .missingChanges(let reason): problems.append(reason)
+        case .keepAlive: break
+        case .end: hasReceivedEndMarker = true
         }
     }
 
     /// The total size in bytes of the session setup statements, which are repeated in every transaction that was
     /// decoded exactly.
-    package var setupOverheadBytes: Int { changes.transactions.count * setup.reduce(0) { $0 + $1.utf8.count } }
+    package var setupOverheadBytes: Int { changes.transactions.count * sessionSetupStatements.reduce(0) { $0 + $1.utf8.count } }
 
     /// Returns the collected transactions. `interruption` is the problem to report if the event stream stopped before
     /// its `end` event.
-    package func finish(interruption: String) -> LostChanges {
-        var all = problems + (hasEnded ? [] : [interruption])
-        if !changes.transactions.allSatisfy(\.isExact) { all.append("some transactions are shown as comments") }
+    package func collectedChanges(problemIfInterrupted: String) -> LostChanges {
+        var all = problems + (hasReceivedEndMarker ? [] : [problemIfInterrupted])
+        if !changes.transactions.allSatisfy(\.isDecodedExactly) { all.append("some transactions are shown as comments") }
         let problem = all.isEmpty ? nil : ("INCOMPLETE: " + all.joined(separator: "; ")).escapedForDisplay
-        return LostChanges(changes.divergedWAL, changes.transactions, problem: problem)
+        return LostChanges(changes.divergedWAL, changes.transactions, incompletenessReason: problem)
     }
 }

@@ -10,7 +10,7 @@ package struct DivergedWAL: Sendable, Hashable {
     package var discardedAt: WallTime
     package var systemIdentifier: SystemIdentifier?
     /// PostgreSQL's major version.
-    package var version: Int?
+    package var postgresMajorVersion: Int?
     /// The member's timelines, newest first.
     package var timelines: [Timeline] = []
     /// The last timeline that the member and the leader have in common.
@@ -20,9 +20,9 @@ package struct DivergedWAL: Sendable, Hashable {
     /// The end of this member's WAL, or nil if it could not be read.
     package var endLSN: LSN?
     /// The lost transactions, or nil if they are unknown for the reasons in ``problems``.
-    package var loss: LossSummary?
+    package var lossSummary: LossSummary?
     /// The directory with the preserved WAL, or nil if none was preserved.
-    package var directory: String?
+    package var preservedWALDirectory: String?
     /// The start of the preserved WAL. It is far enough before the divergence point to include the transactions that
     /// were open at that point.
     package var preservedStartLSN: LSN?
@@ -36,7 +36,7 @@ package struct DivergedWAL: Sendable, Hashable {
     /// versions, which did not check this.
     package var isReadToEnd: Bool?
     /// The data directory was created from a base backup, so the member was not the primary of timeline 1.
-    package var isClone = false
+    package var isFromBaseBackup = false
 
     package init(member: MemberName, discardedAt: WallTime, commonTimeline: Timeline, forkLSN: LSN) {
         (self.member, self.discardedAt, self.commonTimeline, self.forkLSN) = (
@@ -87,7 +87,7 @@ package struct LostRows: Sendable, Hashable {
         case truncated
         /// A transaction removed the table's file and also created new files. The cause can be TRUNCATE, a rewrite such
         /// as VACUUM FULL, or DROP.
-        case replaced
+        case fileReplaced = "replaced"
         /// A lost transaction dropped the table, so the cluster still has it.
         case dropped
     }
@@ -105,14 +105,14 @@ extension DivergedWAL {
             "fork": .string("\(forkLSN)"), "end": endLSN.map { .string("\($0)") } ?? .null,
         ]
         out["system_identifier"] = systemIdentifier.map { .string($0.text) } ?? .null
-        out["version"] = version.map { .int(Int64($0)) } ?? .null
+        out["version"] = postgresMajorVersion.map { .int(Int64($0)) } ?? .null
         out["timelines"] = .array(timelines.map { .int(Int64($0.rawValue)) })
-        out["lost"] = loss.map { .object($0.json) } ?? .null
-        out["wal"] = directory.map(JSON.string) ?? .null
+        out["lost"] = lossSummary.map { .object($0.json) } ?? .null
+        out["wal"] = preservedWALDirectory.map(JSON.string) ?? .null
         out["wal_begin"] = preservedStartLSN.map { .string("\($0)") } ?? .null
         out["named"] = .bool(hasTableNames)
         out["read_to_end"] = isReadToEnd.map(JSON.bool)
-        out["clone"] = .bool(isClone)
+        out["clone"] = .bool(isFromBaseBackup)
         out["id"] = .string(id)
         out["problems"] = .array(problems.map(JSON.string))
         return out
@@ -125,14 +125,14 @@ extension DivergedWAL {
         else { return nil }
         self.init(member: MemberName(member), discardedAt: at, commonTimeline: timeline, forkLSN: fork)
         systemIdentifier = json["system_identifier"]?.string.flatMap { SystemIdentifier($0) }
-        version = json["version"]?.int.map { Int($0) }
+        postgresMajorVersion = json["version"]?.int.map { Int($0) }
         timelines = json["timelines"]?.array?.compactMap { $0.int.flatMap(Timeline.init(number:)) } ?? []
         endLSN = json["end"]?.string.flatMap { LSN($0) }
-        loss = LossSummary(json: json["lost"])
-        directory = json["wal"]?.string
+        lossSummary = LossSummary(json: json["lost"])
+        preservedWALDirectory = json["wal"]?.string
         hasTableNames = json["named"] != false
         isReadToEnd = json["read_to_end"].map { $0 == true }
-        isClone = json["clone"] == true
+        isFromBaseBackup = json["clone"] == true
         preservedStartLSN = json["wal_begin"]?.string.flatMap { LSN($0) }
         problems = json["problems"]?.array?.compactMap(\.string) ?? []
     }
@@ -185,17 +185,17 @@ extension LostRows {
 extension DivergedWAL {
     /// A one-sentence summary without a full stop.
     package var summary: String {
-        guard let loss else {
+        guard let lossSummary else {
             return "what \(member) had alone is not known: \(problems.first ?? "its WAL could not be read")"
         }
-        if loss.isEmpty { return "nothing was lost: \(member) had no transaction that the cluster lacks" }
-        return "\(member) had \(isReadToEnd == false ? "at least " : "")\(loss.summary) that the cluster lacks"
+        if lossSummary.isEmpty { return "nothing was lost: \(member) had no transaction that the cluster lacks" }
+        return "\(member) had \(isReadToEnd == false ? "at least " : "")\(lossSummary.summary) that the cluster lacks"
     }
 }
 
 extension DivergedWAL {
     /// One line for each table and each problem.
-    package var lines: [String] { (loss?.tables.map { "\($0)" } ?? []) + problems }
+    package var tableAndProblemLines: [String] { (lossSummary?.tables.map { "\($0)" } ?? []) + problems }
 }
 
 extension LostRows: CustomStringConvertible {
@@ -212,12 +212,12 @@ extension LossSummary {
     package var summary: String {
         var parts: [String] = []
         if transactionCount > 0 {
-            parts.append("\(Self.count(transactionCount, "transaction")) with \(Self.count(rowCount, "row"))")
+            parts.append("\(Self.pluralized(count: transactionCount, noun: "transaction")) with \(Self.pluralized(count: rowCount, noun: "row"))")
         }
-        if catalogChangeCount > 0 { parts.append(Self.count(catalogChangeCount, "change") + " of the catalogue") }
-        if preparedTransactionCount > 0 { parts.append(Self.count(preparedTransactionCount, "prepared transaction")) }
+        if catalogChangeCount > 0 { parts.append(Self.pluralized(count: catalogChangeCount, noun: "change") + " of the catalogue") }
+        if preparedTransactionCount > 0 { parts.append(Self.pluralized(count: preparedTransactionCount, noun: "prepared transaction")) }
         return parts.joined(separator: ", ")
     }
 
-    private static func count(_ number: Int, _ word: String) -> String { "\(number) \(word)\(number == 1 ? "" : "s")" }
+    private static func pluralized(count number: Int, noun word: String) -> String { "\(number) \(word)\(number == 1 ? "" : "s")" }
 }

@@ -3,13 +3,13 @@
 import PatroniSupport
 
 /// The result of the final check before an unresponsive primary is killed.
-package enum Liveness: Sendable, Hashable, Codable {
+package enum PrimaryLiveness: Sendable, Hashable, Codable {
     /// No sign of life has been seen since the status query began to fail.
-    case noSign
+    case noSignOfLife
     /// The most recent sign of life.
     case seen(SignOfLife, at: Moment)
 
-    private enum CodingKeys: String, CodingKey { case noSign, seen }
+    private enum CodingKeys: String, CodingKey { case noSignOfLife = "noSign", seen }
     private enum SeenCodingKeys: String, CodingKey { case _0, at }
 }
 
@@ -17,16 +17,16 @@ package enum SignOfLife: String, Sendable, Hashable, Codable {
     case querySucceeded = "queryAnswered"
     case walWritten
     case sessionsWorking
-    case lockWait
-    case slowLogin
+    case agentSessionWaitingForLock = "lockWait"
+    case loginInProgress = "slowLogin"
 
     package var text: String {
         switch self {
         case .querySucceeded: "a repeated status query succeeded"
         case .walWritten: "WAL is being written"
         case .sessionsWorking: "client sessions are working"
-        case .lockWait: "the agent's session is waiting for a lock"
-        case .slowLogin: "a login is in progress"
+        case .agentSessionWaitingForLock: "the agent's session is waiting for a lock"
+        case .loginInProgress: "a login is in progress"
         }
     }
 }

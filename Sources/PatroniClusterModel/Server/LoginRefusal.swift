@@ -11,7 +11,7 @@ package struct LoginRefusal: Sendable, Hashable, Codable, CustomStringConvertibl
         /// All connection slots are in use.
         case connectionLimit = "connections"
         /// PostgreSQL accepts connections, but not at the address that the agent uses.
-        case address
+        case notListeningAtAgentAddress = "address"
         case other
     }
 
@@ -34,7 +34,7 @@ package struct LoginRefusal: Sendable, Hashable, Codable, CustomStringConvertibl
             "set the password of postgresql.authentication.superuser in this member's file and reload patroni, or give the role that password and LOGIN"
         case .connectionLimit:
             "end some connections, or raise max_connections or superuser_reserved_connections"
-        case .address:
+        case .notListeningAtAgentAddress:
             "a socket file that was removed comes back when PostgreSQL restarts; postgresql.use_unix_socket: false does without it"
         case .other: "see to it that the agent's user can log in to its database"
         }
@@ -45,5 +45,5 @@ package struct LoginRefusal: Sendable, Hashable, Codable, CustomStringConvertibl
 
 extension ServerStatus {
     /// Why the running server cannot be queried. It is nil if the server can be queried or is not known to be running.
-    package var refusal: LoginRefusal? { running?.loginRefusal }
+    package var loginRefusal: LoginRefusal? { running?.loginRefusal }
 }

@@ -2,7 +2,7 @@
 
 package struct ParameterReading: Sendable, Hashable {
     /// One line of a configuration file.
-    package struct Entry: Sendable, Hashable {
+    package struct ConfigurationFileEntry: Sendable, Hashable {
         package var file: String
         package var value: String
 
@@ -25,15 +25,15 @@ package struct ParameterReading: Sendable, Hashable {
     /// PostgreSQL's built-in default.
     package var defaultValue: String
     /// The configuration file entries in the order in which they are read. The last one wins.
-    package var entries: [Entry]
+    package var configurationFileEntries: [ConfigurationFileEntry]
     /// The overrides from `ALTER ROLE … SET` and `ALTER DATABASE … SET`, each with its role or database and its value.
-    package var overrides: [String]
+    package var roleAndDatabaseOverrides: [String]
     /// False if the running PostgreSQL has no such parameter.
-    package var isKnown = true
+    package var isKnownToServer = true
 
     package init(
         name: String, value: String, context: String, source: String, isPendingRestart: Bool = false,
-        defaultValue: String, entries: [Entry] = [], overrides: [String] = []
+        defaultValue: String, configurationFileEntries: [ConfigurationFileEntry] = [], roleAndDatabaseOverrides: [String] = []
     ) {
         self.name = name
         self.value = value
@@ -41,13 +41,13 @@ package struct ParameterReading: Sendable, Hashable {
         self.source = source
         self.isPendingRestart = isPendingRestart
         self.defaultValue = defaultValue
-        self.entries = entries
-        self.overrides = overrides
+        self.configurationFileEntries = configurationFileEntries
+        self.roleAndDatabaseOverrides = roleAndDatabaseOverrides
     }
 
     package static func unknown(_ name: String) -> ParameterReading {
         var reading = ParameterReading(name: name, value: "", context: "", source: "", defaultValue: "")
-        reading.isKnown = false
+        reading.isKnownToServer = false
         return reading
     }
 }

@@ -33,12 +33,12 @@ package struct PeerResponse: Sendable, Hashable, Codable {
     package var systemIdentifier: SystemIdentifier?
     /// The primary that this peer has agreed to let continue without the DCS in failsafe mode. Patroni and older builds
     /// do not report this field.
-    package var failsafeLeader: MemberName?
+    package var failsafePromiseRecipient: MemberName?
 
     private enum CodingKeys: String, CodingKey {
         case isInRecovery, position, timeline, tags, hasWatchdogFailed, dcsLastSeen, isReceivingWAL = "isReceiving",
             systemIdentifier
-        case failsafeLeader
+        case failsafePromiseRecipient = "failsafeLeader"
     }
 
     package init(
@@ -70,7 +70,7 @@ package struct PeerResponse: Sendable, Hashable, Codable {
         hasWatchdogFailed = page["watchdog_failed"]?.bool ?? false
         dcsLastSeen = page["dcs_last_seen"]?.int ?? 0
         systemIdentifier = page["database_system_identifier"]?.string.flatMap(SystemIdentifier.init)
-        failsafeLeader = page["failsafe_leader"]?.string.map { MemberName($0) }
+        failsafePromiseRecipient = page["failsafe_leader"]?.string.map { MemberName($0) }
         isReceivingWAL = page["replication_state"]?.string == "streaming"
     }
 }

@@ -3,16 +3,16 @@
 import PatroniSupport
 
 /// The state of the data directory.
-package enum DataDirectory: Sendable, Hashable, Codable {
+package enum DataDirectoryState: Sendable, Hashable, Codable {
     /// The directory is missing or empty, so it can receive a new cluster or replica.
     case empty
     /// The directory cannot be read. This is never treated as empty (HA-391).
     case inaccessible(String)
     /// There are files, but no system identifier could be read (HA-029).
-    case unreadable(String)
+    case systemIdentifierUnreadable(String)
     case initialized(ControlData)
 
-    private enum CodingKeys: String, CodingKey { case empty, inaccessible, unreadable, initialized = "holds" }
+    private enum CodingKeys: String, CodingKey { case empty, inaccessible, systemIdentifierUnreadable = "unreadable", initialized = "holds" }
 }
 
 /// The relevant output of `pg_controldata`.
@@ -92,7 +92,7 @@ package enum ServerStatus: Sendable, Hashable, Codable {
 
 /// The status of a server that responds to queries.
 package struct RunningServer: Sendable, Hashable, Codable {
-    package enum Recovery: Sendable, Hashable, Codable {
+    package enum RecoveryState: Sendable, Hashable, Codable {
         /// The server is a primary, and `position` is its current write LSN.
         case primary(position: LSN)
         case standby(StandbyProgress)
@@ -101,23 +101,23 @@ package struct RunningServer: Sendable, Hashable, Codable {
         private enum PrimaryCodingKeys: String, CodingKey { case position }
     }
 
-    package var recovery: Recovery
+    package var recovery: RecoveryState
     package var timeline: Timeline?
     /// The version in the format of `server_version_num`, such as 150018.
     package var version: Int
-    package var postmasterStart: WallTime?
+    package var postmasterStartTime: WallTime?
     /// Set if PostgreSQL rejects the agent's connection. The other properties then do not come from the status query.
     package var loginRefusal: LoginRefusal?
 
     private enum CodingKeys: String, CodingKey {
-        case recovery, timeline, version, postmasterStart, loginRefusal = "refusal"
+        case recovery, timeline, version, postmasterStartTime = "postmasterStart", loginRefusal = "refusal"
     }
 
-    package init(recovery: Recovery, timeline: Timeline?, version: Int, postmasterStart: WallTime? = nil) {
+    package init(recovery: RecoveryState, timeline: Timeline?, version: Int, postmasterStartTime: WallTime? = nil) {
         self.recovery = recovery
         self.timeline = timeline
         self.version = version
-        self.postmasterStart = postmasterStart
+        self.postmasterStartTime = postmasterStartTime
     }
 
     package var isPrimary: Bool { if case .primary = recovery { true } else { false } }
@@ -145,20 +145,20 @@ package struct StandbyProgress: Sendable, Hashable, Codable {
     package var isReplayPaused: Bool
     package var replayedTimestamp: WallTime?
     /// The latest upstream LSN that was reported to the WAL receiver.
-    package var latestUpstreamEnd: LSN?
+    package var latestUpstreamLSN: LSN?
     /// The end of the WAL in `pg_wal`, if that is beyond `replayed`. It is needed because after a restart PostgreSQL
     /// reports no received LSN until it has replayed this WAL, although the replica has already confirmed this WAL to
     /// the primary.
     package var endOfLocalWAL: LSN?
 
     private enum CodingKeys: String, CodingKey {
-        case received, replayed, replicationState, upstream, isReplayPaused, replayedTimestamp, latestUpstreamEnd
+        case received, replayed, replicationState, upstream, isReplayPaused, replayedTimestamp, latestUpstreamLSN = "latestUpstreamEnd"
         case endOfLocalWAL
     }
 
     package init(
         received: LSN?, replayed: LSN, replicationState: String? = nil, upstream: Endpoint? = nil,
-        isReplayPaused: Bool = false, replayedTimestamp: WallTime? = nil, latestUpstreamEnd: LSN? = nil
+        isReplayPaused: Bool = false, replayedTimestamp: WallTime? = nil, latestUpstreamLSN: LSN? = nil
     ) {
         self.received = received
         self.replayed = replayed
@@ -166,7 +166,7 @@ package struct StandbyProgress: Sendable, Hashable, Codable {
         self.upstream = upstream
         self.isReplayPaused = isReplayPaused
         self.replayedTimestamp = replayedTimestamp
-        self.latestUpstreamEnd = latestUpstreamEnd
+        self.latestUpstreamLSN = latestUpstreamLSN
     }
 
     package var position: LSN { max(received ?? .zero, replayed, endOfLocalWAL ?? .zero) }

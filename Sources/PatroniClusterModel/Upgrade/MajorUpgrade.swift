@@ -15,11 +15,11 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
         /// The leader rehearses the upgrade and creates the empty new cluster. Clients are not affected.
         case prepare
         /// The primary shuts down, and the replicas receive all of its WAL.
-        case stop
+        case stopOldPrimary = "stop"
         /// pg_upgrade populates the new database.
-        case convert
+        case runPgUpgrade = "convert"
         /// The new database now belongs to the cluster. The old one must never be started again.
-        case open
+        case activateNewDatabase = "open"
         /// Clients can write again, planner statistics are collected, and replicas clone the new primary.
         case analyze
         case done
@@ -40,19 +40,19 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
     package var attempts = 0
     /// The system identifier of the old database. It is set together with `newIdentifier` when the new database
     /// replaces the old one.
-    package var oldIdentifier: SystemIdentifier?
-    package var newIdentifier: SystemIdentifier?
+    package var oldSystemIdentifier: SystemIdentifier?
+    package var newSystemIdentifier: SystemIdentifier?
     /// The last timeline of the old cluster. It is nil if an earlier release performed the upgrade, in which case the
     /// new cluster starts on timeline 1.
     package var oldTimeline: Timeline?
     /// Why the upgrade has failed, or why the new version does not start in the step ``Step/open``.
     package var problem: String?
     /// What the operator has to do after the upgrade.
-    package var advice: [String]?
+    package var postUpgradeAdvice: [String]?
 
     private enum CodingKeys: String, CodingKey {
-        case targetVersion = "version", binDirectory = "programs", step, leader, attempts, oldIdentifier, newIdentifier,
-            oldTimeline, problem, advice
+        case targetVersion = "version", binDirectory = "programs", step, leader, attempts, oldSystemIdentifier = "oldIdentifier", newSystemIdentifier = "newIdentifier",
+            oldTimeline, problem, postUpgradeAdvice = "advice"
     }
 
     /// The version of the upgrade protocol, which agents publish in their member keys. Agents with protocol version 1
@@ -71,28 +71,28 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
     /// Whether members still have work to do for the upgrade.
     package var isInProgress: Bool {
         switch step {
-        case .prepare, .stop, .convert, .open, .analyze: true
+        case .prepare, .stopOldPrimary, .runPgUpgrade, .activateNewDatabase, .analyze: true
         case .done, .failed, .cancelled: false
         }
     }
 
     /// Whether the upgrade is in progress and a primary still has to convert the old database.
-    package var needsConversion: Bool { isInProgress && !isCommitted }
+    package var needsConversion: Bool { isInProgress && !hasReplacedOldDatabase }
 
     /// Whether the new database has replaced the old one, which is irreversible.
-    package var isCommitted: Bool { [.open, .analyze, .done].contains(step) }
+    package var hasReplacedOldDatabase: Bool { [.activateNewDatabase, .analyze, .done].contains(step) }
 
     /// Whether clients are unable to write in this step.
-    package var blocksWrites: Bool { [.stop, .convert, .open].contains(step) }
+    package var blocksWrites: Bool { [.stopOldPrimary, .runPgUpgrade, .activateNewDatabase].contains(step) }
 
     /// The status for operators, shown after a prefix such as "upgrade to PostgreSQL 17: ".
-    package var text: String {
+    package var statusMessage: String {
         let who = leader?.text ?? "the primary"
         return switch step {
         case .prepare: "\(who) is preparing the new cluster; clients are not affected"
-        case .stop: "\(who) is stopping; writes are unavailable"
-        case .convert: "pg_upgrade is running on \(who); writes are unavailable"
-        case .open:
+        case .stopOldPrimary: "\(who) is stopping; writes are unavailable"
+        case .runPgUpgrade: "pg_upgrade is running on \(who); writes are unavailable"
+        case .activateNewDatabase:
             problem.map { "\(who) could not start the new version and keeps trying: \($0)" }
                 ?? "\(who) is starting the new version"
         case .analyze: "\(who) is running the new version and collecting statistics; replicas are copying it"
@@ -105,7 +105,7 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
     // MARK: Transitions
 
     /// Returns the plan after this member starts the upgrade or restarts it after an interruption.
-    package func begun(by me: MemberName) -> MajorUpgrade {
+    package func startingAttempt(by me: MemberName) -> MajorUpgrade {
         var next = self
         (next.step, next.leader, next.attempts) = (.prepare, me, attempts + 1)
         if next.attempts > Self.maximumAttempts {
@@ -122,21 +122,21 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
     }
 
     /// Returns the plan with `why` recorded as its problem. The step stays the same, because it cannot be rolled back.
-    package func stalled(_ why: String) -> MajorUpgrade {
+    package func recordingProblem(_ why: String) -> MajorUpgrade {
         var next = self
         next.problem = why
         return next
     }
 
-    package func failed(_ why: String) -> MajorUpgrade {
+    package func markedAsFailed(because why: String) -> MajorUpgrade {
         var next = advanced(to: .failed)
         next.problem = why
         return next
     }
 
-    package func opened(_ new: SystemIdentifier, insteadOf old: SystemIdentifier) -> MajorUpgrade {
-        var next = advanced(to: .open)
-        (next.oldIdentifier, next.newIdentifier) = (old, new)
+    package func activatingDatabase(_ new: SystemIdentifier, insteadOf old: SystemIdentifier) -> MajorUpgrade {
+        var next = advanced(to: .activateNewDatabase)
+        (next.oldSystemIdentifier, next.newSystemIdentifier) = (old, new)
         return next
     }
 }
@@ -146,7 +146,7 @@ extension MajorUpgrade {
     package enum Task: String, Sendable, Hashable, CaseIterable {
         case nothing
         /// This member is the leader and has the old database, so it starts or restarts the conversion.
-        case convert
+        case runPgUpgrade = "convert"
         /// This member's data predates the upgrade. It must never be promoted, and has to be reinitialized.
         case reinitialize = "copyAnew"
         /// Collect statistics and mark the upgrade as done.
@@ -155,31 +155,31 @@ extension MajorUpgrade {
 
     /// Returns a member's task. `own` is the system identifier of its database, and `isLeader` is true if it is a
     /// primary with the leader lock.
-    package func task(own: SystemIdentifier?, isLeader: Bool) -> Task {
-        if isCommitted, let own, own == oldIdentifier { return .reinitialize }
+    package func memberTask(systemIdentifier: SystemIdentifier?, isLeader: Bool) -> Task {
+        if hasReplacedOldDatabase, let systemIdentifier, systemIdentifier == oldSystemIdentifier { return .reinitialize }
         guard isLeader else { return .nothing }
-        if needsConversion { return .convert }
-        return step == .open || step == .analyze ? own == newIdentifier ? .analyze : .nothing : .nothing
+        if needsConversion { return .runPgUpgrade }
+        return step == .activateNewDatabase || step == .analyze ? systemIdentifier == newSystemIdentifier ? .analyze : .nothing : .nothing
     }
 
     /// What to do with a database that pg_upgrade converted but that was not activated before the agent exited.
-    package enum LeftoverAction: Sendable, Hashable {
+    package enum LeftoverDatabaseAction: Sendable, Hashable {
         /// Activate the converted database, because the DCS shows that it belongs to the cluster.
-        case open
+        case activate
         /// Remove the converted database, because the old database still belongs to the cluster.
         case remove
     }
 
     /// Decides what to do with the database `converted` that exists next to the old one.
-    package static func leftoverAction(for converted: SystemIdentifier, by plan: MajorUpgrade?) -> LeftoverAction {
-        plan?.isCommitted == true && plan?.newIdentifier == converted ? .open : .remove
+    package static func actionForLeftoverDatabase(_ converted: SystemIdentifier, plan: MajorUpgrade?) -> LeftoverDatabaseAction {
+        plan?.hasReplacedOldDatabase == true && plan?.newSystemIdentifier == converted ? .activate : .remove
     }
 }
 
 extension MajorUpgrade {
     /// Returns nil if the text is not a valid plan.
-    package init?(stored text: String) {
-        guard let json = try? JSON.parse(text), let version = json["version"]?.int, (1...999).contains(version),
+    package init?(stored statusMessage: String) {
+        guard let json = try? JSON.parse(statusMessage), let version = json["version"]?.int, (1...999).contains(version),
             let step = json["step"]?.string.flatMap(Step.init)
         else { return nil }
         self.targetVersion = Int(version)
@@ -187,11 +187,11 @@ extension MajorUpgrade {
         binDirectory = json["bin_dir"]?.string
         leader = json["leader"]?.string.map { MemberName($0) }
         attempts = Int(min(max(0, json["attempts"]?.int ?? 0), 1000))
-        oldIdentifier = json["old_identifier"]?.string.flatMap(SystemIdentifier.init)
-        newIdentifier = json["new_identifier"]?.string.flatMap(SystemIdentifier.init)
+        oldSystemIdentifier = json["old_identifier"]?.string.flatMap(SystemIdentifier.init)
+        newSystemIdentifier = json["new_identifier"]?.string.flatMap(SystemIdentifier.init)
         oldTimeline = json["old_timeline"]?.int.flatMap(Timeline.init(number:))
         problem = json["problem"]?.string
-        advice = json["advice"]?.array?.compactMap(\.string)
+        postUpgradeAdvice = json["advice"]?.array?.compactMap(\.string)
     }
 
     package var json: JSONObject {
@@ -199,19 +199,19 @@ extension MajorUpgrade {
             "version": .int(Int64(targetVersion)), "step": .string(step.rawValue), "attempts": .int(Int64(attempts)),
         ]
         let texts = [
-            ("bin_dir", binDirectory), ("leader", leader?.text), ("old_identifier", oldIdentifier?.text),
-            ("new_identifier", newIdentifier?.text), ("problem", problem),
+            ("bin_dir", binDirectory), ("leader", leader?.text), ("old_identifier", oldSystemIdentifier?.text),
+            ("new_identifier", newSystemIdentifier?.text), ("problem", problem),
         ]
         for (name, text) in texts { if let text { out[name] = .string(text) } }
         out["old_timeline"] = oldTimeline.map { .int(Int64($0.rawValue)) }
-        out["advice"] = advice.map { .array($0.map(JSON.string)) }
+        out["advice"] = postUpgradeAdvice.map { .array($0.map(JSON.string)) }
         return out
     }
 }
 
 extension Cluster {
     /// Why the agents of this cluster cannot upgrade it safely, or nil if they can.
-    package var outdatedAgentsObstacle: String? {
+    package var outdatedAgentsMessage: String? {
         let names = members.filter { ($0.upgradeProtocolVersion ?? 1) < MajorUpgrade.protocolVersion }.map(\.name.text)
         if names.isEmpty { return nil }
         return
@@ -221,10 +221,10 @@ extension Cluster {
     /// The system identifier of the cluster's database. Once a major upgrade has replaced the old database, this is the
     /// new database's identifier, even before the `initialize` key is updated.
     package var systemIdentifier: SystemIdentifier? {
-        if let upgrade, upgrade.isCommitted, upgrade.oldIdentifier == initialize.identifier {
-            return upgrade.newIdentifier
+        if let upgrade, upgrade.hasReplacedOldDatabase, upgrade.oldSystemIdentifier == initialize.systemIdentifier {
+            return upgrade.newSystemIdentifier
         }
-        return initialize.identifier
+        return initialize.systemIdentifier
     }
 }
 
@@ -238,5 +238,5 @@ extension TimelineHistory.Row {
     }
 
     /// Whether the timeline ended with a major upgrade. Its primary was shut down cleanly, so no commit was lost.
-    package var isUpgrade: Bool { reason.hasPrefix(Self.upgradeReason) }
+    package var endedWithMajorUpgrade: Bool { reason.hasPrefix(Self.upgradeReason) }
 }

@@ -9,7 +9,7 @@ package struct UpgradeFinding: Sendable, Hashable {
         /// The upgrade can proceed, but the operator should be informed.
         case notice
         /// The upgrade would fail or cause damage.
-        case obstacle
+        case blocking = "obstacle"
     }
 
     package var severity: Severity
@@ -66,8 +66,8 @@ package struct UpgradeReport: Sendable, Hashable {
 
     package init(_ findings: [UpgradeFinding] = []) { self.findings = findings }
 
-    package var firstObstacle: String? { findings.first { $0.severity == .obstacle }?.text }
-    package var isPossible: Bool { firstObstacle == nil }
+    package var firstBlockingProblem: String? { findings.first { $0.severity == .blocking }?.text }
+    package var isUpgradePossible: Bool { firstBlockingProblem == nil }
 
     package mutating func addFinding(_ severity: UpgradeFinding.Severity, _ text: String) {
         findings.append(UpgradeFinding(severity, text))
@@ -78,7 +78,7 @@ package struct UpgradeReport: Sendable, Hashable {
         findings = list.compactMap { entry in
             // A finding with an unknown severity is treated as an obstacle.
             entry["text"]?.string.map { text in
-                UpgradeFinding(entry["weight"]?.string.flatMap(UpgradeFinding.Severity.init) ?? .obstacle, text)
+                UpgradeFinding(entry["weight"]?.string.flatMap(UpgradeFinding.Severity.init) ?? .blocking, text)
             }
         }
         oldVersion = json["old_version"]?.int.map { Int($0) }
@@ -101,14 +101,14 @@ package struct UpgradeReport: Sendable, Hashable {
 }
 
 /// The result of a successful pg_upgrade run.
-package struct ConversionResult: Sendable, Hashable {
-    package var identifier: SystemIdentifier
+package struct PgUpgradeResult: Sendable, Hashable {
+    package var newSystemIdentifier: SystemIdentifier
     /// The last timeline of the old cluster.
     package var oldTimeline: Timeline
     /// What the operator has to do afterwards.
-    package var advice: [String]
+    package var postUpgradeAdvice: [String]
 
-    package init(identifier: SystemIdentifier, oldTimeline: Timeline, advice: [String]) {
-        (self.identifier, self.oldTimeline, self.advice) = (identifier, oldTimeline, advice)
+    package init(newSystemIdentifier: SystemIdentifier, oldTimeline: Timeline, postUpgradeAdvice: [String]) {
+        (self.newSystemIdentifier, self.oldTimeline, self.postUpgradeAdvice) = (newSystemIdentifier, oldTimeline, postUpgradeAdvice)
     }
 }

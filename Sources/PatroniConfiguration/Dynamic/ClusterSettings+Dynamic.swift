@@ -16,20 +16,20 @@ package struct DynamicSettings: Sendable, Hashable {
         warnings = []
         settings = ClusterSettings()
         for key in ["ttl", "loop_wait", "retry_timeout"] {
-            if let value = values[key], !value.isNull, SettingNumber.integer(value, unit: "s") == nil {
+            if let value = values[key], !value.isNull, SettingNumberParser.integer(value, unit: "s") == nil {
                 throw ConfigurationError("\(key): \(value.pythonRepresentation) is not allowed, expected whole seconds")
             }
         }
         if let parameters = values.value("postgresql.parameters"), parameters.object == nil {
             throw ConfigurationError("postgresql.parameters is not a dictionary")
         }
-        let problems = Schema.problems(in: values, settings: Schema.dynamic.withoutRanges)
+        let problems = Schema.problems(in: values, settings: Schema.dynamicSettings.withoutRangeLimits)
         warnings += problems.map { $0 + "; the default is used" }
-        let reader = SettingsReader(values, settings: Schema.dynamicByPath)
+        let reader = SettingsReader(values, declarationsByPath: Schema.dynamicSettingsByPath)
         readTimings(reader)
         readLimits(reader, values)
         readModes(reader)
-        warnings += ControlledParameter.read(values.value("postgresql.parameters")?.object ?? JSONObject()).warnings
+        warnings += AgentControlledParameter.validatedValues(in: values.value("postgresql.parameters")?.object ?? JSONObject()).warnings
     }
 
     private mutating func readClamped(
@@ -71,9 +71,9 @@ package struct DynamicSettings: Sendable, Hashable {
         settings.maximumLagOnFailover = ByteCount(Int64(readClamped(reader, "maximum_lag_on_failover", minimum: 0)))
         settings.maximumHistoryRows = max(0, reader.integer("max_timelines_history") ?? 0)
         settings.memberSlotsTTL = .seconds(readClamped(reader, "member_slots_ttl", minimum: 0))
-        let start = readWithLegacyName(reader, values, "primary_start_timeout") ?? 300
+        let start = secondsUnderCurrentOrLegacyName(reader, values, path: "primary_start_timeout") ?? 300
         settings.primaryStartTimeout = .seconds(max(0, start))
-        if let stop = readWithLegacyName(reader, values, "primary_stop_timeout"), stop > 0 {
+        if let stop = secondsUnderCurrentOrLegacyName(reader, values, path: "primary_stop_timeout"), stop > 0 {
             settings.primaryStopTimeout = .seconds(stop)
         }
         let least = reader.flag("synchronous_mode_strict") ? 1 : 0
@@ -83,9 +83,9 @@ package struct DynamicSettings: Sendable, Hashable {
     }
 
     /// Returns the value under its current name, or otherwise under its legacy name (CFG-211).
-    private func readWithLegacyName(_ reader: SettingsReader, _ values: JSONObject, _ path: String) -> Int? {
+    private func secondsUnderCurrentOrLegacyName(_ reader: SettingsReader, _ values: JSONObject, path: String) -> Int? {
         if values.value(path) == nil, let old = Schema.legacyDynamicNames[path], let value = values.value(old) {
-            return SettingNumber.integer(value, unit: "s").map { Int(clamping: $0) }
+            return SettingNumberParser.integer(value, unit: "s").map { Int(clamping: $0) }
         }
         return reader.integer(path)
     }
@@ -101,7 +101,7 @@ package struct DynamicSettings: Sendable, Hashable {
         settings.allowsSealedFailover = reader.flag("sealed_failover")
         settings.allowsAsyncSealedFailover = reader.text("sealed_failover")?.lowercased() == "always"
         if reader.integer("sealed_failover_silence") != nil {
-            let least = Int(Heartbeat.promiseDuration.wholeSeconds)
+            let least = Int(Heartbeat.noTakeoverPromiseDuration.wholeSeconds)
             settings.sealedFailoverSilence = .seconds(
                 min(readClamped(reader, "sealed_failover_silence", minimum: least), Int(Int32.max)))
         }
@@ -112,6 +112,6 @@ package struct DynamicSettings: Sendable, Hashable {
         settings.removeDataDirectoryOnRewindFailure = reader.flag("postgresql.remove_data_directory_on_rewind_failure")
         settings.removeDataDirectoryOnDivergedTimelines = reader.flag(
             "postgresql.remove_data_directory_on_diverged_timelines")
-        settings.standbyCluster = StandbyClusterSource(reader.table("standby_cluster"))
+        settings.standbyCluster = StandbyClusterSource(reader.mapping("standby_cluster"))
     }
 }

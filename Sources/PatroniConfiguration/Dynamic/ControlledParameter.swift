@@ -5,43 +5,43 @@ import PatroniClusterModel
 import PatroniSupport
 
 /// A PostgreSQL parameter that the agent controls, with its default and its allowed values.
-package struct ControlledParameter: Sendable {
-    enum Rule: Sendable {
+package struct AgentControlledParameter: Sendable {
+    enum AllowedValues: Sendable {
         /// Only the agent sets this parameter. Any value in the dynamic configuration is rejected.
-        case agentOnly
+        case setOnlyByAgent
         case oneOf([String])
         case boolean
-        case on
+        case mustBeOn
         case atLeast(Int64, unit: String?)
     }
 
     package let name: String
     /// The default, or nil if the parameter is not set by default.
     package let defaultValue: JSON?
-    let rule: Rule
+    let allowedValues: AllowedValues
 
-    package static let all: [ControlledParameter] = [
-        .init(name: "listen_addresses", defaultValue: nil, rule: .agentOnly),
-        .init(name: "port", defaultValue: nil, rule: .agentOnly),
-        .init(name: "cluster_name", defaultValue: nil, rule: .agentOnly),
-        .init(name: "wal_level", defaultValue: "hot_standby", rule: .oneOf(["hot_standby", "replica", "logical"])),
-        .init(name: "hot_standby", defaultValue: "on", rule: .on),
-        .init(name: "max_connections", defaultValue: 100, rule: .atLeast(25, unit: nil)),
-        .init(name: "max_wal_senders", defaultValue: 10, rule: .atLeast(3, unit: nil)),
-        .init(name: "wal_keep_segments", defaultValue: nil, rule: .atLeast(1, unit: nil)),
-        .init(name: "wal_keep_size", defaultValue: nil, rule: .atLeast(16, unit: "MB")),
-        .init(name: "max_prepared_transactions", defaultValue: 0, rule: .atLeast(0, unit: nil)),
+    package static let all: [AgentControlledParameter] = [
+        .init(name: "listen_addresses", defaultValue: nil, allowedValues: .setOnlyByAgent),
+        .init(name: "port", defaultValue: nil, allowedValues: .setOnlyByAgent),
+        .init(name: "cluster_name", defaultValue: nil, allowedValues: .setOnlyByAgent),
+        .init(name: "wal_level", defaultValue: "hot_standby", allowedValues: .oneOf(["hot_standby", "replica", "logical"])),
+        .init(name: "hot_standby", defaultValue: "on", allowedValues: .mustBeOn),
+        .init(name: "max_connections", defaultValue: 100, allowedValues: .atLeast(25, unit: nil)),
+        .init(name: "max_wal_senders", defaultValue: 10, allowedValues: .atLeast(3, unit: nil)),
+        .init(name: "wal_keep_segments", defaultValue: nil, allowedValues: .atLeast(1, unit: nil)),
+        .init(name: "wal_keep_size", defaultValue: nil, allowedValues: .atLeast(16, unit: "MB")),
+        .init(name: "max_prepared_transactions", defaultValue: 0, allowedValues: .atLeast(0, unit: nil)),
         // PostgreSQL's own default depends on its version.
-        .init(name: "max_locks_per_transaction", defaultValue: nil, rule: .atLeast(32, unit: nil)),
-        .init(name: "track_commit_timestamp", defaultValue: "off", rule: .boolean),
-        .init(name: "max_replication_slots", defaultValue: 10, rule: .atLeast(4, unit: nil)),
-        .init(name: "max_worker_processes", defaultValue: 8, rule: .atLeast(2, unit: nil)),
-        .init(name: "wal_log_hints", defaultValue: "on", rule: .boolean),
+        .init(name: "max_locks_per_transaction", defaultValue: nil, allowedValues: .atLeast(32, unit: nil)),
+        .init(name: "track_commit_timestamp", defaultValue: "off", allowedValues: .boolean),
+        .init(name: "max_replication_slots", defaultValue: 10, allowedValues: .atLeast(4, unit: nil)),
+        .init(name: "max_worker_processes", defaultValue: 8, allowedValues: .atLeast(2, unit: nil)),
+        .init(name: "wal_log_hints", defaultValue: "on", allowedValues: .boolean),
     ]
 
-    package static func isControlled(_ name: String) -> Bool { find(name) != nil }
+    package static func isControlled(_ name: String) -> Bool { lookUp(name: name) != nil }
 
-    private static func find(_ name: String) -> ControlledParameter? {
+    private static func lookUp(name: String) -> AgentControlledParameter? {
         let lowered = name.lowercased()
         return all.first { $0.name == lowered }
     }
@@ -58,29 +58,29 @@ package struct ControlledParameter: Sendable {
 
     /// Returns the value to use, or nil if `value` is not allowed.
     private func validatedValue(_ value: JSON) -> JSON? {
-        switch rule {
-        case .agentOnly: return nil
+        switch allowedValues {
+        case .setOnlyByAgent: return nil
         case .oneOf(let words):
             guard let text = value.string, words.contains(text.lowercased()) else { return nil }
             return value
         case .boolean:
             guard Tags.parseBoolean(value) != nil else { return nil }
             return value
-        case .on:
+        case .mustBeOn:
             guard Tags.parseBoolean(value) == true else { return nil }
             return value
         case .atLeast(let least, let unit):
-            guard let number = SettingNumber.integer(value, unit: unit), number >= least else { return nil }
-            return SettingNumber.integer(value).map(JSON.int) ?? value
+            guard let number = SettingNumberParser.integer(value, unit: unit), number >= least else { return nil }
+            return SettingNumberParser.integer(value).map(JSON.int) ?? value
         }
     }
 
     /// Returns the controlled parameters with defaults filled in, and a warning for each rejected value (CFG-022).
-    package static func read(_ parameters: JSONObject) -> (values: JSONObject, warnings: [String]) {
+    package static func validatedValues(in parameters: JSONObject) -> (values: JSONObject, warnings: [String]) {
         var values = JSONObject(all.compactMap { parameter in parameter.defaultValue.map { (parameter.name, $0) } })
         var warnings: [String] = []
         for (name, value) in parameters.pairs {
-            guard let parameter = find(name), !value.isNull else { continue }
+            guard let parameter = lookUp(name: name), !value.isNull else { continue }
             if let accepted = parameter.validatedValue(value) {
                 values[parameter.name] = accepted
             } else {

@@ -6,25 +6,25 @@ import PatroniSupport
 extension DynamicSettings {
     /// Returns the errors that prevent the dynamic configuration `values` from replacing `old`. Errors that already
     /// exist in `old` are ignored, so that an administrator can correct them one at a time.
-    package static func problems(_ values: JSONObject, replacing old: JSONObject) -> [String] {
-        newFindings(problems, values, old)
+    package static func newErrors(in values: JSONObject, replacing old: JSONObject) -> [String] {
+        newFindings(of: allErrors, in: values, comparedWith: old)
     }
 
     /// Returns the warnings that apply to `values` but not to `old`, such as warnings about corrected values and
     /// unknown names.
     package static func newWarnings(_ values: JSONObject, replacing old: JSONObject) -> [String] {
-        newFindings(allWarnings, values, old)
+        newFindings(of: allWarnings, in: values, comparedWith: old)
     }
 
     /// Returns all warnings about the dynamic configuration `values`. The `patroni --validate-config` checks for
     /// `bootstrap.dcs` also run. Their findings are appended last, and only for settings that have no other warning.
     private static func allWarnings(_ values: JSONObject) -> [String] {
         let found =
-            ((try? DynamicSettings(values))?.warnings ?? []) + IgnoredSettings.inDynamicConfiguration(values)
+            ((try? DynamicSettings(values))?.warnings ?? []) + IgnoredSettings.warnings(inDynamic: values)
             + slotWarnings(values)
             + unitWarnings(values)
         return found
-            + Validation.issues(inDynamic: values).filter { problem in
+            + ConfigurationValidation.issues(inDynamic: values).filter { problem in
                 let name = problem.path.split(separator: ".").last ?? ""
                 return !found.contains { $0.contains(name) }
             }.map(\.description)
@@ -34,7 +34,7 @@ extension DynamicSettings {
     /// mistake would appear only in the members' logs.
     private static func slotWarnings(_ values: JSONObject) -> [String] {
         (values["slots"]?.object ?? [:]).pairs.compactMap { name, value in
-            if PermanentSlots.kind(value) != nil { return nil }
+            if PermanentSlots.parseSlotKind(value) != nil { return nil }
             guard value.object != nil else {
                 return "slots.\(name): expected names with values, such as type: physical"
             }
@@ -62,11 +62,11 @@ extension DynamicSettings {
     /// Returns the reason why every member would reject `values` entirely and keep its current settings. Returns nil if
     /// `values` is accepted or if `old` is already rejected.
     package static func rejectionReason(_ values: JSONObject, replacing old: JSONObject) -> String? {
-        newFindings(rejectionReasons, values, old).first
+        newFindings(of: rejectionReasons, in: values, comparedWith: old).first
     }
 
     private static func newFindings(
-        _ check: (JSONObject) -> [String], _ values: JSONObject, _ old: JSONObject
+        of check: (JSONObject) -> [String], in values: JSONObject, comparedWith old: JSONObject
     ) -> [String] {
         let found = check(values)
         return found.isEmpty ? [] : found.filter { !check(old).contains($0) }
@@ -77,8 +77,8 @@ extension DynamicSettings {
         return []
     }
 
-    private static func problems(_ values: JSONObject) -> [String] {
-        let found = Schema.problems(in: values, settings: Schema.dynamic.withoutRanges)
+    private static func allErrors(_ values: JSONObject) -> [String] {
+        let found = Schema.problems(in: values, settings: Schema.dynamicSettings.withoutRangeLimits)
         return (found.isEmpty ? rejectionReasons(values) : found) + parameterProblems(values)
     }
 
@@ -94,7 +94,7 @@ extension DynamicSettings {
             }
             if value.string?.contains(where: \.isNewline) == true {
                 return
-                    "\(path): \(value.pythonRepresentation.shortened) is not allowed, expected one line (in YAML, >- and |-"
+                    "\(path): \(value.pythonRepresentation.truncatedForMessage) is not allowed, expected one line (in YAML, >- and |-"
                     + " leave out the line break at the end)"
             }
             return value.object == nil ? nil : "\(path): expected one value, not names with values"

@@ -13,12 +13,12 @@ package struct EffectiveConfiguration: Sendable, Equatable {
 
     /// Throws if the dynamic configuration must be rejected entirely or the local one is invalid. The caller then keeps
     /// its current settings.
-    package init(local: JSONObject, dynamic: JSONObject, at place: PathContext? = nil) throws(ConfigurationError) {
+    package init(local: JSONObject, dynamic: JSONObject, at place: PathResolutionContext? = nil) throws(ConfigurationError) {
         let shared = try DynamicSettings(dynamic)
         cluster = shared.settings
         warnings = shared.warnings
         agent = try AgentConfiguration(local: local, dynamic: dynamic, at: place)
-        readLocalRewindSettings(LegacyForms.rewritten(local))
+        readLocalRewindSettings(LegacyConfigurationSyntax.convertedToCurrentSyntax(local))
     }
 
     /// Applies the local values of the pg_rewind settings. They belong to the `postgresql` section, in which the local

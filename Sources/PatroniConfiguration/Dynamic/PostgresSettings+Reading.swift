@@ -7,9 +7,9 @@ import SystemPackage
 extension PostgresSettings {
     /// Reads the `postgresql` sections of the complete `local` and `dynamic` configurations and merges them. The local
     /// values must already be validated. A dynamic value of the wrong type is ignored.
-    init(local: JSONObject, dynamic: JSONObject, at listenSettings: PathContext?) throws(ConfigurationError) {
+    init(local: JSONObject, dynamic: JSONObject, at listenSettings: PathResolutionContext?) throws(ConfigurationError) {
         let localSection = local["postgresql"]?.object ?? JSONObject()
-        let dynamicSection = Self.usableSection(dynamic)
+        let dynamicSection = Self.validPostgresSection(ofDynamic: dynamic)
         var merged = dynamicSection
         for (key, value) in localSection.pairs where key != "use_slots" && key != "parameters" { merged[key] = value }
         let reader = SettingsReader(["postgresql": .object(merged)])
@@ -23,41 +23,41 @@ extension PostgresSettings {
             connectAddress: reader.address("postgresql.connect_address") ?? Self.defaultConnectAddress(listen),
             dataDirectory: normalized(data), passfile: normalized(reader.text("postgresql.pgpass") ?? "~/pgpass"))
         proxyAddress = reader.address("postgresql.proxy_address")
-        configDirectory = normalized(reader.nonEmpty("postgresql.config_dir") ?? data)
-        configBaseName = reader.nonEmpty("postgresql.config_base_name") ?? configBaseName
-        binDirectory = reader.nonEmpty("postgresql.bin_dir").map(normalized) ?? ""
-        database = reader.nonEmpty("postgresql.database") ?? database
-        for program in Schema.binaries {
+        configDirectory = normalized(reader.nonEmptyText("postgresql.config_dir") ?? data)
+        configBaseName = reader.nonEmptyText("postgresql.config_base_name") ?? configBaseName
+        binDirectory = reader.nonEmptyText("postgresql.bin_dir").map(normalized) ?? ""
+        database = reader.nonEmptyText("postgresql.database") ?? database
+        for program in Schema.postgresBinaryNames {
             if let name = reader.tree.value("postgresql.bin_name.\(program)")?.string { binaryNames[program] = name }
         }
         superuser = PostgresUser(reader, "superuser") ?? PostgresUser()
         replication = PostgresUser(reader, "replication") ?? PostgresUser()
         rewind = PostgresUser(reader, "rewind")
         citus = CitusSettings(SettingsReader(local))
-        readBehaviour(reader)
+        readOptionalSettings(reader)
         readParameters(local: localSection, dynamic: dynamicSection)
-        let known = Set(Schema.postgres.compactMap { $0.pathComponents.dropFirst().first }).subtracting(["basebackup"])
-        for (name, value) in merged.pairs where !known.contains(name) && !value.isScalar { methods[name] = value }
-        lostWAL.directory = reader.nonEmpty("postgresql.lost_wal.directory").map(normalized)
+        let known = Set(Schema.postgresSettings.compactMap { $0.pathComponents.dropFirst().first }).subtracting(["basebackup"])
+        for (name, value) in merged.pairs where !known.contains(name) && !value.isScalar { replicaMethodSections[name] = value }
+        lostWAL.directory = reader.nonEmptyText("postgresql.lost_wal.directory").map(normalized)
     }
 
-    private mutating func readBehaviour(_ reader: SettingsReader) {
-        hba = reader.lines("postgresql.pg_hba")
-        ident = reader.lines("postgresql.pg_ident")
+    private mutating func readOptionalSettings(_ reader: SettingsReader) {
+        hbaLines = reader.lines("postgresql.pg_hba")
+        identLines = reader.lines("postgresql.pg_ident")
         customConfigurationFile = reader.path("postgresql.custom_conf")
-        recoveryConfiguration = reader.table("postgresql.recovery_conf")
+        recoveryConfiguration = reader.mapping("postgresql.recovery_conf")
         usesUnixSocket = reader.flag("postgresql.use_unix_socket")
         usesUnixSocketForReplication = reader.flag("postgresql.use_unix_socket_repl")
         if let seconds = reader.integer("postgresql.pg_ctl_timeout") { startTimeout = .seconds(seconds) }
-        for event in Schema.callbacks { callbacks[event] = reader.nonEmpty("postgresql.callbacks.\(event)") }
+        for event in Schema.callbackNames { callbacks[event] = reader.nonEmptyText("postgresql.callbacks.\(event)") }
         let methods =
-            reader.tree.value("postgresql.create_replica_methods").flatMap(Setting.strings)
+            reader.tree.value("postgresql.create_replica_methods").flatMap(Setting.stringList)
             ?? reader.list("postgresql.create_replica_method") ?? []
-        if !methods.isEmpty { replicaMethods = methods }
-        prePromote = reader.nonEmpty("postgresql.pre_promote")
-        beforeStop = reader.nonEmpty("postgresql.before_stop")
-        lostWAL.size = reader.integer("postgresql.lost_wal.size") ?? lostWAL.size
-        lostWAL.days = reader.integer("postgresql.lost_wal.days") ?? lostWAL.days
+        if !methods.isEmpty { replicaCreationMethods = methods }
+        prePromoteCommand = reader.nonEmptyText("postgresql.pre_promote")
+        beforeStopCommand = reader.nonEmptyText("postgresql.before_stop")
+        lostWAL.maximumTotalSize = reader.integer("postgresql.lost_wal.size") ?? lostWAL.maximumTotalSize
+        lostWAL.retentionDays = reader.integer("postgresql.lost_wal.days") ?? lostWAL.retentionDays
     }
 
     private mutating func readParameters(local: JSONObject, dynamic: JSONObject) {
@@ -72,20 +72,20 @@ extension PostgresSettings {
         }
         for section in [dynamic, local] {
             for (name, value) in (section["parameters"]?.object ?? JSONObject()).pairs
-            where !ControlledParameter.isControlled(name) && !value.isNull {
+            where !AgentControlledParameter.isControlled(name) && !value.isNull {
                 merge(name, value)
             }
         }
         parameters = JSONObject(merged.map { ($0.name, $0.value) })
-        controlledParameters = ControlledParameter.read(dynamic["parameters"]?.object ?? JSONObject()).values
+        agentControlledParameters = AgentControlledParameter.validatedValues(in: dynamic["parameters"]?.object ?? JSONObject()).values
     }
 
     /// Returns the dynamic section without local-only settings and without values of the wrong type.
-    private static func usableSection(_ dynamic: JSONObject) -> JSONObject {
+    private static func validPostgresSection(ofDynamic dynamic: JSONObject) -> JSONObject {
         guard let section = dynamic["postgresql"]?.object else { return JSONObject() }
         var result = JSONObject()
-        for (key, value) in section.pairs where !Schema.localOnlyPostgres.contains(key) {
-            let settings = Schema.postgres.filter { $0.pathComponents.dropFirst().first == key }
+        for (key, value) in section.pairs where !Schema.localOnlyPostgresKeys.contains(key) {
+            let settings = Schema.postgresSettings.filter { $0.pathComponents.dropFirst().first == key }
             let tree: JSONObject = ["postgresql": [key: value]]
             if Schema.problems(in: tree, settings: settings).isEmpty { result[key] = value }
         }
@@ -114,9 +114,9 @@ extension PostgresUser {
         self.init()
         username = reader.text("\(section).username") ?? ""
         password = reader.text("\(section).password")
-        for option in Schema.connectionOptions { options[option] = reader.text("\(section).\(option)") }
+        for option in Schema.connectionOptions { connectionOptions[option] = reader.text("\(section).\(option)") }
         // All members use the same Kerberos service name, whether the client is a replica, pg_basebackup or pg_rewind
         // (CFG-120).
-        options["krbsrvname"] = reader.nonEmpty("postgresql.krbsrvname")
+        connectionOptions["krbsrvname"] = reader.nonEmptyText("postgresql.krbsrvname")
     }
 }

@@ -8,36 +8,36 @@ extension SettingExplanation {
     struct ValueProblems {
         /// The explanation to show if the value in the local file is invalid. In that case the member rejects the whole
         /// file and keeps its previous configuration.
-        private(set) var fileRejection: String?
+        private(set) var localFileRejectionMessage: String?
         /// The explanation to show if the value in the dynamic configuration is invalid, so that the default applies.
-        private(set) var dynamicValueRejection: String?
+        private(set) var dynamicValueRejectionMessage: String?
         /// The explanation to show if the whole dynamic configuration is rejected and the previous one stays in effect.
         private(set) var dynamicConfigurationRejection: String?
         /// The value that applies instead of the configured one. `corrections` has the reasons.
         private(set) var correctedValue: JSON?
-        private(set) var corrections: [String] = []
+        private(set) var correctionReasons: [String] = []
 
         init(_ setting: Setting, _ sources: SettingSources) {
             let name = setting.path
-            let local = Schema.localByPath[name]
+            let local = Schema.localSettingsByPath[name]
             if let value = sources.file.value(name), let problem = local?.validationError(for: value) {
-                fileRejection =
-                    "The file is refused: \(SettingExplanation.displayValue(value, name)) is not allowed, \(problem). The member"
+                localFileRejectionMessage =
+                    "The file is refused: \(SettingExplanation.redactedText(of: value, forSetting: name)) is not allowed, \(problem). The member"
                     + " keeps what it read before."
             }
-            let shared = Schema.dynamicByPath[name].flatMap { [$0].withoutRanges.first } ?? local
+            let shared = Schema.dynamicSettingsByPath[name].flatMap { [$0].withoutRangeLimits.first } ?? local
             if let value = sources.dynamic.value(name), let problem = shared?.validationError(for: value) {
-                dynamicValueRejection =
-                    "The cluster's value is refused: \(SettingExplanation.displayValue(value, name)) is not allowed, \(problem)."
+                dynamicValueRejectionMessage =
+                    "The cluster's value is refused: \(SettingExplanation.redactedText(of: value, forSetting: name)) is not allowed, \(problem)."
             }
-            if let stored = sources.stored, let why = DynamicSettings.rejectionReason(stored, replacing: [:]) {
+            if let stored = sources.dynamicInDCS, let why = DynamicSettings.rejectionReason(stored, replacing: [:]) {
                 dynamicConfigurationRejection =
                     "The store's new settings are refused, and the former ones stay in force: \(why)."
             }
-            correct(name, sources.dynamic)
+            recordTimingCorrection(of: name, in: sources.dynamic)
         }
 
-        private mutating func correct(_ name: String, _ values: JSONObject) {
+        private mutating func recordTimingCorrection(of name: String, in values: JSONObject) {
             guard let dynamic = try? DynamicSettings(values) else { return }
             let inForce: Duration
             switch name {
@@ -46,11 +46,11 @@ extension SettingExplanation {
             case "retry_timeout": inForce = dynamic.settings.retryTimeout
             default: return
             }
-            let written = values.value(name) ?? Schema.dynamicByPath[name]?.defaultValue
+            let written = values.value(name) ?? Schema.dynamicSettingsByPath[name]?.defaultValue
             let seconds = inForce.wholeSeconds
-            if written.flatMap({ SettingNumber.integer($0, unit: "s") }) == seconds { return }
+            if written.flatMap({ SettingNumberParser.integer($0, unit: "s") }) == seconds { return }
             correctedValue = .int(seconds)
-            corrections = dynamic.warnings.filter { $0.contains(name) }
+            correctionReasons = dynamic.warnings.filter { $0.contains(name) }
         }
     }
 
@@ -64,7 +64,7 @@ extension SettingExplanation {
 
         /// Evaluates the dynamic value of a parameter that must be equal on all members.
         init(controlled parameter: String, _ value: JSON?) {
-            let problem = value.flatMap { ControlledParameter.read([parameter: $0]).warnings.first }
+            let problem = value.flatMap { AgentControlledParameter.validatedValues(in: [parameter: $0]).warnings.first }
             self = problem.map { ParameterOutcome.refused("The cluster's value is refused: \($0).") } ?? .applied
         }
 
@@ -100,16 +100,16 @@ extension SettingExplanation {
         let (own, shared) = (
             Self.configuredValue(parameter, in: sources.file), Self.configuredValue(parameter, in: sources.dynamic)
         )
-        guard sources.running?.isKnown == false, own != nil || shared != nil else { return nil }
+        guard sources.runningParameter?.isKnownToServer == false, own != nil || shared != nil else { return nil }
         name = parameter
-        let places: [(String, JSON?)] = [(Self.fileOrigin, own), (Self.dynamicOrigin, shared)]
+        let places: [(String, JSON?)] = [(Self.localFileOriginLabel, own), (Self.dynamicOriginLabel, shared)]
         layers = places.compactMap { origin, value in
             value.map {
                 Layer(
-                    origin: origin, value: Redaction.redactText(Self.displayValue($0, parameter)), precedence: .ignored)
+                    origin: origin, value: Redaction.redactText(Self.redactedText(of: $0, forSetting: parameter)), precedence: .ignored)
             }
         }
-        let meant = KnownNames.nearest(to: parameter.lowercased(), among: Schema.parameterNames)
+        let meant = KnownSettingNames.mostSimilar(to: parameter.lowercased(), among: Schema.parameterNames)
         changeRequirement =
             "PostgreSQL has no such parameter, so the agent leaves it out" + (meant.map { "; is \($0) meant?" } ?? ".")
     }

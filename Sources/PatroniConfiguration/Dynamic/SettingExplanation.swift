@@ -12,18 +12,18 @@ package struct SettingSources: Sendable {
     package var file: JSONObject
     package var environment: JSONObject
     /// The dynamic configuration that is currently in the DCS. It differs from `dynamic` if the member has rejected it.
-    package var stored: JSONObject?
+    package var dynamicInDCS: JSONObject?
     /// The local configuration that the member has applied, including environment variables. The file might have
     /// changed since.
-    package var appliedLocal: JSONObject?
+    package var appliedLocalConfiguration: JSONObject?
     /// The parameter as PostgreSQL reports it, if PostgreSQL is running and recognizes the name.
-    package var running: ParameterReading?
+    package var runningParameter: ParameterReading?
 
-    package init(dynamic: JSONObject, file: JSONObject, environment: JSONObject, running: ParameterReading? = nil) {
+    package init(dynamic: JSONObject, file: JSONObject, environment: JSONObject, runningParameter: ParameterReading? = nil) {
         self.dynamic = dynamic
-        self.file = LegacyForms.rewritten(file)
+        self.file = LegacyConfigurationSyntax.convertedToCurrentSyntax(file)
         self.environment = environment
-        self.running = running
+        self.runningParameter = runningParameter
     }
 }
 
@@ -31,7 +31,7 @@ package struct SettingExplanation: Sendable, Hashable {
     /// One source that sets the value.
     package struct Layer: Sendable, Hashable {
         package enum Precedence: String, Sendable, Hashable {
-            case counts, shadowed
+            case effective = "counts", overridden = "shadowed"
             /// A value from this source never takes effect.
             case ignored
         }
@@ -51,19 +51,19 @@ package struct SettingExplanation: Sendable, Hashable {
     package var notes: [String] = []
 
     /// Returns the name of the PostgreSQL parameter, or nil if `name` is a Patroni setting.
-    package static func parameter(_ name: String) -> String? {
+    package static func postgresParameterName(from name: String) -> String? {
         let prefix = "postgresql.parameters."
         if name.hasPrefix(prefix) { return String(name.dropFirst(prefix.count)) }
         return setting(name) == nil ? name : nil
     }
 
-    static func setting(_ name: String) -> Setting? { Schema.dynamicByPath[name] ?? Schema.localByPath[name] }
+    static func setting(_ name: String) -> Setting? { Schema.dynamicSettingsByPath[name] ?? Schema.localSettingsByPath[name] }
 
     /// Fails if the name is unknown.
     package init?(_ name: String, _ sources: SettingSources) {
         if let setting = Self.setting(name) {
             self.init(setting, sources)
-        } else if let parameter = Self.parameter(name),
+        } else if let parameter = Self.postgresParameterName(from: name),
             let found = Self(parameter: parameter, sources) ?? Self(unknown: parameter, sources)
         {
             self = found
@@ -73,9 +73,9 @@ package struct SettingExplanation: Sendable, Hashable {
     }
 
     /// The known name that is most similar to a misspelt one.
-    package static func nearest(to name: String) -> String? {
-        KnownNames.nearest(
-            to: name, among: Schema.parameterNames.union(Schema.dynamicByPath.keys).union(Schema.localByPath.keys))
+    package static func mostSimilarKnownName(to name: String) -> String? {
+        KnownSettingNames.mostSimilar(
+            to: name, among: Schema.parameterNames.union(Schema.dynamicSettingsByPath.keys).union(Schema.localSettingsByPath.keys))
     }
 
     package var json: JSONObject {
@@ -108,65 +108,65 @@ package struct SettingExplanation: Sendable, Hashable {
 // MARK: Patroni settings
 
 extension SettingExplanation {
-    private static let environmentOrigin = "a variable of the agent"
-    static let fileOrigin = "the member's own file"
-    static let dynamicOrigin = "what the cluster shares"
-    private static let defaultOrigin = "default"
-    private static let agentOrigin = "patroni itself"
-    private static let previousFileOrigin = "the file as it was read before"
-    private static let rejectedDynamicOrigin = "the store's new settings"
+    private static let environmentOriginLabel = "a variable of the agent"
+    static let localFileOriginLabel = "the member's own file"
+    static let dynamicOriginLabel = "what the cluster shares"
+    private static let defaultOriginLabel = "default"
+    private static let agentOriginLabel = "patroni itself"
+    private static let previousFileOriginLabel = "the file as it was read before"
+    private static let rejectedDynamicOriginLabel = "the store's new settings"
 
     private init(_ setting: Setting, _ sources: SettingSources) {
         let name = setting.path
-        let isShared = setting.location != .local
-        let isLocal = Schema.localByPath[name] != nil
+        let isShared = setting.allowedIn != .local
+        let isLocal = Schema.localSettingsByPath[name] != nil
         // The dynamic configuration can contain PostgreSQL settings for all members.
         let mayBeShared =
             isShared
             || setting.pathComponents[0] == "postgresql"
-                && !Schema.localOnlyPostgres.contains(setting.pathComponents[1])
+                && !Schema.localOnlyPostgresKeys.contains(setting.pathComponents[1])
         let faults = ValueProblems(setting, sources)
         var candidates: [(String, JSON?, Bool)] = []
-        let variables = setting.environmentVariables.map { "PATRONI_\($0)" }.first ?? Self.environmentOrigin
+        let variables = setting.environmentVariables.map { "PATRONI_\($0)" }.first ?? Self.environmentOriginLabel
         candidates.append((variables, sources.environment.value(name), isLocal))
-        candidates.append((Self.fileOrigin, sources.file.value(name), isLocal && faults.fileRejection == nil))
-        if faults.fileRejection != nil {
-            candidates.append((Self.previousFileOrigin, sources.appliedLocal?.value(name), isLocal))
+        candidates.append((Self.localFileOriginLabel, sources.file.value(name), isLocal && faults.localFileRejectionMessage == nil))
+        if faults.localFileRejectionMessage != nil {
+            candidates.append((Self.previousFileOriginLabel, sources.appliedLocalConfiguration?.value(name), isLocal))
         }
         if mayBeShared {
             if faults.dynamicConfigurationRejection != nil {
-                candidates.append((Self.rejectedDynamicOrigin, sources.stored?.value(name), false))
+                candidates.append((Self.rejectedDynamicOriginLabel, sources.dynamicInDCS?.value(name), false))
             }
-            candidates.append((Self.agentOrigin, faults.correctedValue, true))
+            candidates.append((Self.agentOriginLabel, faults.correctedValue, true))
         }
         candidates.append(
-            (Self.dynamicOrigin, sources.dynamic.value(name), mayBeShared && faults.dynamicValueRejection == nil))
-        candidates.append((Self.defaultOrigin, setting.defaultValue, true))
+            (Self.dynamicOriginLabel, sources.dynamic.value(name), mayBeShared && faults.dynamicValueRejectionMessage == nil))
+        candidates.append((Self.defaultOriginLabel, setting.defaultValue, true))
         self.name = name
-        layers = Self.ranked(
-            candidates.map { origin, value, canApply in (origin, value.map { Self.displayValue($0, name) }, canApply) })
-        value = layers.first { $0.precedence == .counts }?.value
-        changeRequirement = Self.changeDescription(for: setting.effect, isShared: isShared && !isLocal)
-        notes = (isLocal ? [faults.fileRejection] : []).compactMap(\.self)
+        layers = Self.layersWithPrecedence(
+            candidates.map { origin, value, canApply in (origin, value.map { Self.redactedText(of: $0, forSetting: name) }, canApply) })
+        value = layers.first { $0.precedence == .effective }?.value
+        changeRequirement = Self.changeDescription(for: setting.changeAppliedAt, isShared: isShared && !isLocal)
+        notes = (isLocal ? [faults.localFileRejectionMessage] : []).compactMap(\.self)
         if mayBeShared {
             notes +=
-                [faults.dynamicConfigurationRejection, faults.dynamicValueRejection].compactMap(\.self)
-                + faults.corrections
+                [faults.dynamicConfigurationRejection, faults.dynamicValueRejectionMessage].compactMap(\.self)
+                + faults.correctionReasons
         }
     }
 
     /// Ranks the sources. The first one that is allowed to set the value wins.
-    private static func ranked(_ candidates: [(String, String?, Bool)]) -> [Layer] {
+    private static func layersWithPrecedence(_ candidates: [(String, String?, Bool)]) -> [Layer] {
         var isDecided = false
         return candidates.compactMap { origin, value, canApply in
             guard let value else { return nil }
             defer { isDecided = isDecided || canApply }
             return Layer(
-                origin: origin, value: value, precedence: !canApply ? .ignored : isDecided ? .shadowed : .counts)
+                origin: origin, value: value, precedence: !canApply ? .ignored : isDecided ? .overridden : .effective)
         }
     }
 
-    private static func changeDescription(for effect: Setting.ChangeEffect, isShared: Bool) -> String {
+    private static func changeDescription(for effect: Setting.ChangeAppliedAt, isShared: Bool) -> String {
         switch effect {
         case .nextCycle: "A change (patronictl edit-config) counts within loop_wait, without a reload or a restart."
         case .reload:
@@ -180,7 +180,7 @@ extension SettingExplanation {
     }
 
     /// Formats a value for display and hides secrets.
-    static func displayValue(_ value: JSON, _ name: String) -> String {
+    static func redactedText(of value: JSON, forSetting name: String) -> String {
         if name.hasSuffix("password") || name.hasSuffix("token") || name.contains("authentication") { return "***" }
         return Redaction.redactText(value.string ?? value.text())
     }
@@ -190,23 +190,23 @@ extension SettingExplanation {
 
 extension SettingExplanation {
     private init?(parameter: String, _ sources: SettingSources) {
-        let running = sources.running
+        let running = sources.runningParameter
         let (own, shared) = (
             Self.configuredValue(parameter, in: sources.file), Self.configuredValue(parameter, in: sources.dynamic)
         )
         if own == nil, shared == nil, running == nil { return nil }
-        if running?.isKnown == false { return nil }
-        let isControlled = ControlledParameter.isControlled(parameter)
+        if running?.isKnownToServer == false { return nil }
+        let isControlled = AgentControlledParameter.isControlled(parameter)
         let isOnCommandLine = running?.source == "command line"
-        func entry(_ name: String) -> String? { running?.entries.last { $0.file.hasSuffix(name) }?.value }
+        func entry(_ name: String) -> String? { running?.configurationFileEntries.last { $0.file.hasSuffix(name) }?.value }
         let system = entry("/postgresql.auto.conf")
         // Entries that come from neither the agent's files nor ALTER SYSTEM are maintained by the administrator.
-        let others = (running?.entries ?? []).filter { other in
+        let others = (running?.configurationFileEntries ?? []).filter { other in
             !other.file.hasSuffix("/postgresql.auto.conf") && !other.file.hasSuffix("/postgresql.conf")
         }
         // The agent derives these three parameters from the settings `postgresql.listen` and `scope`.
         let isDerivedByAgent = ["listen_addresses", "port", "cluster_name"].contains(parameter.lowercased())
-        let isRead = sources.appliedLocal.map { Self.configuredValue(parameter, in: $0) == own } ?? true
+        let isRead = sources.appliedLocalConfiguration.map { Self.configuredValue(parameter, in: $0) == own } ?? true
         let outcome: ParameterOutcome
         if isControlled {
             outcome = isDerivedByAgent ? .applied : ParameterOutcome(controlled: parameter, shared)
@@ -224,18 +224,18 @@ extension SettingExplanation {
         let written = isOnCommandLine ? running?.value : entry("/postgresql.conf")
         var layers: [(String, String?, Bool)] = [
             ("ALTER SYSTEM", system, !isOnCommandLine),
-            (Self.fileOrigin, own.map { Self.displayValue($0, parameter) }, !isControlled && isTaken),
-            (Self.dynamicOrigin, shared.map { Self.displayValue($0, parameter) }, !isDerivedByAgent && isTaken),
-            (Self.agentOrigin, byAgent ? written : nil, true),
+            (Self.localFileOriginLabel, own.map { Self.redactedText(of: $0, forSetting: parameter) }, !isControlled && isTaken),
+            (Self.dynamicOriginLabel, shared.map { Self.redactedText(of: $0, forSetting: parameter) }, !isDerivedByAgent && isTaken),
+            (Self.agentOriginLabel, byAgent ? written : nil, true),
         ]
         layers += others.reversed().map { ($0.file, $0.value, true) }
         layers.append(("PostgreSQL's default", running?.defaultValue, true))
         name = running?.name ?? parameter
-        self.layers = Self.ranked(
+        self.layers = Self.layersWithPrecedence(
             layers.map { origin, value, canApply in (origin, value.map(Redaction.redactText), canApply) })
-        value = running.map { Redaction.redactText($0.value) } ?? self.layers.first { $0.precedence == .counts }?.value
+        value = running.map { Redaction.redactText($0.value) } ?? self.layers.first { $0.precedence == .effective }?.value
         changeRequirement = Self.changeDescription(forContext: running?.context)
-        notes = [outcome.reason].compactMap(\.self) + Self.notes(isControlled && !isDerivedByAgent, running)
+        notes = [outcome.reason].compactMap(\.self) + Self.parameterNotes(isControlled: isControlled && !isDerivedByAgent, running: running)
     }
 
     static func configuredValue(_ parameter: String, in tree: JSONObject) -> JSON? {
@@ -253,14 +253,14 @@ extension SettingExplanation {
         }
     }
 
-    private static func notes(_ isControlled: Bool, _ running: ParameterReading?) -> [String] {
+    private static func parameterNotes(isControlled: Bool, running: ParameterReading?) -> [String] {
         var notes: [String] = []
         if isControlled {
             notes.append("It must be the same on all members, so only what the cluster shares counts.")
         }
         if let running {
             if running.isPendingRestart { notes.append("Another value waits for a restart of PostgreSQL.") }
-            notes += running.overrides.map { "Other for \(Redaction.redactText($0))" }
+            notes += running.roleAndDatabaseOverrides.map { "Other for \(Redaction.redactText($0))" }
         }
         return notes
     }

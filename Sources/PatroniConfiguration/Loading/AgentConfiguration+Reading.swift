@@ -9,10 +9,10 @@ extension AgentConfiguration {
     /// Validates the whole `tree` and then reads it. `dynamic` is the dynamic configuration, of which only the
     /// `postgresql` section is used here (CFG-013). Performs no I/O.
     package init(
-        local tree: JSONObject, dynamic: JSONObject = [:], at place: PathContext? = nil
+        local tree: JSONObject, dynamic: JSONObject = [:], at place: PathResolutionContext? = nil
     ) throws(ConfigurationError) {
-        let tree = LegacyForms.rewritten(tree)
-        try Self.check(tree)
+        let tree = LegacyConfigurationSyntax.convertedToCurrentSyntax(tree)
+        try Self.validate(local: tree)
         let reader = SettingsReader(tree)
         let dcs = try DCSSettings(tree: tree)
         guard let scope = reader.text("scope"), let name = reader.text("name"),
@@ -22,55 +22,55 @@ extension AgentConfiguration {
             scope: scope, name: MemberName(name), restAPI: RestAPISettings(reader, listen: listen),
             postgres: try PostgresSettings(local: tree, dynamic: dynamic, at: place), dcs: dcs)
         namespace = reader.namespace
-        unusedDCSSettings = DCSSettings.unused(in: tree)
-        control = ControlSettings(reader, isInsecure: true)
+        unusedDCSSettings = DCSSettings.configuredButUnused(in: tree)
+        apiClient = APIClientSettings(reader, relaxesCertificateChecks: true)
         bootstrap = tree["bootstrap"].map { BootstrapSettings(reader, $0.object ?? JSONObject()) }
         if citus != nil { bootstrap = BootstrapSettings(ofGroup: bootstrap) }
         log = LogSettings(reader)
         flightRecord = FlightRecordSettings(reader, log: log, dataDirectory: postgres.dataDirectory)
-        fencer = reader.text("fencer.mode").flatMap { FencerMode(rawValue: $0.lowercased()) } ?? fencer
+        fencerMode = reader.text("fencer.mode").flatMap { FencerMode(rawValue: $0.lowercased()) } ?? fencerMode
         watchdog = WatchdogSettings(reader)
-        tags = Tags(reader.table("tags"))
+        tags = Tags(reader.mapping("tags"))
         notifications = NotificationSettings(reader)
     }
 
     /// Validates the local configuration. Throws one error that lists all problems, with missing required settings
     /// first.
-    private static func check(_ tree: JSONObject) throws(ConfigurationError) {
+    private static func validate(local tree: JSONObject) throws(ConfigurationError) {
         var problems: [String] = []
-        for setting in Schema.local where setting.isRequired {
+        for setting in Schema.localSettings where setting.isRequired {
             if case .missing = tree.lookUp(setting.pathComponents) {
                 problems.append("\(setting.path) is not defined: \(setting.help)")
             }
         }
-        problems += Schema.problems(in: tree, settings: Schema.local)
+        problems += Schema.problems(in: tree, settings: Schema.localSettings)
         if let dcs = tree.value("bootstrap.dcs")?.object {
-            problems += Schema.problems(in: dcs, settings: Schema.dynamic.withoutRanges, prefix: "bootstrap.dcs.")
+            problems += Schema.problems(in: dcs, settings: Schema.dynamicSettings.withoutRangeLimits, prefix: "bootstrap.dcs.")
         }
         if tree["bootstrap"]?.isFalsy == false, tree["bootstrap"]?.object == nil {
             problems.append("bootstrap: expected names with values")
         }
-        for option in tree.value("bootstrap.initdb").flatMap(ToolOption.read) ?? []
+        for option in tree.value("bootstrap.initdb").flatMap(CommandLineToolOption.read) ?? []
         where ["pgdata", "nosync", "pwfile", "sync-only", "version"].contains(option.name) {
             problems.append("bootstrap.initdb: the option \(option.name) is not allowed, it is set by the agent")
         }
         if tree.value("postgresql.authentication") != nil,
             tree.value("postgresql.authentication.replication.username") == nil
         {
-            problems.append("postgresql.authentication.replication.username is not defined: \(replicationHelp)")
+            problems.append("postgresql.authentication.replication.username is not defined: \(replicationUserHelpText)")
         }
-        problems += SafetyChecks.problems(in: tree)
+        problems += IneffectiveProtectionChecks.problems(in: tree)
         if !problems.isEmpty { throw ConfigurationError(problems) }
     }
 
-    private static let replicationHelp = "The user that standbys connect as."
+    private static let replicationUserHelpText = "The user that standbys connect as."
 
     /// Warnings about contradictory tags: `nofailover` against `failover_priority`, and `nosync` against
     /// `sync_priority` (CFG-034).
     package var tagWarnings: [String] {
         [("nofailover", "failover_priority"), ("nosync", "sync_priority")].compactMap { flag, priority in
             guard let value = tags.values[flag],
-                let number = tags.values[priority].flatMap({ SettingNumber.integer($0) })
+                let number = tags.values[priority].flatMap({ SettingNumberParser.integer($0) })
             else { return nil }
             if value.isFalsy ? number > 0 : number <= 0 { return nil }
             return "Conflicting configuration between \(flag): \(value.pythonText) and \(priority): \(number)."
@@ -82,9 +82,9 @@ extension AgentConfiguration {
 extension [Setting] {
     /// The settings without their range limits, for values that are corrected later instead of being rejected
     /// (CFG-206).
-    var withoutRanges: [Setting] {
+    var withoutRangeLimits: [Setting] {
         map { setting in
-            guard case .integer(_, let unit) = setting.kind else { return setting }
+            guard case .integer(_, let unit) = setting.valueType else { return setting }
             return setting.with(kind: .integer(.min ... .max, unit: unit))
         }
     }
@@ -101,12 +101,12 @@ extension RestAPISettings {
     init(_ reader: SettingsReader, listen: Endpoint) {
         self.init(listen: listen, connectAddress: reader.address("restapi.connect_address") ?? listen)
         credentials = reader.credentials("restapi.authentication")
-        let identity = reader.identity(
+        let identity = reader.tlsIdentity(
             "restapi.certfile", key: "restapi.keyfile", password: "restapi.keyfile_password")
         if let identity {
             var tls = ServerTLSSettings(identity: identity)
             tls.clientCAFile = reader.path("restapi.cafile")
-            tls.ciphers = reader.nonEmpty("restapi.ciphers")
+            tls.ciphers = reader.nonEmptyText("restapi.ciphers")
             if let word = reader.text("restapi.verify_client")?.lowercased() {
                 tls.verifyClient = ServerTLSSettings.ClientVerification(rawValue: word) ?? .none
             }
@@ -121,19 +121,19 @@ extension RestAPISettings {
     }
 }
 
-extension ControlSettings {
+extension APIClientSettings {
     /// Reads the TLS and login settings for calling REST APIs. The agent passes `isInsecure: true`, because it does not
     /// verify other members' certificates (CFG-083). `patronictl` passes its configured value. If a client certificate
     /// is configured, the server certificate is always verified, but the host name check still depends on `isInsecure`
     /// (CFG-085).
-    init(_ reader: SettingsReader, isInsecure: Bool) {
+    init(_ reader: SettingsReader, relaxesCertificateChecks: Bool) {
         self.init()
-        self.isInsecure = isInsecure
+        self.relaxesCertificateChecks = relaxesCertificateChecks
         credentials = reader.credentials("ctl.authentication") ?? reader.credentials("restapi.authentication")
         tls.caFile = reader.path("ctl.cacert") ?? reader.path("restapi.cafile")
-        tls.identity = reader.identity("ctl.certfile", key: "ctl.keyfile", password: "ctl.keyfile_password")
-        tls.verifiesServer = !isInsecure || tls.identity != nil
-        tls.verifiesHostname = !isInsecure
+        tls.identity = reader.tlsIdentity("ctl.certfile", key: "ctl.keyfile", password: "ctl.keyfile_password")
+        tls.verifiesServer = !relaxesCertificateChecks || tls.identity != nil
+        tls.verifiesHostname = !relaxesCertificateChecks
     }
 }
 
@@ -142,28 +142,28 @@ extension BootstrapSettings {
     /// is enabled by default (CFG-025). With Citus, every member is allowed to bootstrap its group.
     init(ofGroup settings: BootstrapSettings?) {
         self = settings ?? BootstrapSettings()
-        if dcs["synchronous_mode"] == nil { dcs["synchronous_mode"] = "quorum" }
+        if initialDynamicConfiguration["synchronous_mode"] == nil { initialDynamicConfiguration["synchronous_mode"] = "quorum" }
     }
 
     init(_ reader: SettingsReader, _ section: JSONObject) {
         self.init()
-        dcs = reader.table("bootstrap.dcs")
-        initdb = reader.options("bootstrap.initdb")
-        hba = reader.lines("bootstrap.pg_hba") ?? []
-        postBootstrap = reader.nonEmpty("bootstrap.post_bootstrap") ?? reader.nonEmpty("bootstrap.post_init")
-        let known = Set(Schema.bootstrap.compactMap { $0.pathComponents.last })
-        for (name, value) in section.pairs where !known.contains(name) && value.object != nil { methods[name] = value }
-        method = reader.nonEmpty("bootstrap.method") ?? method
+        initialDynamicConfiguration = reader.mapping("bootstrap.dcs")
+        initdbOptions = reader.commandLineOptions("bootstrap.initdb")
+        hbaLines = reader.lines("bootstrap.pg_hba") ?? []
+        postBootstrapCommand = reader.nonEmptyText("bootstrap.post_bootstrap") ?? reader.nonEmptyText("bootstrap.post_init")
+        let known = Set(Schema.bootstrapSettings.compactMap { $0.pathComponents.last })
+        for (name, value) in section.pairs where !known.contains(name) && value.object != nil { customMethodSections[name] = value }
+        method = reader.nonEmptyText("bootstrap.method") ?? method
     }
 }
 
 extension FlightRecordSettings {
     init(_ reader: SettingsReader, log: LogSettings, dataDirectory: FilePath) {
-        let inLogDirectory = log.options.directory.map { $0.appending("patroni" + Self.suffix) }
-        let usual = inLogDirectory ?? dataDirectory.appendingSuffix(Self.suffix)
+        let inLogDirectory = log.options.directory.map { $0.appending("patroni" + Self.fileNameSuffix) }
+        let usual = inLogDirectory ?? dataDirectory.appendingSuffix(Self.fileNameSuffix)
         self.init(path: reader.path("flight_record.path") ?? usual)
         isEnabled = reader.flag("flight_record.enabled")
-        size = reader.integer("flight_record.size") ?? size
+        maximumFileSize = reader.integer("flight_record.size") ?? maximumFileSize
     }
 }
 
@@ -173,25 +173,25 @@ extension LogSettings {
         options.level = Self.canonicalLevel(reader.text("log.level")) ?? options.level
         if let format = reader.value("log.format")?.string, !format.isEmpty { options.format = format }
         if reader.text("log.type") == "json" {
-            options.fields = Self.fields(reader.value("log.format")) ?? LogFields(in: options.format)
-            options.fields?.constants = reader.table("log.static_fields")
+            options.jsonFields = Self.jsonLogFields(from: reader.value("log.format")) ?? LogFields(in: options.format)
+            options.jsonFields?.constantFields = reader.mapping("log.static_fields")
         }
-        options.dateFormat = reader.nonEmpty("log.dateformat")
+        options.dateFormat = reader.nonEmptyText("log.dateformat")
         options.directory = reader.path("log.dir")
-        options.fileSize = reader.integer("log.file_size") ?? options.fileSize
-        options.fileCount = reader.integer("log.file_num") ?? options.fileCount
+        options.maximumFileSize = reader.integer("log.file_size") ?? options.maximumFileSize
+        options.rotatedFileCount = reader.integer("log.file_num") ?? options.rotatedFileCount
         options.maximumQueueSize = reader.integer("log.max_queue_size") ?? options.maximumQueueSize
-        if options.fileSize <= 0 || options.fileCount < 0 { options.fileSize = .max }
+        if options.maximumFileSize <= 0 || options.rotatedFileCount < 0 { options.maximumFileSize = .max }
         if options.maximumQueueSize <= 0 { options.maximumQueueSize = .max }
-        options.mode = reader.integer("log.mode")
-        for (name, value) in reader.table("log.loggers").pairs {
-            options.loggers[name] = Self.canonicalLevel(value.pythonText)
+        options.fileMode = reader.integer("log.mode")
+        for (name, value) in reader.mapping("log.loggers").pairs {
+            options.levelsByLogger[name] = Self.canonicalLevel(value.pythonText)
         }
-        deduplicatesHeartbeats = reader.flag("log.deduplicate_heartbeat_logs")
+        deduplicatesHACycleLogLines = reader.flag("log.deduplicate_heartbeat_logs")
     }
 
     /// Parses a list of field names, or of mappings that rename fields. Returns nil if `value` has no fields.
-    private static func fields(_ value: JSON?) -> LogFields? {
+    private static func jsonLogFields(from value: JSON?) -> LogFields? {
         let fields = (value?.array ?? []).flatMap { item -> [LogFields.Field] in
             guard let table = item.object else { return [LogFields.Field(item.pythonText)] }
             return table.pairs.map { LogFields.Field($0.key, as: $0.value.pythonText) }

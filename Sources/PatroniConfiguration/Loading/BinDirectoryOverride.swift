@@ -12,23 +12,23 @@ package struct BinDirectoryOverride: Sendable, Hashable {
     /// The `bin_dir` in the configuration.
     package var configuredDirectory: FilePath
     /// The directory that is used instead.
-    package var directory: FilePath
+    package var replacementDirectory: FilePath
 
-    package init(configuredDirectory: FilePath, directory: FilePath) {
+    package init(configuredDirectory: FilePath, replacementDirectory: FilePath) {
         self.configuredDirectory = configuredDirectory
-        self.directory = directory
+        self.replacementDirectory = replacementDirectory
     }
 
-    package static func path(_ dataDirectory: FilePath) -> FilePath { dataDirectory.appendingSuffix(".bin_dir") }
+    package static func filePath(forDataDirectory dataDirectory: FilePath) -> FilePath { dataDirectory.appendingSuffix(".bin_dir") }
 
     /// Returns nil if there is no readable override file. This call blocks.
-    package static func read(_ dataDirectory: FilePath) -> BinDirectoryOverride? {
-        guard let bytes = try? FileReading.bytes(path(dataDirectory), limit: 1 << 16),
-            let note = try? YAML.parse(bytes, source: path(dataDirectory).string),
+    package static func read(forDataDirectory dataDirectory: FilePath) -> BinDirectoryOverride? {
+        guard let bytes = try? FileReading.bytes(filePath(forDataDirectory: dataDirectory), limit: 1 << 16),
+            let note = try? YAML.parse(bytes, source: filePath(forDataDirectory: dataDirectory).string),
             let directory = note["bin_dir"]?.string
         else { return nil }
         return BinDirectoryOverride(
-            configuredDirectory: FilePath(note["instead_of"]?.string ?? ""), directory: FilePath(directory))
+            configuredDirectory: FilePath(note["instead_of"]?.string ?? ""), replacementDirectory: FilePath(directory))
     }
 
     /// Writes the override file, so that the binaries in `directory` are used instead of those in `current`. This call
@@ -37,19 +37,19 @@ package struct BinDirectoryOverride: Sendable, Hashable {
         throws(FileError)
     {
         // After a second upgrade, the configuration might still point to the binaries from before the first one.
-        let last = read(dataDirectory)
-        let configured = last?.directory == current ? last?.configuredDirectory ?? current : current
+        let last = read(forDataDirectory: dataDirectory)
+        let configured = last?.replacementDirectory == current ? last?.configuredDirectory ?? current : current
         try AtomicFile.write(
-            path(dataDirectory), BinDirectoryOverride(configuredDirectory: configured, directory: directory).text,
+            filePath(forDataDirectory: dataDirectory), BinDirectoryOverride(configuredDirectory: configured, replacementDirectory: directory).fileContents,
             mode: 0o644)
     }
 
-    var text: String {
+    var fileContents: String {
         """
         # PostgreSQL was upgraded. While the configuration names the first folder as bin_dir, the second one counts.
         # When the new one stands there, this file may be deleted.
         instead_of: \(JSON.string(configuredDirectory.string).text())
-        bin_dir: \(JSON.string(directory.string).text())
+        bin_dir: \(JSON.string(replacementDirectory.string).text())
 
         """
     }
@@ -59,16 +59,16 @@ extension LocalConfiguration {
     /// Applies the `bin_dir` override, if any. This call blocks. patronictl runs no PostgreSQL binaries and suppresses
     /// the warning.
     mutating func applyBinDirectoryOverride(warns: Bool) {
-        func normalized(_ text: String) -> FilePath { text.isEmpty ? "" : PathContext.current.absolute(text) }
+        func normalized(_ text: String) -> FilePath { text.isEmpty ? "" : PathResolutionContext.current.absolute(text) }
         guard let data = values.value(at: ["postgresql", "data_dir"])?.string.map(normalized),
-            let note = BinDirectoryOverride.read(data),
+            let note = BinDirectoryOverride.read(forDataDirectory: data),
             normalized(note.configuredDirectory.string)
                 == normalized(values.value(at: ["postgresql", "bin_dir"])?.string ?? "")
         else { return }
-        values.set(.string(note.directory.string), at: ["postgresql", "bin_dir"])
+        values.set(.string(note.replacementDirectory.string), at: ["postgresql", "bin_dir"])
         if !warns { return }
         warnings.append(
-            "postgresql.bin_dir is from before the last upgrade: \(note.directory) counts, as \(BinDirectoryOverride.path(data)) says"
+            "postgresql.bin_dir is from before the last upgrade: \(note.replacementDirectory) counts, as \(BinDirectoryOverride.filePath(forDataDirectory: data)) says"
         )
     }
 }

@@ -40,7 +40,7 @@ extension ConfigurationError {
 
 /// The directories against which relative paths in the configuration are resolved. Paths must be made absolute, because
 /// PostgreSQL and its tools do not all run in the agent's working directory.
-package struct PathContext: Sendable, Equatable {
+package struct PathResolutionContext: Sendable, Equatable {
     /// The directory to which `~/` expands.
     package var home: FilePath
     package var workingDirectory: FilePath
@@ -51,8 +51,8 @@ package struct PathContext: Sendable, Equatable {
     }
 
     /// This process's home and working directory.
-    package static var current: PathContext {
-        PathContext(home: SystemInfo.home, workingDirectory: SystemInfo.workingDirectory)
+    package static var current: PathResolutionContext {
+        PathResolutionContext(home: SystemInfo.home, workingDirectory: SystemInfo.workingDirectory)
     }
 
     /// The absolute, normalized form of `path`.
@@ -101,7 +101,7 @@ package enum ProcessEnvironment {
     /// Returns all variables and removes the agent's own from the environment, so that callbacks and other scripts
     /// cannot see passwords (CFG-032). It must run before any other thread starts, because the environment is not
     /// thread-safe.
-    package static func readAndScrub() -> [String: String] {
+    package static func readAndUnsetAgentVariables() -> [String: String] {
         let variables = read()
         for name in variables.keys where EnvironmentReader.isAgentVariable(name) { unsetenv(name) }
         return variables

@@ -34,22 +34,22 @@ package struct ConfigurationLoader: Sendable {
 
     /// Creates a loader that captures this process's environment and removes the agent's own variables from it.
     package static func capturingEnvironment(path: String?) -> ConfigurationLoader {
-        ConfigurationLoader(path: path, environment: ProcessEnvironment.readAndScrub())
+        ConfigurationLoader(path: path, environment: ProcessEnvironment.readAndUnsetAgentVariables())
     }
 
     /// Reads and merges all sources (CFG-001 to CFG-011). It can block on the disk. An empty configuration is an error
     /// for the agent, but not for patronictl.
     package func load(allowsEmpty: Bool = false) throws(ConfigurationError) -> LocalConfiguration {
-        var loaded = try loadAsWritten(allowsEmpty: allowsEmpty)
+        var loaded = try loadWithoutBinDirectoryOverride(allowsEmpty: allowsEmpty)
         loaded.applyBinDirectoryOverride(warns: !allowsEmpty)
         return loaded
     }
 
-    private func loadAsWritten(allowsEmpty: Bool) throws(ConfigurationError) -> LocalConfiguration {
+    private func loadWithoutBinDirectoryOverride(allowsEmpty: Bool) throws(ConfigurationError) -> LocalConfiguration {
         if let path, let kind = try? FileReading.kind(FilePath(path)) {
             var values = try read(path, kind)
             let fromEnvironment = EnvironmentReader(environment, beside: values)
-            values.apply(patch: fromEnvironment.tree)
+            values.apply(patch: fromEnvironment.settingsTree)
             if values.isEmpty { throw ConfigurationError("\(path): Config is empty.") }
             return LocalConfiguration(values: values, path: FilePath(path), warnings: fromEnvironment.warnings)
         }
@@ -59,24 +59,24 @@ package struct ConfigurationLoader: Sendable {
             if !value.isFalsy { throw ConfigurationError("PATRONI_CONFIGURATION: expected names with values") }
         }
         let reader = EnvironmentReader(environment)
-        if reader.tree.isEmpty, !allowsEmpty {
+        if reader.settingsTree.isEmpty, !allowsEmpty {
             let reason = path.map { "\($0) does not exist and no PATRONI_* variable is set" }
             throw ConfigurationError(
                 "Config is empty. " + (reason ?? "Name a configuration file or set PATRONI_* variables") + ".")
         }
         // Do not warn about a missing file for patronictl, which reads a default path that often does not exist.
         let missing = allowsEmpty ? nil : path.map { "\($0) does not exist: only PATRONI_* variables count" }
-        return LocalConfiguration(values: reader.tree, warnings: [missing].compactMap(\.self) + reader.warnings)
+        return LocalConfiguration(values: reader.settingsTree, warnings: [missing].compactMap(\.self) + reader.warnings)
     }
 
     /// Returns the values from the file and from the environment separately, or nil if the file cannot be read. It
     /// blocks on the disk.
-    package func layers() -> (file: JSONObject, environment: JSONObject)? {
+    package func fileAndEnvironmentValues() -> (file: JSONObject, environment: JSONObject)? {
         var plain = self
         plain.environment = environment.filter { $0.key == "PATRONI_CONFIGURATION" }
-        guard let file = try? plain.loadAsWritten(allowsEmpty: true) else { return nil }
+        guard let file = try? plain.loadWithoutBinDirectoryOverride(allowsEmpty: true) else { return nil }
         let isComplete = file.path == nil && !file.values.isEmpty
-        return (file.values, isComplete ? [:] : EnvironmentReader(environment, beside: file.values).tree)
+        return (file.values, isComplete ? [:] : EnvironmentReader(environment, beside: file.values).settingsTree)
     }
 
     private func read(_ path: String, _ kind: FileKind) throws(ConfigurationError) -> JSONObject {

@@ -6,15 +6,15 @@ import PatroniSupport
 /// Warnings for the agent's log and for `patroni preflight`, one line each.
 package enum ConfigurationWarnings {
     /// Returns the warnings about `tree`, which is the local configuration including environment variables.
-    package static func inFile(_ tree: JSONObject) -> [String] {
-        let tree = LegacyForms.rewritten(tree)
-        return [nameWarning(in: tree)].compactMap(\.self) + secretWarnings(in: tree)
+    package static func warnings(inLocal tree: JSONObject) -> [String] {
+        let tree = LegacyConfigurationSyntax.convertedToCurrentSyntax(tree)
+        return [slashInMemberNameWarning(in: tree)].compactMap(\.self) + secretWithNewlineWarnings(in: tree)
             + PasteArtifacts.warnings(in: .object(tree))
     }
 
     /// Warns if the member name contains a slash. The name in a member's DCS key ends at the first slash, so other
     /// members would never see this member.
-    private static func nameWarning(in tree: JSONObject) -> String? {
+    private static func slashInMemberNameWarning(in tree: JSONObject) -> String? {
         guard let name = tree.value("name")?.pythonText, name.contains("/") else { return nil }
         let better = name.split(separator: "/").joined(separator: "-")
         return
@@ -24,8 +24,8 @@ package enum ConfigurationWarnings {
 
     /// Warns about passwords and tokens that end in a newline. Files and `echo` often add one, and it becomes part of
     /// the secret.
-    private static func secretWarnings(in tree: JSONObject) -> [String] {
-        Schema.local.compactMap { setting in
+    private static func secretWithNewlineWarnings(in tree: JSONObject) -> [String] {
+        Schema.localSettings.compactMap { setting in
             guard setting.path.hasSuffix("password") || setting.path.hasSuffix("token"),
                 tree.value(setting.path)?.string?.last?.isNewline == true
             else { return nil }

@@ -27,7 +27,7 @@ extension DCSSettings {
         try Self.rejectAmbiguousDCS(tree, kind)
         let problems = Schema.problems(
             in: tree,
-            settings: (Schema.dcsSettings + Schema.kubernetes).filter {
+            settings: (Schema.dcsSettings + Schema.kubernetesSettings).filter {
                 $0.path.hasPrefix(kind + ".") || $0.path == kind
             })
         if !problems.isEmpty { throw ConfigurationError(problems) }
@@ -52,7 +52,7 @@ extension DCSSettings {
 
     /// Returns the settings of the DCS sections that are configured but not in use. An invalid section is omitted,
     /// because no cluster can have used it.
-    static func unused(in tree: JSONObject) -> [DCSSettings] {
+    static func configuredButUnused(in tree: JSONObject) -> [DCSSettings] {
         let sections = Schema.supportedDCSTypes.filter { tree[$0]?.isFalsy == false }
         return sections.dropFirst().compactMap { section in
             var alone = tree
@@ -90,34 +90,34 @@ extension Etcd3Settings {
         usesTLS = reader.text("\(section).protocol")?.lowercased() == "https"
         credentials = reader.credentials(section)
         usesOnlyConfiguredEndpoints = reader.flag("\(section).use_proxies")
-        let password = reader.nonEmpty("\(section).password")
-        if let text = reader.nonEmpty("\(section).proxy") {
+        let password = reader.nonEmptyText("\(section).password")
+        if let text = reader.nonEmptyText("\(section).proxy") {
             try read(url: text, setting: "\(section).proxy", password: password, defaultPort: defaultPort)
             usesOnlyConfiguredEndpoints = true
-        } else if let text = reader.nonEmpty("\(section).url") {
+        } else if let text = reader.nonEmptyText("\(section).url") {
             try read(url: text, setting: "\(section).url", password: password, defaultPort: defaultPort)
         } else {
             for host in reader.list("\(section).hosts") ?? reader.list("\(section).host") ?? [] {
-                endpoints.append(try Self.endpoint(host, section, defaultPort: defaultPort))
+                endpoints.append(try Self.parseEndpoint(host, section: section, defaultPort: defaultPort))
             }
         }
-        if reader.nonEmpty("\(section).proxy") == nil, let domain = reader.nonEmpty("\(section).srv") {
-            discovery = ServiceDomain(name: domain, suffix: reader.nonEmpty("\(section).srv_suffix"))
+        if reader.nonEmptyText("\(section).proxy") == nil, let domain = reader.nonEmptyText("\(section).srv") {
+            srvDiscoveryDomain = SRVDiscoveryDomain(name: domain, suffix: reader.nonEmptyText("\(section).srv_suffix"))
         }
-        if endpoints.isEmpty, discovery == nil {
+        if endpoints.isEmpty, srvDiscoveryDomain == nil {
             throw ConfigurationError("\(section): no server is named, expected host, hosts, url, srv or proxy")
         }
         tls.caFile = reader.path("\(section).cacert")
-        tls.identity = reader.identity("\(section).cert", key: "\(section).key")
+        tls.identity = reader.tlsIdentity("\(section).cert", key: "\(section).key")
     }
 
-    private static func endpoint(
-        _ text: String, _ section: String, defaultPort: Int
+    private static func parseEndpoint(
+        _ text: String, section: String, defaultPort: Int
     ) throws(ConfigurationError) -> Endpoint {
         var bare = Substring(text)
         for scheme in ["http://", "https://"] where bare.hasPrefix(scheme) { bare = bare.dropFirst(scheme.count) }
         while bare.hasSuffix("/") { bare.removeLast() }
-        guard let split = Address.split(String(bare), defaultPort: defaultPort), !split.host.isEmpty,
+        guard let split = HostPortParser.split(String(bare), defaultPort: defaultPort), !split.host.isEmpty,
             !split.host.contains(" "), !split.host.contains(",")
         else {
             throw ConfigurationError(
@@ -149,7 +149,7 @@ extension Etcd3Settings {
             }
             rest = rest[rest.index(after: at)...]
         }
-        guard let split = Address.split(String(rest), defaultPort: defaultPort), !split.host.isEmpty else {
+        guard let split = HostPortParser.split(String(rest), defaultPort: defaultPort), !split.host.isEmpty else {
             throw ConfigurationError(message)
         }
         endpoints = [Endpoint(host: split.host, port: split.port)]

@@ -8,7 +8,7 @@ struct EnvironmentReader {
     static let prefix = "PATRONI_"
 
     private let variables: [String: String]
-    private(set) var tree = JSONObject()
+    private(set) var settingsTree = JSONObject()
     /// One warning for each value that could not be used (CFG-046).
     private(set) var warnings: [String] = []
 
@@ -16,9 +16,9 @@ struct EnvironmentReader {
     /// content. It is needed because DCS credentials in the environment apply only if their DCS section exists,
     /// possibly in the file.
     init(_ environment: [String: String], beside file: JSONObject = [:]) {
-        variables = environment.filter { !$0.value.isEmpty && !ServiceVariable.matches(name: $0.key, value: $0.value) }
-        readSchema()
-        readOtherSections()
+        variables = environment.filter { !$0.value.isEmpty && !KubernetesServiceVariable.matches(name: $0.key, value: $0.value) }
+        readDeclaredSettings()
+        readUndeclaredVariables()
         for section in Self.sectionsWithCredentials { readDCSCredentials(section, beside: file) }
         warnAboutMisspelledNames()
         warnAboutStrayCharacters()
@@ -27,14 +27,14 @@ struct EnvironmentReader {
     /// The DCS sections whose username and password are read last (CFG-513).
     private static let sectionsWithCredentials = ["etcd", "etcd3"]
     private static let credentialPaths = Set(sectionsWithCredentials.flatMap { ["\($0).username", "\($0).password"] })
-    private static let schemaVariables = Set(Schema.local.flatMap(\.environmentVariables))
+    private static let declaredVariableNames = Set(Schema.localSettings.flatMap(\.environmentVariables))
 
     /// Returns whether Patroni reads this variable and removes it from the environment. Other names with the same
     /// prefix belong to scripts (CFG-032).
     static func isAgentVariable(_ name: String) -> Bool {
         guard name.hasPrefix(prefix) else { return false }
         let variable = String(name.dropFirst(prefix.count))
-        return variable == "CONFIGURATION" || schemaVariables.contains(variable) || split(variable) != nil
+        return variable == "CONFIGURATION" || declaredVariableNames.contains(variable) || splitIntoSectionAndKey(variable) != nil
             || sectionsWithCredentials.contains {
                 ["\($0)_username", "\($0)_password"].contains { $0.uppercased() == variable }
             }
@@ -45,8 +45,8 @@ struct EnvironmentReader {
     private mutating func warnAboutMisspelledNames() {
         for name in variables.keys.sorted() where name.hasPrefix(Self.prefix) && !Self.isAgentVariable(name) {
             let variable = String(name.dropFirst(Self.prefix.count))
-            if let meant = KnownNames.nearest(
-                to: variable, among: Self.schemaVariables, maximumDistance: variable.count < 8 ? 1 : 2)
+            if let meant = KnownSettingNames.mostSimilar(
+                to: variable, among: Self.declaredVariableNames, maximumDistance: variable.count < 8 ? 1 : 2)
             {
                 warnings.append("\(name): there is no such variable, it is ignored; is \(Self.prefix)\(meant) meant?")
             } else if let path = Self.settingsWithoutVariable[variable] {
@@ -58,19 +58,19 @@ struct EnvironmentReader {
     /// Settings that have no environment variable, keyed by the variable name that a user would expect.
     private static let settingsWithoutVariable: [String: String] = {
         func name(_ setting: Setting) -> String { setting.path.replacing(".", with: "_").uppercased() }
-        let shared = Schema.dynamic.map {
+        let shared = Schema.dynamicSettings.map {
             (name($0), "\($0.path) into the cluster's settings (patronictl edit-config)")
         }
-        let local = Schema.local.map { (name($0), "\($0.path) into the configuration file") }
+        let local = Schema.localSettings.map { (name($0), "\($0.path) into the configuration file") }
         return Dictionary(shared + local) { $1 }
     }()
 
     /// The variables in whose values whitespace and quotes have no syntactic meaning.
     private static let plainTextVariables = Set(
-        Schema.local.filter { setting in
-            switch setting.kind {
-            case .text, .choice, .address, .addresses, .flag: true
-            case .integer, .list, .lines, .table, .tables, .options, .textOrList, .anything: false
+        Schema.localSettings.filter { setting in
+            switch setting.valueType {
+            case .text, .choice, .address, .hostListWithPort, .boolean: true
+            case .integer, .list, .lines, .mapping, .listOfMappings, .commandLineOptions, .textOrList, .anything: false
             }
         }.flatMap(\.environmentVariables))
 
@@ -104,11 +104,11 @@ struct EnvironmentReader {
     private mutating func set(_ keys: [String], _ value: JSON) {
         var patch = value
         for key in keys.reversed() { patch = .object([key: patch]) }
-        if let object = patch.object { tree.apply(patch: object) }
+        if let object = patch.object { settingsTree.apply(patch: object) }
     }
 
-    private mutating func readSchema() {
-        for setting in Schema.local where !Self.credentialPaths.contains(setting.path) {
+    private mutating func readDeclaredSettings() {
+        for setting in Schema.localSettings where !Self.credentialPaths.contains(setting.path) {
             guard let name = setting.environmentVariables.first(where: { variable($0) != nil }),
                 let text = variable(name)
             else { continue }
@@ -124,40 +124,40 @@ struct EnvironmentReader {
     }
 
     private mutating func convert(_ text: String, for setting: Setting, variable: String) -> JSON? {
-        switch setting.kind {
-        case .flag: return flag(text, variable)
-        case .integer: return number(text, variable)
-        case .list, .lines, .options, .tables: return list(text, variable)
-        case .table: return table(text, variable)
-        case .textOrList where !text.contains("%("): return list(text, variable)
-        case .text, .choice, .address, .addresses, .textOrList, .anything: return .string(text)
+        switch setting.valueType {
+        case .boolean: return parseBoolean(text, variable: variable)
+        case .integer: return parseInteger(text, variable: variable)
+        case .list, .lines, .commandLineOptions, .listOfMappings: return parseList(text, variable: variable)
+        case .mapping: return parseMapping(text, variable: variable)
+        case .textOrList where !text.contains("%("): return parseList(text, variable: variable)
+        case .text, .choice, .address, .hostListWithPort, .textOrList, .anything: return .string(text)
         }
     }
 
-    private mutating func number(_ text: String, _ variable: String) -> JSON? {
-        if let number = SettingNumber.integer(text) { return .int(number) }
+    private mutating func parseInteger(_ text: String, variable: String) -> JSON? {
+        if let number = SettingNumberParser.integer(text) { return .int(number) }
         warnings.append("\(Self.prefix)\(variable): \(text) is ignored, expected a whole number")
         return nil
     }
 
-    private mutating func flag(_ text: String, _ variable: String) -> JSON? {
+    private mutating func parseBoolean(_ text: String, variable: String) -> JSON? {
         if let value = Tags.parseBoolean(.string(text)) { return .bool(value) }
         warnings.append("\(Self.prefix)\(variable): \(text) is ignored, expected true or false")
         return nil
     }
 
     /// Parses `one,two`, `'one','two'` or a YAML list (CFG-044).
-    private mutating func list(_ text: String, _ variable: String) -> JSON? {
+    private mutating func parseList(_ text: String, variable: String) -> JSON? {
         let isYAML = text.trimmed.hasPrefix("-") || text.contains("[")
-        return yaml(isYAML ? text : "[\(text)]", variable)
+        return parseYAML(isYAML ? text : "[\(text)]", variable: variable)
     }
 
     /// Parses `a: 1, b: 2` or a YAML mapping (CFG-045).
-    private mutating func table(_ text: String, _ variable: String) -> JSON? {
-        yaml(text.trimmed.hasPrefix("{") ? text : "{\(text)}", variable)
+    private mutating func parseMapping(_ text: String, variable: String) -> JSON? {
+        parseYAML(text.trimmed.hasPrefix("{") ? text : "{\(text)}", variable: variable)
     }
 
-    private mutating func yaml(_ text: String, _ variable: String) -> JSON? {
+    private mutating func parseYAML(_ text: String, variable: String) -> JSON? {
         do throws(YAMLError) {
             let value = try YAML.parse(text, source: Self.prefix + variable)
             if value.isFalsy { return nil }
@@ -170,10 +170,10 @@ struct EnvironmentReader {
 
     // MARK: Sections that only Patroni has, derived from the variable name (CFG-493 to CFG-512)
 
-    private enum Conversion { case text, number, list, table, flag }
+    private enum VariableValueType { case text, number, list, table, flag }
 
-    private static let suffixes: [String: Conversion] = {
-        var all: [String: Conversion] = ["PORT": .number]
+    private static let valueTypesByNameSuffix: [String: VariableValueType] = {
+        var all: [String: VariableValueType] = ["PORT": .number]
         let texts = [
             "HOST", "URL", "PROXY", "PROTOCOL", "SRV", "SRV_SUFFIX", "CACERT", "CERT", "KEY", "KEY_PASSWORD",
             "USE_SSL", "TOKEN", "DC", "CONSISTENCY", "SERVICE_CHECK_INTERVAL", "SERVICE_CHECK_TLS_SERVER_NAME",
@@ -190,31 +190,31 @@ struct EnvironmentReader {
     }()
 
     /// Splits `CONSUL_HOST` into the section `consul` and the key `host`. Returns nil if the name has no known form.
-    private static func split(_ variable: String) -> (section: String, suffix: String, conversion: Conversion)? {
+    private static func splitIntoSectionAndKey(_ variable: String) -> (section: String, suffix: String, conversion: VariableValueType)? {
         let parts = variable.split(separator: "_", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
         guard parts.count == 2, !parts[0].isEmpty else { return nil }
         let conversion =
-            parts[0] == "RAFT" ? raft[parts[1]] : suffixes[parts[1]]
+            parts[0] == "RAFT" ? raftValueTypesByNameSuffix[parts[1]] : valueTypesByNameSuffix[parts[1]]
         return conversion.map { (parts[0].lowercased(), parts[1].lowercased(), $0) }
     }
 
-    private static let raft: [String: Conversion] = [
+    private static let raftValueTypesByNameSuffix: [String: VariableValueType] = [
         "SELF_ADDR": .text, "BIND_ADDR": .text, "DATA_DIR": .text, "PASSWORD": .text, "PARTNER_ADDRS": .list,
     ]
 
-    private mutating func readOtherSections() {
+    private mutating func readUndeclaredVariables() {
         for name in variables.keys.sorted() where name.hasPrefix(Self.prefix) {
             let variable = String(name.dropFirst(Self.prefix.count))
-            guard !Self.schemaVariables.contains(variable), let (section, suffix, conversion) = Self.split(variable),
+            guard !Self.declaredVariableNames.contains(variable), let (section, suffix, conversion) = Self.splitIntoSectionAndKey(variable),
                 section != "citus", let text = variables[name]
             else { continue }
             let value: JSON?
             switch conversion {
             case .text: value = .string(text)
-            case .number: value = number(text, variable)
-            case .list: value = list(text, variable)
-            case .table: value = table(text, variable)
-            case .flag: value = flag(text, variable)
+            case .number: value = parseInteger(text, variable: variable)
+            case .list: value = parseList(text, variable: variable)
+            case .table: value = parseMapping(text, variable: variable)
+            case .flag: value = parseBoolean(text, variable: variable)
             }
             if let value { set([section, suffix], value) }
         }
@@ -223,7 +223,7 @@ struct EnvironmentReader {
     /// Reads the DCS username and password from the environment. They are used only if another variable or the file
     /// already defines the DCS section, so credentials alone do not create a section (CFG-513).
     private mutating func readDCSCredentials(_ section: String, beside file: JSONObject) {
-        guard tree[section]?.object != nil || file[section]?.object?.isEmpty == false else { return }
+        guard settingsTree[section]?.object != nil || file[section]?.object?.isEmpty == false else { return }
         for key in ["username", "password"] {
             if let text = variable("\(section)_\(key)".uppercased()) { set([section, key], .string(text)) }
         }

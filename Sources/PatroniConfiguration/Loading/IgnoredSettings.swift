@@ -7,55 +7,55 @@ import PatroniSupport
 package enum IgnoredSettings {
     /// Returns warnings about the local configuration. `dynamic` is the dynamic configuration, which can refer to
     /// methods defined in the file.
-    package static func inFile(_ tree: JSONObject, dynamic: JSONObject) -> [String] {
-        let methods = methods(in: tree).union(Self.methods(in: dynamic))
+    package static func warnings(inLocal tree: JSONObject, dynamic: JSONObject) -> [String] {
+        let methods = referencedMethodNames(in: tree).union(Self.referencedMethodNames(in: dynamic))
         let unknownNames = Schema.localNames.unknownNames(in: tree, methods: methods).map { unknownName in
             if unknownName.path == "bootstrap.users" {
                 return
                     "bootstrap.users: it creates no user, as in Patroni since 4.0; bootstrap.post_bootstrap can do that"
             }
-            if Schema.dynamicByPath[unknownName.path] != nil {
+            if Schema.dynamicSettingsByPath[unknownName.path] != nil {
                 return
                     "\(unknownName.path): it belongs to what the cluster shares and is ignored here, use patronictl edit-config"
             }
             // A misspelled dynamic setting such as `loop_wiat` also gets a suggestion.
-            let top = unknownName.path.contains(".") ? [] : Schema.dynamic.compactMap(\.pathComponents.first)
-            return unknownSettingWarning(unknownName, or: KnownNames.nearest(to: unknownName.path, among: top))
+            let top = unknownName.path.contains(".") ? [] : Schema.dynamicSettings.compactMap(\.pathComponents.first)
+            return unknownSettingWarning(unknownName, or: KnownSettingNames.mostSimilar(to: unknownName.path, among: top))
         }
-        let unknown = unknownNames + parameterWarnings(in: tree)
+        let unknown = unknownNames + misspelledParameterWarnings(in: tree)
         return multipleDCSWarnings(in: tree) + unknown + unsupportedWarnings(Schema.unsupportedPaths, in: tree)
             + incompleteCitusWarnings(in: tree)
             + (WatchdogSettings(SettingsReader(tree)).warning.map { [$0] } ?? [])
     }
 
     /// Returns warnings about the dynamic configuration.
-    package static func inDynamicConfiguration(_ values: JSONObject) -> [String] {
-        let unknownNames = Schema.dynamicNames.unknownNames(in: values, methods: methods(in: values)).map {
+    package static func warnings(inDynamic values: JSONObject) -> [String] {
+        let unknownNames = Schema.dynamicNames.unknownNames(in: values, methods: referencedMethodNames(in: values)).map {
             unknownName in
-            if Schema.localOnlyPostgres.contains(where: { unknownName.path == "postgresql.\($0)" }) {
+            if Schema.localOnlyPostgresKeys.contains(where: { unknownName.path == "postgresql.\($0)" }) {
                 return
                     "\(unknownName.path): it only counts in a member's own file and is ignored in what the cluster shares"
             }
             return unknownSettingWarning(unknownName, or: nil)
         }
-        return unknownNames + parameterWarnings(in: values) + unsupportedWarnings(Schema.unsupportedPaths, in: values)
+        return unknownNames + misspelledParameterWarnings(in: values) + unsupportedWarnings(Schema.unsupportedPaths, in: values)
     }
 
     /// Warns about PostgreSQL parameter names that look like typos. An unknown name is reported only if it resembles a
     /// known name, because extensions and newer PostgreSQL versions add parameters.
-    private static func parameterWarnings(in tree: JSONObject) -> [String] {
+    private static func misspelledParameterWarnings(in tree: JSONObject) -> [String] {
         (tree.value("postgresql.parameters")?.object ?? [:]).pairs.compactMap { name, _ in
             let lowered = name.lowercased()
             guard !lowered.contains("."), !Schema.parameterNames.contains(lowered),
-                let meant = KnownNames.nearest(
+                let meant = KnownSettingNames.mostSimilar(
                     to: lowered, among: Schema.parameterNames, maximumDistance: lowered.count < 8 ? 1 : 2)
             else { return nil }
             return "postgresql.parameters.\(name): no such parameter of PostgreSQL is known; is \(meant) meant?"
         }
     }
 
-    private static func unknownSettingWarning(_ unknownName: KnownNames.UnknownName, or other: String?) -> String {
-        let meant = (unknownName.nearest ?? other).map { "; is \($0) meant?" } ?? ""
+    private static func unknownSettingWarning(_ unknownName: KnownSettingNames.UnknownName, or other: String?) -> String {
+        let meant = (unknownName.mostSimilarValidName ?? other).map { "; is \($0) meant?" } ?? ""
         return "\(unknownName.path): there is no such setting, it is ignored\(meant)"
     }
 
@@ -80,11 +80,11 @@ package enum IgnoredSettings {
     }
 
     /// Returns the names of the replica creation and bootstrap methods that `tree` refers to.
-    private static func methods(in tree: JSONObject) -> Set<String> {
+    private static func referencedMethodNames(in tree: JSONObject) -> Set<String> {
         let paths = [
             "postgresql.create_replica_methods", "postgresql.create_replica_method",
             "standby_cluster.create_replica_methods", "bootstrap.method",
         ]
-        return Set(paths.compactMap { tree.value($0).flatMap(Setting.strings) }.joined())
+        return Set(paths.compactMap { tree.value($0).flatMap(Setting.stringList) }.joined())
     }
 }

@@ -16,30 +16,30 @@ package struct LayeredConfiguration: Sendable {
     /// The dynamic configuration as last read from the DCS or from its copy in the data directory.
     package private(set) var dynamic: JSONObject
     /// The DCS version of the last accepted dynamic configuration.
-    private var adoptedVersion: KeyVersion?
+    private var appliedDynamicVersion: KeyVersion?
     /// The dynamic configuration as text. It is cached because every HA cycle needs it.
     private var dynamicText: String
     package private(set) var effective: EffectiveConfiguration
-    private let pathContext: PathContext
+    private let pathContext: PathResolutionContext
     /// The contents of patroni.dynamic.json, the copy of the dynamic configuration in the data directory, as last read
     /// or written.
-    private var savedCopyText: String?
+    private var savedDynamicCopyText: String?
     /// When writing patroni.dynamic.json last failed. Nil after a successful write.
-    package private(set) var copyFailedAt: Moment?
+    package private(set) var dynamicCopyWriteFailedAt: Moment?
 
     /// The initial dynamic configuration comes from the copy in the data directory, or otherwise from `bootstrap.dcs`
     /// (CFG-285, CFG-286).
-    package init(loader: ConfigurationLoader, loaded: LocalConfiguration, at pathContext: PathContext)
+    package init(loader: ConfigurationLoader, loaded: LocalConfiguration, at pathContext: PathResolutionContext)
         throws(ConfigurationError)
     {
-        try self.init(loader: loader, loaded: loaded, at: pathContext, findCopy: Self.copy(in:))
+        try self.init(loader: loader, loaded: loaded, at: pathContext, findCopy: Self.readDynamicCopy(in:))
     }
 
     /// Creates the configuration, calling `findCopy` to read the copy of the dynamic configuration from the data
     /// directory. `alone` is the effective configuration without dynamic settings, if the caller has already computed
     /// it.
     package init(
-        loader: ConfigurationLoader, loaded: LocalConfiguration, at pathContext: PathContext,
+        loader: ConfigurationLoader, loaded: LocalConfiguration, at pathContext: PathResolutionContext,
         alone: EffectiveConfiguration? = nil,
         findCopy: (FilePath) -> JSONObject?
     ) throws(ConfigurationError) {
@@ -52,8 +52,8 @@ package struct LayeredConfiguration: Sendable {
                 try EffectiveConfiguration(local: loaded.values, dynamic: [:], at: pathContext)
             }
         let copy = findCopy(first.agent.postgres.dataDirectory)
-        savedCopyText = copy?.text()
-        dynamic = copy ?? first.agent.bootstrap?.dcs ?? [:]
+        savedDynamicCopyText = copy?.text()
+        dynamic = copy ?? first.agent.bootstrap?.initialDynamicConfiguration ?? [:]
         dynamicText = dynamic.text()
         effective = try EffectiveConfiguration(local: loaded.values, dynamic: dynamic, at: pathContext)
     }
@@ -63,18 +63,18 @@ package struct LayeredConfiguration: Sendable {
 
     /// The warnings to log at startup and on each reload.
     package var warnings: [String] {
-        loadingWarnings + ConfigurationWarnings.inFile(localTree) + effective.agent.tagWarnings
-            + IgnoredSettings.inFile(localTree, dynamic: dynamic) + dynamicWarnings
+        loadingWarnings + ConfigurationWarnings.warnings(inLocal: localTree) + effective.agent.tagWarnings
+            + IgnoredSettings.warnings(inLocal: localTree, dynamic: dynamic) + dynamicWarnings
     }
 
     /// The warnings to log whenever the dynamic configuration changes.
-    package var dynamicWarnings: [String] { effective.warnings + IgnoredSettings.inDynamicConfiguration(dynamic) }
+    package var dynamicWarnings: [String] { effective.warnings + IgnoredSettings.warnings(inDynamic: dynamic) }
 
     /// A warning if the REST API has no access control. It is logged at startup and when a reload removes the
     /// protection.
     package var unprotectedAPIWarning: String? {
         let api = local.restAPI
-        if !api.isOpenToAll { return nil }
+        if !api.hasNoAccessControl { return nil }
         return
             "the REST API asks for no login: any client that reaches \(api.listen) can change the configuration, and run"
             + " commands as this user by archive_command. Set restapi.authentication, restapi.allowlist or"
@@ -93,9 +93,9 @@ package struct LayeredConfiguration: Sendable {
 
     /// Applies the dynamic configuration from the DCS. Returns false if nothing changed.
     package mutating func adopt(_ stored: StoredConfiguration) throws(ConfigurationError) -> Bool {
-        if stored.version == adoptedVersion, stored.values == dynamic { return false }
+        if stored.version == appliedDynamicVersion, stored.values == dynamic { return false }
         let isNew = try adopt(stored.values)
-        adoptedVersion = stored.version
+        appliedDynamicVersion = stored.version
         return isNew
     }
 
@@ -115,24 +115,24 @@ package struct LayeredConfiguration: Sendable {
 
     /// The copy of the dynamic configuration that has to be written to the data directory, or nil if that file is up to
     /// date. If the DCS loses the dynamic configuration, the leader restores it from this file (CFG-287, CFG-288).
-    package var unsavedCopy: DynamicConfigurationCopy? {
-        if dynamicText == savedCopyText { return nil }
-        return DynamicConfigurationCopy(path: local.postgres.dataDirectory.appending(Self.fileName), text: dynamicText)
+    package var unsavedDynamicCopy: DynamicConfigurationCopy? {
+        if dynamicText == savedDynamicCopyText { return nil }
+        return DynamicConfigurationCopy(path: local.postgres.dataDirectory.appending(Self.dynamicCopyFileName), text: dynamicText)
     }
 
-    package mutating func recordSavedCopy(_ copy: DynamicConfigurationCopy) {
-        (savedCopyText, copyFailedAt) = (copy.text, nil)
+    package mutating func recordSavedDynamicCopy(_ copy: DynamicConfigurationCopy) {
+        (savedDynamicCopyText, dynamicCopyWriteFailedAt) = (copy.text, nil)
     }
     /// Records that writing patroni.dynamic.json failed. The file's contents are then treated as unknown, because a
     /// write that timed out might still complete.
-    package mutating func recordCopyFailure(at now: Moment) { (savedCopyText, copyFailedAt) = (nil, now) }
+    package mutating func recordDynamicCopyWriteFailure(at now: Moment) { (savedDynamicCopyText, dynamicCopyWriteFailedAt) = (nil, now) }
     /// Records that patroni.dynamic.json has to be written again, because the data directory was re-created.
-    package mutating func invalidateSavedCopy() { savedCopyText = nil }
+    package mutating func invalidateSavedDynamicCopy() { savedDynamicCopyText = nil }
 
-    private static let fileName = "patroni.dynamic.json"
+    private static let dynamicCopyFileName = "patroni.dynamic.json"
 
-    private static func copy(in directory: FilePath) -> JSONObject? {
-        guard let text = try? FileReading.text(directory.appending(fileName)),
+    private static func readDynamicCopy(in directory: FilePath) -> JSONObject? {
+        guard let text = try? FileReading.text(directory.appending(dynamicCopyFileName)),
             let object = (try? JSON.parse(text))?.object,
             !object.isEmpty
         else { return nil }

@@ -2,9 +2,9 @@
 
 import PatroniSupport
 
-enum LegacyForms {
+enum LegacyConfigurationSyntax {
     /// Returns the same configuration in its current form.
-    static func rewritten(_ tree: JSONObject) -> JSONObject {
+    static func convertedToCurrentSyntax(_ tree: JSONObject) -> JSONObject {
         var tree = tree
         for section in ["restapi", "ctl"] { rewriteCredentials(of: section, in: &tree) }
         if let exhibitor = tree.value("zookeeper.exhibitor") {

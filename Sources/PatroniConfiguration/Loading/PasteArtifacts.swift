@@ -11,9 +11,9 @@ enum PasteArtifacts {
     private static let typographicQuotes: Set<Character> = ["“", "”", "„", "«", "»", "‘", "’", "‚"]
 
     /// Returns the one-based column and the code point of the first invisible character.
-    static func firstInvisible(in text: String) -> (column: Int, name: String)? {
+    static func firstInvisibleCharacter(in text: String) -> (column: Int, name: String)? {
         for (index, scalar) in text.unicodeScalars.enumerated() where invisibleCharacters.contains(scalar) {
-            return (index + 1, "U+" + scalar.value.padded(4, radix: 16, uppercase: true))
+            return (index + 1, "U+" + scalar.value.zeroPadded(4, radix: 16, uppercase: true))
         }
         return nil
     }
@@ -24,17 +24,17 @@ enum PasteArtifacts {
         case .object(let table):
             return table.pairs.flatMap { key, value -> [String] in
                 let place = path.isEmpty ? key : "\(path).\(key)"
-                return [warning(key, "\(place): the name")].compactMap(\.self) + warnings(in: value, at: place)
+                return [warning(about: key, subject: "\(place): the name")].compactMap(\.self) + warnings(in: value, at: place)
             }
         case .array(let items):
             return items.enumerated().flatMap { warnings(in: $0.element, at: "\(path).\($0.offset)") }
-        case .string(let text): return [warning(text, "\(path): the value")].compactMap(\.self)
+        case .string(let text): return [warning(about: text, subject: "\(path): the value")].compactMap(\.self)
         case .null, .bool, .int, .double: return []
         }
     }
 
-    private static func warning(_ text: String, _ what: String) -> String? {
-        if let found = firstInvisible(in: text) {
+    private static func warning(about text: String, subject what: String) -> String? {
+        if let found = firstInvisibleCharacter(in: text) {
             return "\(what) has an invisible character (\(found.name)), as copied text often has: type it anew"
         }
         guard text.count > 1, let first = text.first, let last = text.last, typographicQuotes.contains(first),

@@ -5,7 +5,7 @@ import PatroniSupport
 
 /// Each of these checks finds a setting that appears to enable a protection or a restore but would silently have no
 /// effect.
-enum SafetyChecks {
+enum IneffectiveProtectionChecks {
     /// Returns one line for each problem, with its remedy.
     static func problems(in tree: JSONObject) -> [String] {
         incompleteCredentials(in: tree) + misspelledAccessControls(in: tree)
@@ -39,7 +39,7 @@ enum SafetyChecks {
         let guards = ["authentication", "allowlist", "allowlist_include_members", "verify_client"]
         guard let section = tree["restapi"]?.object else { return [] }
         return Schema.localNames.unknownNames(in: ["restapi": .object(section)], methods: []).compactMap { stranger in
-            guard let meant = stranger.nearest, guards.contains(meant), section[meant] == nil else { return nil }
+            guard let meant = stranger.mostSimilarValidName, guards.contains(meant), section[meant] == nil else { return nil }
             return "\(stranger.path): there is no such setting; write restapi.\(meant), or it keeps no client out"
         }
     }
@@ -50,7 +50,7 @@ enum SafetyChecks {
         let reader = SettingsReader(tree)
         let mode = reader.text("restapi.verify_client")?.lowercased() ?? "none"
         guard mode != "none", let listen = reader.address("restapi.listen"),
-            RestAPISettings(reader, listen: listen).isOpenToAll
+            RestAPISettings(reader, listen: listen).hasNoAccessControl
         else { return nil }
         return "restapi.verify_client is '\(mode)', but restapi.certfile is not set: over plain HTTP no client shows a "
             + "certificate, and every client may change things. Set restapi.certfile, or remove restapi.verify_client"
@@ -59,7 +59,7 @@ enum SafetyChecks {
     /// Reports a custom bootstrap method that has no command. A custom method indicates a restore, so the agent must
     /// not create an empty cluster instead (CFG-124).
     private static func bootstrapMethodWithoutCommand(in tree: JSONObject) -> String? {
-        guard let method = SettingsReader(tree).nonEmpty("bootstrap.method"), method != "initdb" else { return nil }
+        guard let method = SettingsReader(tree).nonEmptyText("bootstrap.method"), method != "initdb" else { return nil }
         if tree.value("bootstrap")?[method]?["command"]?.string?.isEmpty == false { return nil }
         return
             "bootstrap.method is '\(method)', but bootstrap.\(method).command is not set: a new cluster would be empty "

@@ -4,7 +4,7 @@
 ///
 ///     X_SERVICE_HOST  X_SERVICE_PORT  X_SERVICE_PORT_<name>  X_PORT=tcp://<address>:<port>
 ///     X_PORT_<port>_TCP  X_PORT_<port>_TCP_PROTO  X_PORT_<port>_TCP_PORT  X_PORT_<port>_TCP_ADDR
-enum ServiceVariable {
+enum KubernetesServiceVariable {
     private static let protocols = ["TCP", "UDP", "SCTP"]
 
     static func matches(name: String, value: String) -> Bool {

@@ -8,16 +8,16 @@ import SystemPackage
 /// programming error and is treated as missing.
 struct SettingsReader {
     let tree: JSONObject
-    var settings = Schema.localByPath
+    var declarationsByPath = Schema.localSettingsByPath
 
-    init(_ tree: JSONObject, settings: [String: Setting] = Schema.localByPath) {
+    init(_ tree: JSONObject, declarationsByPath: [String: Setting] = Schema.localSettingsByPath) {
         self.tree = tree
-        self.settings = settings
+        self.declarationsByPath = declarationsByPath
     }
 
     /// Returns the configured value, or the default.
     func value(_ path: String) -> JSON? {
-        guard let setting = settings[path] else { preconditionFailure("\(path) is not declared in the schema") }
+        guard let setting = declarationsByPath[path] else { preconditionFailure("\(path) is not declared in the schema") }
         if case .found(let value) = tree.lookUp(setting.pathComponents) { return value }
         return setting.defaultValue
     }
@@ -27,55 +27,55 @@ struct SettingsReader {
     }
 
     /// Like ``redactText(_:)``, but an empty string is treated as missing.
-    func nonEmpty(_ path: String) -> String? {
+    func nonEmptyText(_ path: String) -> String? {
         text(path).flatMap { $0.isEmpty ? nil : $0 }
     }
 
     /// Returns the file system path that a setting names, or nil if the setting is absent or empty.
-    func path(_ setting: String) -> FilePath? { nonEmpty(setting).map { FilePath($0) } }
+    func path(_ setting: String) -> FilePath? { nonEmptyText(setting).map { FilePath($0) } }
 
     /// Returns the certificate and its key, or nil if no certificate is configured.
-    func identity(_ certificate: String, key: String, password: String? = nil) -> TLSIdentity? {
+    func tlsIdentity(_ certificate: String, key: String, password: String? = nil) -> TLSIdentity? {
         path(certificate).map { file in
             TLSIdentity(
-                certificateFile: file, keyFile: path(key), keyPassword: password.flatMap { nonEmpty($0) })
+                certificateFile: file, keyFile: path(key), keyPassword: password.flatMap { nonEmptyText($0) })
         }
     }
 
     /// Returns the configured value if it can be converted, and the default otherwise.
-    private func converted<Value>(_ path: String, _ convert: (JSON) -> Value?) -> Value? {
-        value(path).flatMap(convert) ?? settings[path]?.defaultValue.flatMap(convert)
+    private func convertedValueOrDefault<Value>(_ path: String, _ convert: (JSON) -> Value?) -> Value? {
+        value(path).flatMap(convert) ?? declarationsByPath[path]?.defaultValue.flatMap(convert)
     }
 
-    func flag(_ path: String) -> Bool { converted(path, Tags.parseBoolean) ?? false }
+    func flag(_ path: String) -> Bool { convertedValueOrDefault(path, Tags.parseBoolean) ?? false }
 
     func integer(_ path: String) -> Int? {
-        guard case .integer(_, let unit)? = settings[path]?.kind else { return nil }
-        return converted(path) { SettingNumber.integer($0, unit: unit) }.map { Int(clamping: $0) }
+        guard case .integer(_, let unit)? = declarationsByPath[path]?.valueType else { return nil }
+        return convertedValueOrDefault(path) { SettingNumberParser.integer($0, unit: unit) }.map { Int(clamping: $0) }
     }
 
-    func list(_ path: String) -> [String]? { value(path).flatMap(Setting.strings) }
+    func list(_ path: String) -> [String]? { value(path).flatMap(Setting.stringList) }
     func lines(_ path: String) -> [String]? { value(path)?.array?.map(\.pythonText) }
-    func table(_ path: String) -> JSONObject { value(path)?.object ?? JSONObject() }
-    func options(_ path: String) -> [ToolOption] { value(path).flatMap(ToolOption.read) ?? [] }
+    func mapping(_ path: String) -> JSONObject { value(path)?.object ?? JSONObject() }
+    func commandLineOptions(_ path: String) -> [CommandLineToolOption] { value(path).flatMap(CommandLineToolOption.read) ?? [] }
 
     func stringPairs(in path: String) -> [(name: String, value: String)] {
-        table(path).pairs.map { ($0.key, $0.value.pythonText) }
+        mapping(path).pairs.map { ($0.key, $0.value.pythonText) }
     }
 
     func address(_ path: String) -> Endpoint? {
         guard let text = text(path) else { return nil }
         let port: Int?
-        switch settings[path]?.kind {
+        switch declarationsByPath[path]?.valueType {
         case .address(let defaultPort): port = defaultPort
-        case .addresses(let defaultPort): port = defaultPort
+        case .hostListWithPort(let defaultPort): port = defaultPort
         default: return nil
         }
-        return Address.split(text, defaultPort: port).map { Endpoint(host: $0.host, port: $0.port) }
+        return HostPortParser.split(text, defaultPort: port).map { Endpoint(host: $0.host, port: $0.port) }
     }
 
     func credentials(_ section: String) -> Credentials? {
-        guard let username = nonEmpty("\(section).username"), let password = text("\(section).password") else {
+        guard let username = nonEmptyText("\(section).username"), let password = text("\(section).password") else {
             return nil
         }
         return Credentials(username: username, password: password)

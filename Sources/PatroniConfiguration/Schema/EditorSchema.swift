@@ -4,19 +4,19 @@
 import PatroniSupport
 import SystemPackage
 
-package enum EditorSchema {
+package enum EditorJSONSchema {
     /// The path at which the package installs the JSON Schema file.
     package static let installedPath: FilePath = "/usr/share/patroni-swift/patroni.schema.json"
     /// The comment by which editors with yaml-language-server find the schema.
-    package static let reference = "# yaml-language-server: $schema=\(installedPath)"
+    package static let yamlLanguageServerComment = "# yaml-language-server: $schema=\(installedPath)"
 
     /// The JSON Schema document, with one line per setting. No setting is marked as required, because a configuration
     /// can be spread over several files and environment variables. `patroni --validate-config` checks the complete
     /// configuration.
     package static var text: String {
         var root = Section()
-        for setting in Schema.local { root.add(setting.pathComponents[...], property(setting), isDeclared: true) }
-        for setting in Schema.dynamic {
+        for setting in Schema.localSettings { root.add(setting.pathComponents[...], property(setting), isDeclared: true) }
+        for setting in Schema.dynamicSettings {
             root.add(["bootstrap", "dcs"] + setting.pathComponents, property(setting), isDeclared: true)
         }
         for path in Schema.unsupportedPaths + Schema.legacyPaths { root.add(keys(path), [:], isDeclared: true) }
@@ -25,9 +25,9 @@ package enum EditorSchema {
         }
         for dcs in Schema.unsupportedDCSTypes { root.add([dcs], ["type": "object"], isDeclared: true) }
         // Add the names that Patroni validates in otherwise free-form mappings: tags and PostgreSQL parameters.
-        let checks = SpecialChecks([:])
-        for section in CheckedSection.all where !section.path.isEmpty {
-            for name in section.required + section.oneOf + section.optional {
+        let checks = ValueChecksByPath([:])
+        for section in SectionValidationRules.all where !section.path.isEmpty {
+            for name in section.requiredKeys + section.atLeastOneOfKeys + section.optionalKeys {
                 guard let check = checks["\(section.path).\(name)"] else { continue }
                 root.add(keys("\(section.path).\(name)"), property(check), isDeclared: false)
             }
@@ -49,7 +49,7 @@ package enum EditorSchema {
         var names: [String] = []
         var children: [String: Section] = [:]
         /// Whether the mapping has declared settings, which makes any other key an error.
-        var isClosed = false
+        var rejectsUnknownKeys = false
 
         /// Adds `property` at the path `keys`. If that path already has a schema, the existing schema is kept.
         mutating func add(_ keys: ArraySlice<String>, _ property: JSONObject, isDeclared: Bool) {
@@ -58,7 +58,7 @@ package enum EditorSchema {
                 return
             }
             if children[key] == nil { names.append(key) }
-            isClosed = isClosed || isDeclared
+            rejectsUnknownKeys = rejectsUnknownKeys || isDeclared
             children[key, default: Section()].add(keys.dropFirst(), property, isDeclared: isDeclared)
         }
 
@@ -66,7 +66,7 @@ package enum EditorSchema {
             if names.isEmpty { return schema }
             var result = schema
             result["type"] = "object"
-            if isClosed {
+            if rejectsUnknownKeys {
                 // Replica creation and bootstrap methods can have any name.
                 let hasMethods = ["postgresql", "bootstrap", "bootstrap.dcs.postgresql"].contains(path)
                 result["additionalProperties"] = hasMethods ? ["type": ["object", "array"]] : false
@@ -79,27 +79,27 @@ package enum EditorSchema {
     }
 
     private static func property(_ setting: Setting) -> JSONObject {
-        var property = self.property(setting.kind, isText: setting.location != .local)
+        var property = self.property(setting.valueType, isText: setting.allowedIn != .local)
         property["description"] = .string(
             setting.help + (setting.environmentVariables.first.map { " Variable: PATRONI_\($0)." } ?? ""))
         property["default"] = setting.defaultValue
         return property
     }
 
-    private static func property(_ kind: Setting.Kind, isText: Bool) -> JSONObject {
+    private static func property(_ kind: Setting.SettingValueType, isText: Bool) -> JSONObject {
         switch kind {
-        case .text, .address, .addresses: return ["type": "string"]
+        case .text, .address, .hostListWithPort: return ["type": "string"]
         // Editors parse YAML 1.2, in which `on` is a string.
-        case .flag: return ["enum": [true, false, "on", "off", "yes", "no"]]
+        case .boolean: return ["enum": [true, false, "on", "off", "yes", "no"]]
         case .integer(let range, _): return integerProperty(range, isText: isText)
         case .choice(let words):
             let flags: [JSON] = words.contains("on") || words.contains("off") ? [true, false] : []
             return ["enum": .array(flags + words.map(JSON.string))]
         case .list, .textOrList: return ["type": ["array", "string"]]
         case .lines: return ["type": "array", "items": ["type": "string"]]
-        case .table: return ["type": "object"]
-        case .tables: return ["type": "array", "items": ["type": "object"]]
-        case .options: return ["type": ["array", "object"]]
+        case .mapping: return ["type": "object"]
+        case .listOfMappings: return ["type": "array", "items": ["type": "object"]]
+        case .commandLineOptions: return ["type": ["array", "object"]]
         case .anything: return [:]
         }
     }
@@ -107,12 +107,12 @@ package enum EditorSchema {
     private static func property(_ check: ValueCheck) -> JSONObject {
         switch check {
         case .string: ["type": "string"]
-        case .boolean: property(.flag, isText: false)
+        case .boolean: property(.boolean, isText: false)
         case .dictionary: ["type": "object"]
         case .integer(let range, let isText, _): integerProperty(range, isText: isText)
-        case .word(let words, _): ["enum": .array(words.map(JSON.string))]
+        case .oneOfWords(let words, _): ["enum": .array(words.map(JSON.string))]
         case .list, .oneOrMore: ["type": ["array", "string"]]
-        case .either, .fields, .rule, .hostCheck: [:]
+        case .either, .mappingWithRequiredKeys, .customRule, .hostCheck: [:]
         }
     }
 

@@ -4,9 +4,9 @@ import PatroniSupport
 
 /// The valid keys of each configuration section. A section that is not listed accepts any key, as PostgreSQL
 /// parameters, tags and slots do.
-struct KnownNames: Sendable {
+struct KnownSettingNames: Sendable {
     /// The valid keys by section path. The path of the root is the empty string.
-    private let sections: [String: Set<String>]
+    private let keysBySectionPath: [String: Set<String>]
 
     init(_ paths: [String]) {
         var sections: [String: Set<String>] = [:]
@@ -17,20 +17,20 @@ struct KnownNames: Sendable {
                 section += section.isEmpty ? name : "." + name
             }
         }
-        self.sections = sections
+        self.keysBySectionPath = sections
     }
 
     struct UnknownName: Sendable, Hashable {
         /// The dotted path from the root.
         var path: String
         /// The most similar valid name in the same section.
-        var nearest: String?
+        var mostSimilarValidName: String?
     }
 
     /// Returns the unknown keys in `table`, without descending into unknown sections. `methods` are the replica
     /// creation and bootstrap methods that the configuration refers to. Their sections accept any key.
     func unknownNames(in table: JSONObject, methods: Set<String>, at section: String = "") -> [UnknownName] {
-        guard let names = sections[section] else { return [] }
+        guard let names = keysBySectionPath[section] else { return [] }
         return table.pairs.flatMap { name, value -> [UnknownName] in
             let path = section.isEmpty ? name : "\(section).\(name)"
             if names.contains(name) {
@@ -40,19 +40,19 @@ struct KnownNames: Sendable {
             if name.hasPrefix("x-") || name.hasPrefix("_") || name.hasPrefix(".") { return [] }
             let isMethod = methods.contains(name) || value.object?["command"] != nil
             if isMethod, ["postgresql", "bootstrap"].contains(section) { return [] }
-            return [UnknownName(path: path, nearest: Self.nearest(to: name, among: names))]
+            return [UnknownName(path: path, mostSimilarValidName: Self.mostSimilar(to: name, among: names))]
         }
     }
 
     /// Returns the name with the smallest edit distance, if that distance is small enough for a typo.
-    static func nearest(to name: String, among names: some Sequence<String>, maximumDistance: Int? = nil) -> String? {
+    static func mostSimilar(to name: String, among names: some Sequence<String>, maximumDistance: Int? = nil) -> String? {
         let slips = maximumDistance ?? 1 + name.count / 5
-        let distances = names.map { (name: $0, distance: distance(Array(name), Array($0))) }
+        let distances = names.map { (name: $0, distance: editDistance(Array(name), Array($0))) }
         return distances.filter { $0.distance <= slips }.min { ($0.distance, $0.name) < ($1.distance, $1.name) }?.name
     }
 
     /// Returns the edit distance, counting insertions, deletions, substitutions and swaps of adjacent characters.
-    private static func distance(_ left: [Character], _ right: [Character]) -> Int {
+    private static func editDistance(_ left: [Character], _ right: [Character]) -> Int {
         var beforeLast: [Int] = []
         var last = Array(0...right.count)
         for row in 1..<(left.count + 1) {

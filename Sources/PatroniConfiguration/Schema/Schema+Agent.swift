@@ -5,7 +5,7 @@ import PatroniSupport
 extension Schema {
     static let logLevels = ["DEBUG", "INFO", "WARN", "WARNING", "ERROR", "FATAL", "CRITICAL"]
 
-    static let agent: [Setting] = [
+    static let agentSettings: [Setting] = [
         Setting("scope", .text, required: true, .agentRestart, env: "SCOPE", help: "The cluster's name."),
         Setting(
             "name", .text, required: true, .agentRestart, env: "NAME",
@@ -25,7 +25,7 @@ extension Schema {
         Setting(
             "citus.database", .text, .agentRestart, env: "CITUS_DATABASE", help: "The database that Citus is in."),
         Setting(
-            "tags", .table,
+            "tags", .mapping,
             help:
                 "What sets this member apart: nofailover, failover_priority, nosync, sync_priority, noloadbalance, clonefrom, replicatefrom, nostream."
         ),
@@ -46,7 +46,7 @@ extension Schema {
             "log.dateformat", .text, env: "LOG_DATEFORMAT", "LOG_DATEFMT",
             help: "The time in a line, in strftime's format."),
         Setting(
-            "log.static_fields", .table, env: "LOG_STATIC_FIELDS", help: "Fields added to every line of the json type."),
+            "log.static_fields", .mapping, env: "LOG_STATIC_FIELDS", help: "Fields added to every line of the json type."),
         Setting(
             "log.max_queue_size", .integer(.min ... .max), default: 1000, env: "LOG_MAX_QUEUE_SIZE",
             help: "How many lines may wait to be written; 0 or less: no limit."),
@@ -59,9 +59,9 @@ extension Schema {
         Setting(
             "log.file_num", .integer(.min ... .max), default: 4, env: "LOG_FILE_NUM",
             help: "How many old log files are kept; less than 0: no rotation."),
-        Setting("log.loggers", .table, env: "LOG_LOGGERS", help: "Levels of single loggers."),
+        Setting("log.loggers", .mapping, env: "LOG_LOGGERS", help: "Levels of single loggers."),
         Setting(
-            "log.deduplicate_heartbeat_logs", .flag, default: false, env: "LOG_DEDUPLICATE_HEARTBEAT_LOGS",
+            "log.deduplicate_heartbeat_logs", .boolean, default: false, env: "LOG_DEDUPLICATE_HEARTBEAT_LOGS",
             help: "Leave out a heartbeat line that says the same as the last one."),
 
         Setting(
@@ -94,7 +94,7 @@ extension Schema {
             "notifications.command", .text, env: "NOTIFICATIONS_COMMAND",
             help: "A program that is told the same: event, member, cluster, sentence."),
         Setting(
-            "flight_record.enabled", .flag, default: true, .agentRestart, env: "FLIGHT_RECORD_ENABLED",
+            "flight_record.enabled", .boolean, default: true, .agentRestart, env: "FLIGHT_RECORD_ENABLED",
             help: "Write down every decision that changed something, for patroni replay and patronictl why."),
         Setting(
             "flight_record.path", .text, .agentRestart, env: "FLIGHT_RECORD_PATH",
@@ -106,7 +106,7 @@ extension Schema {
         ),
     ]
 
-    static let restAPI: [Setting] = [
+    static let restAPISettings: [Setting] = [
         Setting(
             "restapi.listen", .address(defaultPort: nil), required: true, env: "RESTAPI_LISTEN",
             help: "Where the REST API listens; an empty host or * means every address."),
@@ -128,12 +128,12 @@ extension Schema {
             "restapi.allowlist", .list, env: "RESTAPI_ALLOWLIST",
             help: "Hosts, addresses and networks that may change things; empty: all."),
         Setting(
-            "restapi.allowlist_include_members", .flag, default: false, env: "RESTAPI_ALLOWLIST_INCLUDE_MEMBERS",
+            "restapi.allowlist_include_members", .boolean, default: false, env: "RESTAPI_ALLOWLIST_INCLUDE_MEMBERS",
             help: "Members of the cluster are on the allowlist."),
         Setting(
-            "restapi.http_extra_headers", .table, env: "RESTAPI_HTTP_EXTRA_HEADERS", help: "Headers of every answer."),
+            "restapi.http_extra_headers", .mapping, env: "RESTAPI_HTTP_EXTRA_HEADERS", help: "Headers of every answer."),
         Setting(
-            "restapi.https_extra_headers", .table, env: "RESTAPI_HTTPS_EXTRA_HEADERS",
+            "restapi.https_extra_headers", .mapping, env: "RESTAPI_HTTPS_EXTRA_HEADERS",
             help: "Headers of every answer over TLS; they win over http_extra_headers."),
         Setting(
             "restapi.request_queue_size", .integer(0...Int64.max), .agentRestart, env: "RESTAPI_REQUEST_QUEUE_SIZE",
@@ -146,10 +146,10 @@ extension Schema {
             env: "RESTAPI_SERVER_TOKENS", help: "How much the Server header tells."),
     ]
 
-    static let control: [Setting] = [
+    static let patronictlSettings: [Setting] = [
         Setting("ctl.authentication.username", .text, env: "CTL_USERNAME", help: "Default: the REST API's user."),
         Setting("ctl.authentication.password", .text, env: "CTL_PASSWORD", help: "Default: the REST API's password."),
-        Setting("ctl.insecure", .flag, default: false, env: "CTL_INSECURE", help: "Don't check servers' certificates."),
+        Setting("ctl.insecure", .boolean, default: false, env: "CTL_INSECURE", help: "Don't check servers' certificates."),
         Setting("ctl.cacert", .text, env: "CTL_CACERT", help: "Who may sign servers' certificates (PEM)."),
         Setting("ctl.certfile", .text, env: "CTL_CERTFILE", help: "Our certificate as a client (PEM)."),
         Setting("ctl.keyfile", .text, env: "CTL_KEYFILE", help: "Its key (PEM)."),

@@ -18,7 +18,7 @@ extension Schema {
                 help: "http or https."),
             Setting("consul.token", .text, env: "CONSUL_TOKEN", help: "What Consul's ACLs know us by."),
             Setting(
-                "consul.verify", .flag, default: true, env: "CONSUL_VERIFY",
+                "consul.verify", .boolean, default: true, env: "CONSUL_VERIFY",
                 help: "Whether its certificate is verified; with cacert it always is."),
             Setting("consul.cacert", .text, env: "CONSUL_CACERT", help: "Who may sign its certificate (PEM)."),
             Setting("consul.cert", .text, env: "CONSUL_CERT", help: "Our certificate as a client (PEM)."),
@@ -32,7 +32,7 @@ extension Schema {
                 "consul.checks", .list, .agentRestart, env: "CONSUL_CHECKS",
                 help: "Consul's health checks that end a member's session, and a leader's lock with it."),
             Setting(
-                "consul.register_service", .flag, default: false, env: "CONSUL_REGISTER_SERVICE",
+                "consul.register_service", .boolean, default: false, env: "CONSUL_REGISTER_SERVICE",
                 help: "Whether members are services of Consul's, by the cluster's name."),
             Setting("consul.service_tags", .list, env: "CONSUL_SERVICE_TAGS", help: "Their tags, besides the role."),
             Setting(
@@ -41,7 +41,7 @@ extension Schema {
             Setting(
                 "consul.service_check_tls_server_name", .text, env: "CONSUL_SERVICE_CHECK_TLS_SERVER_NAME",
                 help: "The name in the REST API's certificate."),
-        ] + etcd("etcd", "ETCD") + etcd("etcd3", "ETCD3") + [
+        ] + etcdSettings(section: "etcd", variablePrefix: "ETCD") + etcdSettings(section: "etcd3", variablePrefix: "ETCD3") + [
             Setting(
                 "zookeeper.hosts", .list, .agentRestart, env: "ZOOKEEPER_HOSTS",
                 help: "ZooKeeper's servers; behind the last one the path below which everything is."),
@@ -52,16 +52,16 @@ extension Schema {
             Setting(
                 "exhibitor.poll_interval", .integer(1...Int64.max, unit: "s"), default: 300, .agentRestart,
                 help: "How often it is asked for ZooKeeper's servers."),
-        ] + zookeeper("zookeeper", "ZOOKEEPER") + zookeeper("exhibitor", "EXHIBITOR")
+        ] + zooKeeperSettings(section: "zookeeper", variablePrefix: "ZOOKEEPER") + zooKeeperSettings(section: "exhibitor", variablePrefix: "EXHIBITOR")
 
     /// `zookeeper` and `exhibitor` share these settings: only the source of the servers' addresses differs.
-    private static func zookeeper(_ section: String, _ variables: String) -> [Setting] {
+    private static func zooKeeperSettings(section: String, variablePrefix variables: String) -> [Setting] {
         [
             Setting(
-                "\(section).use_ssl", .flag, default: false, .agentRestart, env: "\(variables)_USE_SSL",
+                "\(section).use_ssl", .boolean, default: false, .agentRestart, env: "\(variables)_USE_SSL",
                 help: "Whether ZooKeeper is spoken to through TLS."),
             Setting(
-                "\(section).verify", .flag, default: true, .agentRestart, env: "\(variables)_VERIFY",
+                "\(section).verify", .boolean, default: true, .agentRestart, env: "\(variables)_VERIFY",
                 help: "Whether it matters who signed the servers' certificates."),
             Setting(
                 "\(section).cacert", .text, .agentRestart, env: "\(variables)_CACERT", help: "Who may sign them (PEM)."),
@@ -73,17 +73,17 @@ extension Schema {
                 "\(section).key_password", .text, .agentRestart, env: "\(variables)_KEY_PASSWORD",
                 help: "The password of that key."),
             Setting(
-                "\(section).set_acls", .table, .agentRestart, env: "\(variables)_SET_ACLS",
+                "\(section).set_acls", .mapping, .agentRestart, env: "\(variables)_SET_ACLS",
                 help: "Certificate's owner: list of CREATE, READ, WRITE, DELETE, ADMIN, ALL; none: everyone may do all."
             ),
             Setting(
-                "\(section).auth_data", .table, .agentRestart, env: "\(variables)_AUTH_DATA",
+                "\(section).auth_data", .mapping, .agentRestart, env: "\(variables)_AUTH_DATA",
                 help: "How we log in: a scheme, and its secret (digest: user:password)."),
         ]
     }
 
     /// The sections for etcd's v2 and v3 APIs have the same settings.
-    private static func etcd(_ section: String, _ variables: String) -> [Setting] {
+    private static func etcdSettings(section: String, variablePrefix variables: String) -> [Setting] {
         [
             Setting(
                 "\(section).host", .address(defaultPort: 2379), .agentRestart, env: "\(variables)_HOST",
@@ -97,7 +97,7 @@ extension Schema {
                 "\(section).proxy", .text, .agentRestart, env: "\(variables)_PROXY",
                 help: "A proxy before etcd, as a URL."),
             Setting(
-                "\(section).use_proxies", .flag, default: false, .agentRestart, env: "\(variables)_USE_PROXIES",
+                "\(section).use_proxies", .boolean, default: false, .agentRestart, env: "\(variables)_USE_PROXIES",
                 help: "Keep to the servers given; don't ask etcd for its members."),
             Setting(
                 "\(section).srv", .text, .agentRestart, env: "\(variables)_SRV",
@@ -119,73 +119,73 @@ extension Schema {
         ]
     }
 
-    private static func seconds(
+    private static func dynamicSecondsSetting(
         _ path: String, _ range: ClosedRange<Int64>, _ fallback: Int64, _ help: String
     ) -> Setting {
         Setting(path, .integer(range, unit: "s"), default: .int(fallback), in: .dynamic, .nextCycle, help: help)
     }
 
-    private static func dynamic(_ path: String, _ kind: Setting.Kind, _ fallback: JSON? = nil, _ help: String)
+    private static func dynamicSetting(_ path: String, _ kind: Setting.SettingValueType, _ fallback: JSON? = nil, _ help: String)
         -> Setting
     {
         Setting(path, kind, default: fallback, in: .dynamic, .nextCycle, help: help)
     }
 
-    private static let anySeconds = Int64(0)...Int64.max
+    private static let nonNegativeSecondsRange = Int64(0)...Int64.max
 
-    static let cluster: [Setting] = [
-        seconds("ttl", 20...Int64.max, 30, "How long the leader key lives without renewal."),
-        seconds("loop_wait", 1...Int64.max, 10, "The longest pause between two turns."),
-        seconds("retry_timeout", 3...Int64.max, 10, "How long the store or PostgreSQL may take to answer."),
-        dynamic(
+    static let dynamicClusterSettings: [Setting] = [
+        dynamicSecondsSetting("ttl", 20...Int64.max, 30, "How long the leader key lives without renewal."),
+        dynamicSecondsSetting("loop_wait", 1...Int64.max, 10, "The longest pause between two turns."),
+        dynamicSecondsSetting("retry_timeout", 3...Int64.max, 10, "How long the store or PostgreSQL may take to answer."),
+        dynamicSetting(
             "maximum_lag_on_failover", .integer(0...Int64.max, unit: "B"), 1_048_576,
             "A member further behind does not take over, in bytes."),
-        dynamic(
+        dynamicSetting(
             "maximum_lag_on_syncnode", .integer(-1...Int64.max, unit: "B"), -1,
             "A standby further behind is not synchronous."),
-        dynamic("max_timelines_history", .integer(0...Int64.max), 0, "Rows of history kept; 0: all."),
-        dynamic(
-            "check_timeline", .flag, false,
+        dynamicSetting("max_timelines_history", .integer(0...Int64.max), 0, "Rows of history kept; 0: all."),
+        dynamicSetting(
+            "check_timeline", .boolean, false,
             "A member on an older or unknown timeline is no candidate for a switchover either; on its own one on an older timeline never takes over."
         ),
-        seconds("primary_start_timeout", anySeconds, 300, "How long a primary may take to start."),
-        seconds("primary_stop_timeout", anySeconds, 0, "How long a stop may take in synchronous mode."),
-        dynamic(
+        dynamicSecondsSetting("primary_start_timeout", nonNegativeSecondsRange, 300, "How long a primary may take to start."),
+        dynamicSecondsSetting("primary_stop_timeout", nonNegativeSecondsRange, 0, "How long a stop may take in synchronous mode."),
+        dynamicSetting(
             "synchronous_mode", .choice(["off", "on", "quorum", "false", "true", "no", "yes", "0", "1"]), false,
             "Whether commits wait for standbys: off, on or quorum."),
-        dynamic("synchronous_mode_strict", .flag, false, "Commits wait even when no standby is there."),
-        dynamic("synchronous_node_count", .integer(0...Int64.max), 1, "How many standbys a commit waits for."),
-        dynamic(
+        dynamicSetting("synchronous_mode_strict", .boolean, false, "Commits wait even when no standby is there."),
+        dynamicSetting("synchronous_node_count", .integer(0...Int64.max), 1, "How many standbys a commit waits for."),
+        dynamicSetting(
             "sealed_failover", .choice(["off", "on", "always", "false", "true", "no", "yes", "0", "1"]), true,
             "Standbys take over from a silent primary within seconds, whatever the ttl is. on: where commits wait for them; always: also where they don't."
         ),
-        dynamic(
+        dynamicSetting(
             "sealed_failover_silence", .integer(2...Int64(Int32.max), unit: "s"), nil,
             "How long the primary has to be silent for that; default: 2 where commits wait for standbys, 5 where they don't."
         ),
-        dynamic("failsafe_mode", .flag, false, "The primary stays when the store is gone but all members agree."),
-        seconds(
-            "primary_race_backoff", anySeconds, 0,
+        dynamicSetting("failsafe_mode", .boolean, false, "The primary stays when the store is gone but all members agree."),
+        dynamicSecondsSetting(
+            "primary_race_backoff", nonNegativeSecondsRange, 0,
             "How long a standby that still receives WAL waits before it races for the leader key."),
-        dynamic("pause", .flag, false, "Maintenance mode."),
-        dynamic("standby_cluster", .table, nil, "Where a standby cluster replicates from."),
-        dynamic("standby_cluster.host", .text, nil, "The remote primary, or several hosts with commas between them."),
-        dynamic("standby_cluster.port", .anything, nil, "Its port; as many as hosts, or one for all."),
-        dynamic("standby_cluster.primary_slot_name", .text, nil, "The slot on the remote primary; none: no slot."),
-        dynamic("standby_cluster.create_replica_methods", .list, nil, "How members are filled; default: basebackup."),
-        dynamic("standby_cluster.restore_command", .text, nil, "Fetches segments of the remote's archive."),
-        dynamic("standby_cluster.archive_cleanup_command", .text, nil, "Tidies up what was fetched."),
-        dynamic(
+        dynamicSetting("pause", .boolean, false, "Maintenance mode."),
+        dynamicSetting("standby_cluster", .mapping, nil, "Where a standby cluster replicates from."),
+        dynamicSetting("standby_cluster.host", .text, nil, "The remote primary, or several hosts with commas between them."),
+        dynamicSetting("standby_cluster.port", .anything, nil, "Its port; as many as hosts, or one for all."),
+        dynamicSetting("standby_cluster.primary_slot_name", .text, nil, "The slot on the remote primary; none: no slot."),
+        dynamicSetting("standby_cluster.create_replica_methods", .list, nil, "How members are filled; default: basebackup."),
+        dynamicSetting("standby_cluster.restore_command", .text, nil, "Fetches segments of the remote's archive."),
+        dynamicSetting("standby_cluster.archive_cleanup_command", .text, nil, "Tidies up what was fetched."),
+        dynamicSetting(
             "standby_cluster.recovery_min_apply_delay", .anything, nil,
             "How long the standby leader waits before it replays."),
-        dynamic("slots", .table, nil, "Permanent replication slots."),
-        dynamic("ignore_slots", .anything, nil, "Slots that are left alone."),
-        seconds("member_slots_ttl", anySeconds, 1800, "How long slots of absent members are kept."),
+        dynamicSetting("slots", .mapping, nil, "Permanent replication slots."),
+        dynamicSetting("ignore_slots", .anything, nil, "Slots that are left alone."),
+        dynamicSecondsSetting("member_slots_ttl", nonNegativeSecondsRange, 1800, "How long slots of absent members are kept."),
     ]
 
-    static let dynamicPostgres: [Setting] =
-        [dynamic("postgresql.use_slots", .flag, true, "Members stream through replication slots.")]
-        + postgres.filter { $0.location == .both }
+    static let dynamicPostgresSettings: [Setting] =
+        [dynamicSetting("postgresql.use_slots", .boolean, true, "Members stream through replication slots.")]
+        + postgresSettings.filter { $0.allowedIn == .localOrDynamic }
 
     /// The legacy names of dynamic settings (CFG-211, CFG-212). The current name takes precedence.
     static let legacyDynamicNames = [

@@ -4,9 +4,9 @@ import PatroniClusterModel
 
 extension Schema {
     /// Settings that Patroni supports and this version does not, in either the local or the dynamic configuration.
-    static let unsupportedPaths = ["postgresql.rewind"] + perRole
+    static let unsupportedPaths = ["postgresql.rewind"] + roleSpecificPaths
 
-    private static let perRole = ["parameters", "pg_hba", "pg_ident"].flatMap { name in
+    private static let roleSpecificPaths = ["parameters", "pg_hba", "pg_ident"].flatMap { name in
         ["primary", "replica", "standby_leader"].map { "postgresql.\(name)_\($0)" }
     }
 
@@ -17,12 +17,12 @@ extension Schema {
         "restapi.auth", "zookeeper.exhibitor",
     ]
 
-    static let localNames = KnownNames(local.map(\.path) + unsupportedPaths + legacyPaths + unsupportedDCSTypes)
+    static let localNames = KnownSettingNames(localSettings.map(\.path) + unsupportedPaths + legacyPaths + unsupportedDCSTypes)
     /// The valid names in the dynamic configuration. They include all `postgresql` settings except the few that are
     /// local only (CFG-017, CFG-232).
-    static let dynamicNames = KnownNames(
-        (dynamic + postgres.filter { !localOnlyPostgres.contains($0.pathComponents[1]) }).map(\.path) + unsupportedPaths
+    static let dynamicNames = KnownSettingNames(
+        (dynamicSettings + postgresSettings.filter { !localOnlyPostgresKeys.contains($0.pathComponents[1]) }).map(\.path) + unsupportedPaths
             + Array(legacyDynamicNames.values) + [
-                "permanent_replication_slots", "permanent_slots", UnconfirmedChange.key,
+                "permanent_replication_slots", "permanent_slots", UnconfirmedConfigurationChange.key,
             ])
 }

@@ -5,12 +5,12 @@ import PatroniSupport
 /// The declarations of all settings.
 package enum Schema {
     /// The settings of the local configuration file and the environment.
-    package static let local: [Setting] = agent + restAPI + control + postgres + bootstrap + dcsSettings + kubernetes
+    package static let localSettings: [Setting] = agentSettings + restAPISettings + patronictlSettings + postgresSettings + bootstrapSettings + dcsSettings + kubernetesSettings
     /// The settings of the dynamic configuration.
-    package static let dynamic: [Setting] = cluster + dynamicPostgres
+    package static let dynamicSettings: [Setting] = dynamicClusterSettings + dynamicPostgresSettings
 
-    static let localByPath = byPath(local)
-    static let dynamicByPath = byPath(dynamic)
+    static let localSettingsByPath = byPath(localSettings)
+    static let dynamicSettingsByPath = byPath(dynamicSettings)
 
     private static func byPath(_ settings: [Setting]) -> [String: Setting] {
         Dictionary(settings.map { ($0.path, $0) }, uniquingKeysWith: { first, _ in first })
@@ -80,11 +80,11 @@ extension JSON {
         // A misplaced list can hold a whole section, with its secrets.
         let text = path + (isScalar ? "" : pythonRepresentation)
         let isSecret = ["password", "auth", "consul.token", "'token'"].contains { text.contains($0) }
-        return isSecret ? "the value" : Redaction.redactText(pythonRepresentation).shortened
+        return isSecret ? "the value" : Redaction.redactText(pythonRepresentation).truncatedForMessage
     }
 }
 
 extension String {
     /// The string truncated to 80 characters, so that a message fits on one line.
-    var shortened: String { count > 80 ? prefix(77) + "..." : self }
+    var truncatedForMessage: String { count > 80 ? prefix(77) + "..." : self }
 }

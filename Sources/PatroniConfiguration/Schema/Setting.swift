@@ -6,11 +6,11 @@ import PatroniSupport
 /// One setting, declared once in ``Schema``.
 package struct Setting: Sendable {
     /// The type of a setting's value.
-    package enum Kind: Sendable, Hashable {
+    package enum SettingValueType: Sendable, Hashable {
         /// Any scalar. Numbers and Booleans are converted to strings.
         case text
         /// A Boolean: on/off, true/false, yes/no or 1/0.
-        case flag
+        case boolean
         /// An integer. If `unit` is set (`s`, `B`), the value can have a unit suffix and is converted to `unit`.
         case integer(ClosedRange<Int64>, unit: String? = nil)
         /// One of these words, case-insensitively.
@@ -18,17 +18,17 @@ package struct Setting: Sendable {
         /// `host:port`. The port is required if there is no default.
         case address(defaultPort: Int?)
         /// Comma-separated addresses with one port.
-        case addresses(defaultPort: Int)
+        case hostListWithPort(defaultPort: Int)
         /// A list of strings, or one comma-separated string.
         case list
         /// A list of strings in which commas are not separators.
         case lines
         /// A mapping.
-        case table
+        case mapping
         /// A list of mappings.
-        case tables
+        case listOfMappings
         /// Long command-line options: a list of words and single-key mappings, or one mapping.
-        case options
+        case commandLineOptions
         /// A list or a string.
         case textOrList
         /// Any value. The code that uses it validates it.
@@ -36,15 +36,15 @@ package struct Setting: Sendable {
     }
 
     /// The configuration in which the setting can appear.
-    package enum Location: Sendable, Hashable {
+    package enum AllowedConfiguration: Sendable, Hashable {
         case local
         case dynamic
         /// In either configuration. The local value takes precedence (CFG-016).
-        case both
+        case localOrDynamic
     }
 
     /// When a change takes effect.
-    package enum ChangeEffect: Sendable, Hashable {
+    package enum ChangeAppliedAt: Sendable, Hashable {
         case reload
         /// At the next restart of the agent.
         case agentRestart
@@ -58,12 +58,12 @@ package struct Setting: Sendable {
 
     /// The dotted path from the root of the file, or from the root of the dynamic configuration for a dynamic setting.
     package let path: String
-    package let kind: Kind
+    package let valueType: SettingValueType
     package let isRequired: Bool
     /// The default as it would be written in the file, or nil if there is none.
     package let defaultValue: JSON?
-    package let location: Location
-    package let effect: ChangeEffect
+    package let allowedIn: AllowedConfiguration
+    package let changeAppliedAt: ChangeAppliedAt
     /// The environment variable names without `PATRONI_`. The first one that is set is used. The later ones are legacy
     /// names.
     package let environmentVariables: [String]
@@ -71,34 +71,34 @@ package struct Setting: Sendable {
     package let help: String
 
     init(
-        _ path: String, _ kind: Kind, required: Bool = false, default defaultValue: JSON? = nil,
-        in location: Location = .local,
-        _ effect: ChangeEffect = .reload, env environmentVariables: String..., help: String
+        _ path: String, _ valueType: SettingValueType, required: Bool = false, default defaultValue: JSON? = nil,
+        in allowedIn: AllowedConfiguration = .local,
+        _ changeAppliedAt: ChangeAppliedAt = .reload, env environmentVariables: String..., help: String
     ) {
         self.path = path
         pathComponents = path.split(separator: ".").map(String.init)
-        self.kind = kind
+        self.valueType = valueType
         self.isRequired = required
         self.defaultValue = defaultValue
-        self.location = location
-        self.effect = effect
+        self.allowedIn = allowedIn
+        self.changeAppliedAt = changeAppliedAt
         self.environmentVariables = environmentVariables
         self.help = help
     }
 
-    private init(_ other: Setting, kind: Kind) {
+    private init(_ other: Setting, valueType: SettingValueType) {
         path = other.path
         pathComponents = other.pathComponents
-        self.kind = kind
+        self.valueType = valueType
         isRequired = other.isRequired
         defaultValue = other.defaultValue
-        location = other.location
-        effect = other.effect
+        allowedIn = other.allowedIn
+        changeAppliedAt = other.changeAppliedAt
         environmentVariables = other.environmentVariables
         help = other.help
     }
 
-    func with(kind: Kind) -> Setting { Setting(self, kind: kind) }
+    func with(kind: SettingValueType) -> Setting { Setting(self, valueType: kind) }
 
     /// The components of `path`.
     package let pathComponents: [String]
@@ -108,11 +108,11 @@ extension Setting {
     /// Returns why `value` is invalid, as the end of a sentence that starts with the key and value. Returns nil if it
     /// is valid.
     package func validationError(for value: JSON) -> String? {
-        switch kind {
+        switch valueType {
         case .text: return value.isScalar ? nil : "expected one text"
-        case .flag: return Tags.parseBoolean(value) == nil ? "expected true or false (also on/off, yes/no, 1/0)" : nil
+        case .boolean: return Tags.parseBoolean(value) == nil ? "expected true or false (also on/off, yes/no, 1/0)" : nil
         case .integer(let range, let unit):
-            guard let number = SettingNumber.integer(value, unit: unit), range.contains(number) else {
+            guard let number = SettingNumberParser.integer(value, unit: unit), range.contains(number) else {
                 return "expected a whole number\(Self.rangeDescription(for: range))"
                     + (unit.map { " (counted in \($0))" } ?? "")
             }
@@ -122,16 +122,16 @@ extension Setting {
             return value.isScalar && words.contains { $0.lowercased() == text }
                 ? nil : "expected one of " + words.joined(separator: ", ")
         case .address(let port): return Self.validationError(forAddress: value, defaultPort: port)
-        case .addresses: return Self.validationError(forAddresses: value)
-        case .list: return Self.strings(value) == nil ? "expected a list of texts" : nil
+        case .hostListWithPort: return Self.validationError(forAddresses: value)
+        case .list: return Self.stringList(from: value) == nil ? "expected a list of texts" : nil
         case .lines:
             return value.array?.allSatisfy(\.isScalar) == true ? nil : "expected a list of texts"
         case .textOrList: return value.object == nil ? nil : "expected a text or a list"
-        case .table: return value.object == nil ? "expected names with values" : nil
-        case .tables:
+        case .mapping: return value.object == nil ? "expected names with values" : nil
+        case .listOfMappings:
             return value.array?.allSatisfy { $0.object != nil } == true ? nil : "expected a list of names with values"
-        case .options:
-            return ToolOption.read(value) == nil
+        case .commandLineOptions:
+            return CommandLineToolOption.read(value) == nil
                 ? "expected a list of options, each a word or one 'name: value', or a table of them" : nil
         case .anything: return nil
         }
@@ -149,7 +149,7 @@ extension Setting {
     private static func validationError(forAddress value: JSON, defaultPort: Int?) -> String? {
         let expectation = defaultPort == nil ? "expected host:port" : "expected host or host:port"
         guard let text = value.string else { return expectation }
-        guard let split = Address.split(text, defaultPort: defaultPort) else {
+        guard let split = HostPortParser.split(text, defaultPort: defaultPort) else {
             return expectation + ", the port a number from 1 to 65535"
         }
         return split.host.contains(" ") ? expectation : nil
@@ -157,14 +157,14 @@ extension Setting {
 
     private static func validationError(forAddresses value: JSON) -> String? {
         let expectation = "expected address[,address…]:port, the port a number from 1 to 65535"
-        guard let text = value.string, let split = Address.split(text, defaultPort: 5432),
-            !Address.containsInvalidHost(split.host)
+        guard let text = value.string, let split = HostPortParser.split(text, defaultPort: 5432),
+            !HostPortParser.containsInvalidHost(split.host)
         else { return expectation }
         return nil
     }
 
     /// Converts a list or a comma-separated string to a list of strings.
-    static func strings(_ value: JSON) -> [String]? {
+    static func stringList(from value: JSON) -> [String]? {
         switch value {
         case .array(let items):
             items.allSatisfy(\.isScalar) ? items.map(\.pythonText) : nil

@@ -47,14 +47,14 @@ extension StringProtocol {
 }
 
 /// Parses `host:port` strings.
-enum Address {
+enum HostPortParser {
     /// Splits at the last colon (CFG-043). The host can be empty, `*` or a list. Returns nil if the port is invalid, or
     /// if it is missing and there is no default.
     static func split(_ text: String, defaultPort: Int?) -> (host: String, port: Int)? {
         let text = text.trimmed
         var hosts = Substring(text)
         var port = defaultPort
-        if let colon = text.lastIndex(of: ":"), hasPort(text, behind: colon) {
+        if let colon = text.lastIndex(of: ":"), hasPort(text, afterColonAt: colon) {
             guard let value = Int(text[text.index(after: colon)...].trimmed), (1...65535).contains(value) else {
                 return nil
             }
@@ -80,7 +80,7 @@ enum Address {
 
     /// Returns whether the text after the last colon is a port. This can be ambiguous, because Patroni accepts IPv6
     /// addresses without brackets. In that case the text is a port if everything before the colon is a valid address.
-    private static func hasPort(_ text: String, behind colon: String.Index) -> Bool {
+    private static func hasPort(_ text: String, afterColonAt colon: String.Index) -> Bool {
         let (before, last) = (text[..<colon], text[text.index(after: colon)...])
         if last.contains("]") { return false }
         if before.hasSuffix("]") || !before.contains(":") || text.contains(",") { return true }
@@ -101,7 +101,7 @@ enum Address {
 }
 
 /// Parses numbers with PostgreSQL units.
-package enum SettingNumber {
+package enum SettingNumberParser {
     /// Parses a decimal, hexadecimal (`0x`) or octal (leading zero) integer. A fraction is rounded half to even. A
     /// value with a unit suffix is converted to `unit`, and is invalid if `unit` is nil (CFG-037 to CFG-040).
     package static func integer(_ value: JSON, unit: String? = nil) -> Int64? {
@@ -120,7 +120,7 @@ package enum SettingNumber {
         if let number = Int64(bare), !(bare.drop { $0 == "-" || $0 == "+" }).hasPrefix("0") || number == 0 {
             return number
         }
-        let (number, suffix) = split(text)
+        let (number, suffix) = splitIntoNumberAndUnit(text)
         guard let number else { return nil }
         if suffix.isEmpty { return Int64(exactly: number.rounded(.toNearestOrEven)) }
         guard let unit, let converted = convert(number, from: suffix, to: unit) else { return nil }
@@ -133,7 +133,7 @@ package enum SettingNumber {
         case .int(let number): return Double(number)
         case .double(let number): return number
         case .string(let text):
-            let (number, suffix) = split(text)
+            let (number, suffix) = splitIntoNumberAndUnit(text)
             guard let number else { return nil }
             if suffix.isEmpty { return number }
             return unit.flatMap { convert(number, from: suffix, to: $0) }
@@ -142,7 +142,7 @@ package enum SettingNumber {
     }
 
     /// Splits the text into its leading decimal, hexadecimal (`0x`) or octal (`0`) number and the remaining suffix.
-    package static func split(_ text: String) -> (Double?, String) {
+    package static func splitIntoNumberAndUnit(_ text: String) -> (Double?, String) {
         let text = text.trimmed
         var rest = Substring(text)
         var sign = 1.0
@@ -183,10 +183,10 @@ package enum SettingNumber {
     }
 
     /// The size of each unit in bytes or microseconds.
-    private static let bytes: [String: Double] = [
+    private static let bytesPerUnit: [String: Double] = [
         "B": 1, "kB": 1024, "MB": 1_048_576, "GB": 1_073_741_824, "TB": 1_099_511_627_776,
     ]
-    private static let microseconds: [String: Double] = [
+    private static let microsecondsPerUnit: [String: Double] = [
         "us": 1, "ms": 1000, "s": 1_000_000, "min": 60_000_000, "h": 3_600_000_000, "d": 86_400_000_000,
     ]
 
@@ -196,7 +196,7 @@ package enum SettingNumber {
         let digits = unit.prefix { ("0"..."9").contains($0) }
         let multiplier = Double(digits) ?? 1
         let base = String(unit.dropFirst(digits.count))
-        for table in [bytes, microseconds] {
+        for table in [bytesPerUnit, microsecondsPerUnit] {
             guard let target = table[base], let factor = table[suffix] else { continue }
             var value = number * factor / (target * multiplier)
             if let smaller = table.values.filter({ $0 < factor }).max() {
@@ -217,29 +217,29 @@ extension String {
     }
 }
 
-extension ToolOption {
+extension CommandLineToolOption {
     /// Parses options from a list of words and single-key mappings, or from one mapping (CFG-047). Returns nil for any
     /// other value.
-    package static func read(_ value: JSON) -> [ToolOption]? {
+    package static func read(_ value: JSON) -> [CommandLineToolOption]? {
         switch value {
         case .null: return []
         case .object(let table):
-            var options: [ToolOption] = []
+            var options: [CommandLineToolOption] = []
             for (name, value) in table.pairs {
                 guard value.isScalar else { return nil }
-                options.append(ToolOption(name, value.isNull ? nil : value.pythonText))
+                options.append(CommandLineToolOption(name, value.isNull ? nil : value.pythonText))
             }
             return options
         case .array(let items):
-            var options: [ToolOption] = []
+            var options: [CommandLineToolOption] = []
             for item in items {
                 switch item {
                 case .string(let text):
-                    options.append(ToolOption(text))
+                    options.append(CommandLineToolOption(text))
                 case .object(let table):
                     guard table.count == 1, let pair = table.pairs.first, pair.value.isScalar, !pair.value.isNull
                     else { return nil }
-                    options.append(ToolOption(pair.key, pair.value.pythonText))
+                    options.append(CommandLineToolOption(pair.key, pair.value.pythonText))
                 default: return nil
                 }
             }

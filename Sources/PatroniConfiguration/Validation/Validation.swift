@@ -22,21 +22,21 @@ package struct ValidationIssue: Sendable, Hashable, CustomStringConvertible {
 }
 
 /// The issues that can be found without I/O, and the checks that still have to run on the host.
-package struct Validation: Sendable {
+package struct ConfigurationValidation: Sendable {
     package private(set) var issues: [ValidationIssue] = []
     package private(set) var hostRequirements: [(question: HostRequirement, path: String, value: String)] = []
 
     /// Validates `tree`, which is the configuration file merged with the `PATRONI_*` environment variables.
     package init(_ tree: JSONObject) {
-        let checks = SpecialChecks(tree)
-        for section in CheckedSection.all { validate(section, in: tree, checks) }
+        let checks = ValueChecksByPath(tree)
+        for section in SectionValidationRules.all { validate(section, in: tree, checks) }
         requireBinaries(tree)
     }
 
     /// Validates a dynamic configuration as if it were in `bootstrap.dcs`.
     static func issues(inDynamic values: JSONObject) -> [ValidationIssue] {
         let prefix = "bootstrap.dcs."
-        return Validation(["bootstrap": ["dcs": .object(values)]]).issues.compactMap { problem in
+        return ConfigurationValidation(["bootstrap": ["dcs": .object(values)]]).issues.compactMap { problem in
             guard problem.path.hasPrefix(prefix) else { return nil }
             var problem = problem
             problem.path.removeFirst(prefix.count)
@@ -45,7 +45,7 @@ package struct Validation: Sendable {
     }
 
     /// Validates one section. A missing key is reported once, for the mapping that lacks it.
-    private mutating func validate(_ section: CheckedSection, in tree: JSONObject, _ checks: SpecialChecks) {
+    private mutating func validate(_ section: SectionValidationRules, in tree: JSONObject, _ checks: ValueChecksByPath) {
         guard let value = tree.valueIncludingNull(section.path) else {
             let parent = section.path.split(separator: ".").dropLast().joined(separator: ".")
             if section.isRequired, tree.valueIncludingNull(parent)?.object != nil { reportMissing(section.path) }
@@ -54,17 +54,17 @@ package struct Validation: Sendable {
         guard let table = value.object else { return reportInvalid(section.path, value, "is not a dictionary") }
         func path(_ name: String) -> String { section.path.isEmpty ? name : "\(section.path).\(name)" }
 
-        for name in section.required where table[name] == nil { reportMissing(path(name)) }
+        for name in section.requiredKeys where table[name] == nil { reportMissing(path(name)) }
         let isOurDCS = section.path.isEmpty && table["embedded"] != nil
-        if !isOurDCS, section.oneOf.allSatisfy({ table[$0] == nil }) {
-            for name in section.oneOf { reportMissing(path(name)) }
+        if !isOurDCS, section.atLeastOneOfKeys.allSatisfy({ table[$0] == nil }) {
+            for name in section.atLeastOneOfKeys { reportMissing(path(name)) }
         }
         let conflicts = section.mutuallyExclusive.filter { $0.allSatisfy { table[$0] != nil } }
         for rivals in conflicts {
             let names = rivals.map { "'\($0)'" }.joined(separator: ", ")
             issues.append(ValidationIssue(path: section.path, value: "", message: "Multiple of (\(names)) provided"))
         }
-        for name in section.required + section.oneOf + section.optional where !conflicts.joined().contains(name) {
+        for name in section.requiredKeys + section.atLeastOneOfKeys + section.optionalKeys where !conflicts.joined().contains(name) {
             guard let value = table[name], let check = checks[path(name)] else { continue }
             for found in check.evaluate(value) {
                 let place = ([path(name)] + found.path).joined(separator: ".")
@@ -79,7 +79,7 @@ package struct Validation: Sendable {
     /// The PostgreSQL binaries must be in `bin_dir` or in PATH (CFG-301).
     private mutating func requireBinaries(_ tree: JSONObject) {
         guard let postgres = tree["postgresql"]?.object else { return }
-        let names = Schema.binaries.filter { $0 != "pg_rewind" }
+        let names = Schema.postgresBinaryNames.filter { $0 != "pg_rewind" }
         let directory = postgres["bin_dir"] ?? ""
         guard let directory = directory.string else { return }
         let called = names.map { tree.value("postgresql.bin_name.\($0)")?.string ?? $0 }

@@ -10,29 +10,29 @@ enum ValueCheck: Sendable {
     case dictionary
     /// If `isText` is true, a quoted number is also accepted.
     case integer(ClosedRange<Int64>, isText: Bool = false, unit: String? = nil)
-    case word([String], inAnyCase: Bool = false)
+    case oneOfWords([String], inAnyCase: Bool = false)
     indirect case list(of: ValueCheck)
     /// Either a single value or a list of values, each of which must pass the given check.
     indirect case oneOrMore(ValueCheck)
     /// Passes if either check passes.
     indirect case either(ValueCheck, ValueCheck)
     /// A mapping in which all of these keys are required.
-    indirect case fields([(name: String, check: ValueCheck)])
+    indirect case mappingWithRequiredKeys([(name: String, check: ValueCheck)])
     /// A custom rule that returns an error message, or nil if the value is valid.
-    case rule(@Sendable (JSON) -> String?)
+    case customRule(@Sendable (JSON) -> String?)
     /// A string that has to be checked against the local host.
     case hostCheck(@Sendable (String) -> HostRequirement?)
 
     /// Creates the strict check that matches the setting's value type. Returns nil if that type has no general check.
     init?(_ setting: Setting) {
-        switch setting.kind {
+        switch setting.valueType {
         case .text: self = .string
-        case .flag: self = .boolean
-        case .integer(let range, _): self = .integer(range, isText: setting.location != .local)
-        case .choice(let words): self = .word(words)
+        case .boolean: self = .boolean
+        case .integer(let range, _): self = .integer(range, isText: setting.allowedIn != .local)
+        case .choice(let words): self = .oneOfWords(words)
         case .list, .lines: self = .list(of: .string)
-        case .table: self = .dictionary
-        case .address, .addresses, .tables, .options, .textOrList, .anything: return nil
+        case .mapping: self = .dictionary
+        case .address, .hostListWithPort, .listOfMappings, .commandLineOptions, .textOrList, .anything: return nil
         }
     }
 
@@ -47,27 +47,27 @@ enum ValueCheck: Sendable {
 
     func evaluate(_ value: JSON) -> [LocatedOutcome] {
         switch self {
-        case .string: return Self.failures(value.string == nil, "is not a string", value)
+        case .string: return Self.failures(if: value.string == nil, message: "is not a string", value: value)
         case .boolean:
             if case .bool = value { return [] }
-            return Self.failures(true, "is not a boolean", value)
-        case .dictionary: return Self.failures(value.object == nil, "is not a dictionary", value)
+            return Self.failures(if: true, message: "is not a boolean", value: value)
+        case .dictionary: return Self.failures(if: value.object == nil, message: "is not a dictionary", value: value)
         case .integer(let range, let isText, let unit):
-            if !isText, value.int == nil { return Self.failures(true, "is not an integer", value) }
-            let number = SettingNumber.integer(value, unit: unit)
-            return Self.failures(number.map(range.contains) != true, Self.failed("Wrong value"), value)
-        case .word(let words, let inAnyCase):
+            if !isText, value.int == nil { return Self.failures(if: true, message: "is not an integer", value: value) }
+            let number = SettingNumberParser.integer(value, unit: unit)
+            return Self.failures(if: number.map(range.contains) != true, message: Self.validationFailureMessage("Wrong value"), value: value)
+        case .oneOfWords(let words, let inAnyCase):
             let text = inAnyCase ? value.string?.lowercased() : value.string
             let isKnown = words.contains { (inAnyCase ? $0.lowercased() : $0) == text }
-            return Self.failures(!isKnown, Self.failed("Wrong value"), value)
+            return Self.failures(if: !isKnown, message: Self.validationFailureMessage("Wrong value"), value: value)
         case .list(let check):
-            guard let items = value.array else { return Self.failures(true, "is not a list", value) }
-            if items.isEmpty { return Self.failures(true, "is an empty list", value) }
+            guard let items = value.array else { return Self.failures(if: true, message: "is not a list", value: value) }
+            if items.isEmpty { return Self.failures(if: true, message: "is an empty list", value: value) }
             return items.enumerated().flatMap { index, item in
                 check.evaluate(item).map { ([String(index)] + $0.path, item, $0.doubt) }
             }
-        case .fields(let fields):
-            guard let table = value.object else { return Self.failures(true, "is not a dictionary", value) }
+        case .mappingWithRequiredKeys(let fields):
+            guard let table = value.object else { return Self.failures(if: true, message: "is not a dictionary", value: value) }
             return fields.flatMap { name, check -> [LocatedOutcome] in
                 guard let field = table[name] else { return [([name], value, .invalid("is not defined."))] }
                 return check.evaluate(field).map { ([name] + $0.path, $0.value, $0.doubt) }
@@ -77,20 +77,20 @@ enum ValueCheck: Sendable {
         case .either(let first, let second):
             let (one, other) = (first.evaluate(value), second.evaluate(value))
             return one.isEmpty || other.isEmpty ? [] : one + other
-        case .rule(let problem):
-            return problem(value).map { [([], value, .invalid(Self.failed($0)))] } ?? []
+        case .customRule(let problem):
+            return problem(value).map { [([], value, .invalid(Self.validationFailureMessage($0)))] } ?? []
         case .hostCheck(let request):
-            guard let text = value.string else { return Self.failures(true, "is not a string", value) }
-            let doubt = request(text).map(Outcome.needsHostCheck) ?? .invalid(Self.failed("contains a wrong value"))
+            guard let text = value.string else { return Self.failures(if: true, message: "is not a string", value: value) }
+            let doubt = request(text).map(Outcome.needsHostCheck) ?? .invalid(Self.validationFailureMessage("contains a wrong value"))
             return [([], value, doubt)]
         }
     }
 
-    private static func failures(_ isWrong: Bool, _ message: String, _ value: JSON) -> [LocatedOutcome] {
+    private static func failures(if isWrong: Bool, message: String, value: JSON) -> [LocatedOutcome] {
         isWrong ? [([], value, .invalid(message))] : []
     }
 
-    static func failed(_ detail: String) -> String { "didn't pass validation: \(detail)" }
+    static func validationFailureMessage(_ detail: String) -> String { "didn't pass validation: \(detail)" }
 }
 
 /// A check that must run on the host where the configuration will be used.

@@ -21,7 +21,7 @@ package enum YAML {
     package static let maximumDepth = JSON.maximumDepth
     /// The maximum number of values in a document after aliases are expanded. A few lines of aliases can expand to
     /// billions of values.
-    package static let maximumSize = 1_000_000
+    package static let maximumValueCount = 1_000_000
 
     /// Parses one document. An empty text yields null.
     package static func parse(_ text: String, source: String = "YAML text") throws(YAMLError) -> JSON {
@@ -30,7 +30,7 @@ package enum YAML {
 
     package static func parse(_ bytes: [UInt8], source: String = "YAML text") throws(YAMLError) -> JSON {
         let composer = YAMLComposer(bytes: bytes, source: source)
-        return try composer.document()
+        return try composer.parseDocument()
     }
 }
 
@@ -47,7 +47,7 @@ struct YAMLEvent {
         case sequenceEnd
         case mappingStart
         case mappingEnd
-        case nothing
+        case noEvent
     }
 
     var kind: Kind
@@ -81,10 +81,10 @@ final class YAMLEventReader {
 
     func next() throws(YAMLError) -> YAMLEvent {
         var event = yaml_event_t()
-        guard yaml_parser_parse(parser, &event) == 1 else { throw failure() }
+        guard yaml_parser_parse(parser, &event) == 1 else { throw currentParserError() }
         defer { yaml_event_delete(&event) }
         var result = YAMLEvent(
-            kind: .nothing, line: Int(event.start_mark.line) + 1, column: Int(event.start_mark.column) + 1)
+            kind: .noEvent, line: Int(event.start_mark.line) + 1, column: Int(event.start_mark.column) + 1)
         switch event.type {
         case YAML_STREAM_START_EVENT: result.kind = .streamStart
         case YAML_STREAM_END_EVENT: result.kind = .streamEnd
@@ -119,7 +119,7 @@ final class YAMLEventReader {
         return text == "!" ? nil : text
     }
 
-    private func failure() -> YAMLError {
+    private func currentParserError() -> YAMLError {
         let state = parser.pointee
         let fault = YAMLErrorExplainer(in: UnsafeBufferPointer(input))
         if state.error == YAML_READER_ERROR {

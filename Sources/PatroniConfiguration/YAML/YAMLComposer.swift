@@ -8,18 +8,18 @@ struct YAMLComposer {
     /// document's size.
     private struct Node {
         var value: JSON
-        var size: Int
+        var nestedValueCount: Int
     }
 
-    private final class State {
+    private final class AnchorTable {
         var anchors: [String: Node] = [:]
         /// The anchors of the collections that are being read. An alias to one of them would be recursive.
-        var openAnchors: Set<String> = []
+        var anchorsOfUnfinishedCollections: Set<String> = []
     }
 
     private let reader: YAMLEventReader
     private let source: String
-    private let state = State()
+    private let anchorTable = AnchorTable()
 
     init(bytes: [UInt8], source: String) {
         reader = YAMLEventReader(bytes: bytes, source: source)
@@ -30,45 +30,45 @@ struct YAMLComposer {
         YAMLError(source: source, line: event.line, column: event.column, problem: problem)
     }
 
-    func document() throws(YAMLError) -> JSON {
+    func parseDocument() throws(YAMLError) -> JSON {
         _ = try reader.next()
         if case .streamEnd = try reader.next().kind { return .null }
-        let node = try node(try reader.next(), depth: 0)
+        let node = try parseNode(try reader.next(), depth: 0)
         _ = try reader.next()
         let end = try reader.next()
         guard case .streamEnd = end.kind else { throw error(end, "expected one document, but there is another") }
         return node.value
     }
 
-    private func node(_ event: YAMLEvent, depth: Int) throws(YAMLError) -> Node {
+    private func parseNode(_ event: YAMLEvent, depth: Int) throws(YAMLError) -> Node {
         if depth > YAML.maximumDepth { throw error(event, "nested deeper than \(YAML.maximumDepth) levels") }
-        if let anchor = event.anchor { state.openAnchors.insert(anchor) }
+        if let anchor = event.anchor { anchorTable.anchorsOfUnfinishedCollections.insert(anchor) }
         let result: Node
         switch event.kind {
-        case .alias(let name): return try alias(name, event)
+        case .alias(let name): return try resolveAlias(name, event)
         case .scalar(let text, let isPlain):
-            result = Node(value: try scalar(text, isPlain: isPlain, event), size: 1 + text.utf8.count / 64)
-        case .sequenceStart: result = try sequence(event, depth: depth)
-        case .mappingStart: result = try mapping(event, depth: depth)
+            result = Node(value: try parseScalar(text, isPlain: isPlain, event), nestedValueCount: 1 + text.utf8.count / 64)
+        case .sequenceStart: result = try parseSequence(event, depth: depth)
+        case .mappingStart: result = try parseMapping(event, depth: depth)
         default: throw error(event, "expected a value")
         }
-        if result.size > YAML.maximumSize { throw error(event, "more than \(YAML.maximumSize) values") }
+        if result.nestedValueCount > YAML.maximumValueCount { throw error(event, "more than \(YAML.maximumValueCount) values") }
         if let anchor = event.anchor {
-            state.openAnchors.remove(anchor)
-            state.anchors[anchor] = result
+            anchorTable.anchorsOfUnfinishedCollections.remove(anchor)
+            anchorTable.anchors[anchor] = result
         }
         return result
     }
 
-    private func alias(_ name: String, _ event: YAMLEvent) throws(YAMLError) -> Node {
-        if state.openAnchors.contains(name) { throw error(event, "alias '\(name)' stands inside what it means") }
-        guard let node = state.anchors[name] else { throw error(event, "found undefined alias '\(name)'") }
+    private func resolveAlias(_ name: String, _ event: YAMLEvent) throws(YAMLError) -> Node {
+        if anchorTable.anchorsOfUnfinishedCollections.contains(name) { throw error(event, "alias '\(name)' stands inside what it means") }
+        guard let node = anchorTable.anchors[name] else { throw error(event, "found undefined alias '\(name)'") }
         return node
     }
 
-    private func scalar(_ text: String, isPlain: Bool, _ event: YAMLEvent) throws(YAMLError) -> JSON {
+    private func parseScalar(_ text: String, isPlain: Bool, _ event: YAMLEvent) throws(YAMLError) -> JSON {
         guard let tag = event.tag else { return isPlain ? YAMLScalar.resolve(text) : .string(text) }
-        let desired = tag.hasPrefix(Self.standardTags) ? String(tag.dropFirst(Self.standardTags.count)) : tag
+        let desired = tag.hasPrefix(Self.standardTagPrefix) ? String(tag.dropFirst(Self.standardTagPrefix.count)) : tag
         let value: JSON?
         switch desired {
         case "str", "timestamp": value = .string(text)
@@ -82,28 +82,28 @@ struct YAMLComposer {
         return value
     }
 
-    private static let standardTags = "tag:yaml.org,2002:"
+    private static let standardTagPrefix = "tag:yaml.org,2002:"
 
     private func requireTag(_ kinds: [String], _ event: YAMLEvent) throws(YAMLError) {
-        guard let tag = event.tag, !kinds.contains(where: { tag == Self.standardTags + $0 }) else { return }
+        guard let tag = event.tag, !kinds.contains(where: { tag == Self.standardTagPrefix + $0 }) else { return }
         throw error(event, "could not determine a constructor for the tag '\(tag)'")
     }
 
-    private func sequence(_ start: YAMLEvent, depth: Int) throws(YAMLError) -> Node {
+    private func parseSequence(_ start: YAMLEvent, depth: Int) throws(YAMLError) -> Node {
         try requireTag(["seq"], start)
         var values: [JSON] = []
         var size = 1
         while true {
             let event = try reader.next()
-            if case .sequenceEnd = event.kind { return Node(value: .array(values), size: size) }
-            let item = try node(event, depth: depth + 1)
+            if case .sequenceEnd = event.kind { return Node(value: .array(values), nestedValueCount: size) }
+            let item = try parseNode(event, depth: depth + 1)
             values.append(item.value)
-            size += item.size
-            if size > YAML.maximumSize { throw error(event, "more than \(YAML.maximumSize) values") }
+            size += item.nestedValueCount
+            if size > YAML.maximumValueCount { throw error(event, "more than \(YAML.maximumValueCount) values") }
         }
     }
 
-    private func mapping(_ start: YAMLEvent, depth: Int) throws(YAMLError) -> Node {
+    private func parseMapping(_ start: YAMLEvent, depth: Int) throws(YAMLError) -> Node {
         try requireTag(["map"], start)
         var own: [(String, JSON)] = []
         var merged: [(String, JSON)] = []
@@ -112,18 +112,18 @@ struct YAMLComposer {
             let event = try reader.next()
             if case .mappingEnd = event.kind { break }
             let isMerge = event.isMergeKey
-            let key = try node(event, depth: depth + 1)
+            let key = try parseNode(event, depth: depth + 1)
             let valueEvent = try reader.next()
-            let value = try node(valueEvent, depth: depth + 1)
-            size += value.size + 1
-            if size > YAML.maximumSize { throw error(event, "more than \(YAML.maximumSize) values") }
+            let value = try parseNode(valueEvent, depth: depth + 1)
+            size += value.nestedValueCount + 1
+            if size > YAML.maximumValueCount { throw error(event, "more than \(YAML.maximumValueCount) values") }
             if isMerge {
                 merged += try pairsToMerge(value.value, valueEvent)
             } else {
                 own.append((try text(ofKey: key.value, event), value.value))
             }
         }
-        return Node(value: .object(JSONObject(merged + own)), size: size)
+        return Node(value: .object(JSONObject(merged + own)), nestedValueCount: size)
     }
 
     /// Expands `<<: *one` or `<<: [*first, *second]`. Earlier mappings take precedence.

@@ -46,7 +46,7 @@ struct YAMLErrorExplainer {
     /// space as a letter, so it can report the resulting syntax error up to two lines later.
     private func invisibleCharacterHint(upTo last: Int) -> String? {
         for line in (max(1, last - 2)..<last + 1).reversed() {
-            guard let found = PasteArtifacts.firstInvisible(in: text(ofLine: line) ?? "") else { continue }
+            guard let found = PasteArtifacts.firstInvisibleCharacter(in: text(ofLine: line) ?? "") else { continue }
             return
                 ". Line \(line) has an invisible character (\(found.name)) in column \(found.column): type the blank anew"
         }

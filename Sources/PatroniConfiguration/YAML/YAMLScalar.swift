@@ -19,7 +19,7 @@ enum YAMLScalar {
     }
 
     /// Returns whether PyYAML quotes the string because of its special meaning: dates, `<<` and `=`.
-    static func hasSpecialMeaning(_ text: String) -> Bool {
+    static func isTimestampOrSpecialKey(_ text: String) -> Bool {
         if text == "<<" || text == "=" { return true }
         let bytes = Array(text.utf8)
         guard bytes.count >= 8, bytes[0..<4].allSatisfy(digits.contains), bytes[4] == UInt8(ascii: "-") else {

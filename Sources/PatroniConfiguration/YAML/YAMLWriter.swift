@@ -13,32 +13,32 @@ extension YAML {
     /// Serializes `value` with sorted keys and lines folded after column 200. The result ends with a newline.
     package static func text(_ value: JSON, style: Style = .block) -> String {
         var writer = YAMLWriter(rootStyle: style)
-        return writer.document(value)
+        return writer.serializeDocument(value)
     }
 }
 
 private struct YAMLWriter {
-    static let width = 200
+    static let maximumLineWidth = 200
 
     let rootStyle: YAML.Style
-    private var out = ""
+    private var output = ""
     private var column = 0
 
     init(rootStyle: YAML.Style) { self.rootStyle = rootStyle }
 
-    mutating func document(_ value: JSON) -> String {
-        node(value, indent: 0, isFlow: rootStyle == .flow)
-        if !value.isContainer, !out.hasSuffix("'"), !out.hasSuffix("\"") { out += "\n..." }
-        return out + "\n"
+    mutating func serializeDocument(_ value: JSON) -> String {
+        writeNode(value, indent: 0, isFlow: rootStyle == .flow)
+        if !value.isContainer, !output.hasSuffix("'"), !output.hasSuffix("\"") { output += "\n..." }
+        return output + "\n"
     }
 
     private mutating func write(_ text: String) {
-        out += text
+        output += text
         column += text.unicodeScalars.count
     }
 
     private mutating func breakLine(indent: Int) {
-        out += "\n" + String(repeating: " ", count: indent)
+        output += "\n" + String(repeating: " ", count: indent)
         column = indent
     }
 
@@ -49,88 +49,88 @@ private struct YAMLWriter {
     }
 
     /// Writes a value at the current position. `indent` is the column of its entries.
-    private mutating func node(_ value: JSON, indent: Int, isFlow: Bool) {
+    private mutating func writeNode(_ value: JSON, indent: Int, isFlow: Bool) {
         switch value {
         case .object(let object):
             if object.isEmpty { return write("{}") }
-            if isFlow { flowMapping(object, indent: indent) } else { blockMapping(object, indent: indent) }
+            if isFlow { writeFlowMapping(object, indent: indent) } else { writeBlockMapping(object, indent: indent) }
         case .array(let items):
             if items.isEmpty { return write("[]") }
-            if isFlow { flowSequence(items, indent: indent) } else { blockSequence(items, indent: indent) }
-        default: scalar(value, indent: isFlow ? indent + 2 : indent, isKey: false, isFlow: isFlow)
+            if isFlow { writeFlowSequence(items, indent: indent) } else { writeBlockSequence(items, indent: indent) }
+        default: writeScalar(value, indent: isFlow ? indent + 2 : indent, isKey: false, isFlow: isFlow)
         }
     }
 
     // MARK: Block style
 
-    private mutating func blockMapping(_ object: JSONObject, indent: Int) {
+    private mutating func writeBlockMapping(_ object: JSONObject, indent: Int) {
         for (index, pair) in sorted(object).enumerated() {
             if index > 0 { breakLine(indent: indent) }
-            if key(pair.key, indent: indent, isFlow: false) {
+            if writeKey(pair.key, indent: indent, isFlow: false) {
                 breakLine(indent: indent)
                 write(": ")
-                node(pair.value, indent: indent + 2, isFlow: false)
+                writeNode(pair.value, indent: indent + 2, isFlow: false)
                 continue
             }
             write(":")
             switch pair.value {
             case .object(let inner) where !inner.isEmpty:
                 breakLine(indent: indent + 2)
-                node(pair.value, indent: indent + 2, isFlow: false)
+                writeNode(pair.value, indent: indent + 2, isFlow: false)
             case .array(let items) where !items.isEmpty:
                 breakLine(indent: indent)
-                node(pair.value, indent: indent, isFlow: false)
+                writeNode(pair.value, indent: indent, isFlow: false)
             default:
                 write(" ")
-                node(pair.value, indent: indent + 2, isFlow: false)
+                writeNode(pair.value, indent: indent + 2, isFlow: false)
             }
         }
     }
 
-    private mutating func blockSequence(_ items: [JSON], indent: Int) {
+    private mutating func writeBlockSequence(_ items: [JSON], indent: Int) {
         for (index, item) in items.enumerated() {
             if index > 0 { breakLine(indent: indent) }
             write("- ")
-            node(item, indent: indent + 2, isFlow: false)
+            writeNode(item, indent: indent + 2, isFlow: false)
         }
     }
 
     /// Writes a key. Returns whether it is a complex key, whose value goes on a separate line.
-    private mutating func key(_ text: String, indent: Int, isFlow: Bool) -> Bool {
+    private mutating func writeKey(_ text: String, indent: Int, isFlow: Bool) -> Bool {
         let scalars = text.unicodeScalars
         let isComplex = scalars.isEmpty || scalars.count > 122 || scalars.contains(where: \.isYAMLBreak)
         if isComplex { write("? ") }
-        scalar(.string(text), indent: indent + 2, isKey: !isComplex, isFlow: isFlow)
+        writeScalar(.string(text), indent: indent + 2, isKey: !isComplex, isFlow: isFlow)
         return isComplex
     }
 
     // MARK: Flow style
 
-    private mutating func flowMapping(_ object: JSONObject, indent: Int) {
+    private mutating func writeFlowMapping(_ object: JSONObject, indent: Int) {
         write("{")
         for (index, pair) in sorted(object).enumerated() {
-            separate(index, indent: indent + 2)
-            if key(pair.key, indent: indent + 2, isFlow: true) {
-                if column > Self.width { breakLine(indent: indent + 2) } else { write(" ") }
+            writeFlowSeparator(beforeItem: index, indent: indent + 2)
+            if writeKey(pair.key, indent: indent + 2, isFlow: true) {
+                if column > Self.maximumLineWidth { breakLine(indent: indent + 2) } else { write(" ") }
             }
             write(": ")
-            node(pair.value, indent: indent + 2, isFlow: true)
+            writeNode(pair.value, indent: indent + 2, isFlow: true)
         }
         write("}")
     }
 
-    private mutating func flowSequence(_ items: [JSON], indent: Int) {
+    private mutating func writeFlowSequence(_ items: [JSON], indent: Int) {
         write("[")
         for (index, item) in items.enumerated() {
-            separate(index, indent: indent + 2)
-            node(item, indent: indent + 2, isFlow: true)
+            writeFlowSeparator(beforeItem: index, indent: indent + 2)
+            writeNode(item, indent: indent + 2, isFlow: true)
         }
         write("]")
     }
 
-    private mutating func separate(_ index: Int, indent: Int) {
+    private mutating func writeFlowSeparator(beforeItem index: Int, indent: Int) {
         if index > 0 { write(",") }
-        if column > Self.width {
+        if column > Self.maximumLineWidth {
             breakLine(indent: indent)
         } else if index > 0 {
             write(" ")
@@ -139,9 +139,9 @@ private struct YAMLWriter {
 
     // MARK: Scalars
 
-    private mutating func scalar(_ value: JSON, indent: Int, isKey: Bool, isFlow: Bool) {
+    private mutating func writeScalar(_ value: JSON, indent: Int, isKey: Bool, isFlow: Bool) {
         switch value {
-        case .string(let text): string(text, indent: indent, isKey: isKey, isFlow: isFlow)
+        case .string(let text): writeString(text, indent: indent, isKey: isKey, isFlow: isFlow)
         case .double(let number): write(Self.text(number))
         default: write(value.text())
         }
@@ -155,41 +155,41 @@ private struct YAMLWriter {
         return text[..<mark] + ".0" + text[mark...]
     }
 
-    private mutating func string(_ text: String, indent: Int, isKey: Bool, isFlow: Bool) {
+    private mutating func writeString(_ text: String, indent: Int, isKey: Bool, isFlow: Bool) {
         let scalars = Array(text.unicodeScalars)
-        let analysis = ScalarAnalysis(scalars)
-        let isText = YAMLScalar.resolve(text) == .string(text) && !YAMLScalar.hasSpecialMeaning(text)
+        let analysis = AllowedScalarStyles(scalars)
+        let isText = YAMLScalar.resolve(text) == .string(text) && !YAMLScalar.isTimestampOrSpecialKey(text)
         let allowsPlain = isFlow ? analysis.allowsFlowPlain : analysis.allowsBlockPlain
         if isText, allowsPlain, !(isKey && analysis.isMultiline) {
-            folded(scalars, indent: indent, splits: !isKey, quote: nil)
+            writeFoldedString(scalars, indent: indent, splits: !isKey, quote: nil)
         } else if analysis.allowsSingleQuoted, !(isKey && analysis.isMultiline) {
-            folded(scalars, indent: indent, splits: !isKey, quote: "'")
+            writeFoldedString(scalars, indent: indent, splits: !isKey, quote: "'")
         } else {
-            doubleQuoted(scalars, indent: indent, splits: !isKey)
+            writeDoubleQuoted(scalars, indent: indent, splits: !isKey)
         }
     }
 
     /// Writes a plain or single-quoted string. Lines can be folded at a single space, and a newline in the string
     /// becomes an empty line.
-    private mutating func folded(_ text: [Unicode.Scalar], indent: Int, splits: Bool, quote: String?) {
+    private mutating func writeFoldedString(_ text: [Unicode.Scalar], indent: Int, splits: Bool, quote: String?) {
         if let quote { write(quote) }
         var start = 0
         while start < text.count {
-            let kind = Run(text[start])
+            let kind = CharacterClass(text[start])
             var end = start + 1
-            while end < text.count, Run(text[end]) == kind { end += 1 }
+            while end < text.count, CharacterClass(text[end]) == kind { end += 1 }
             switch kind {
             case .blank:
                 let isInside = quote == nil || start != 0 && end != text.count
-                if end == start + 1, column > Self.width, splits, isInside {
+                if end == start + 1, column > Self.maximumLineWidth, splits, isInside {
                     breakLine(indent: indent)
                 } else {
                     write(String(repeating: " ", count: end - start))
                 }
             case .lineBreak:
-                if text[start] == "\n" { out += "\n" }
-                for scalar in text[start..<end] { out.unicodeScalars.append(scalar) }
-                out += String(repeating: " ", count: indent)
+                if text[start] == "\n" { output += "\n" }
+                for scalar in text[start..<end] { output.unicodeScalars.append(scalar) }
+                output += String(repeating: " ", count: indent)
                 column = indent
             case .other:
                 var part = String(String.UnicodeScalarView(text[start..<end]))
@@ -204,12 +204,12 @@ private struct YAMLWriter {
         if let quote { write(quote) }
     }
 
-    private enum Run {
+    private enum CharacterClass {
         case blank, lineBreak, other
         init(_ scalar: Unicode.Scalar) { self = scalar == " " ? .blank : scalar.isYAMLBreak ? .lineBreak : .other }
     }
 
-    private mutating func doubleQuoted(_ text: [Unicode.Scalar], indent: Int, splits: Bool) {
+    private mutating func writeDoubleQuoted(_ text: [Unicode.Scalar], indent: Int, splits: Bool) {
         write("\"")
         var start = 0
         func plain(_ range: Range<Int>) -> String { String(String.UnicodeScalarView(text[range])) }
@@ -223,7 +223,7 @@ private struct YAMLWriter {
                     start = end + 1
                 }
             }
-            if 0 < end, end < text.count - 1, scalar == " " || start >= end, column + (end - start) > Self.width, splits
+            if 0 < end, end < text.count - 1, scalar == " " || start >= end, column + (end - start) > Self.maximumLineWidth, splits
             {
                 if start < end { write(plain(start..<end)) }
                 write("\\")
@@ -237,7 +237,7 @@ private struct YAMLWriter {
 }
 
 /// Determines the styles in which a string can be written.
-private struct ScalarAnalysis {
+private struct AllowedScalarStyles {
     var isMultiline = false
     var allowsFlowPlain = true
     var allowsBlockPlain = true
@@ -333,7 +333,7 @@ extension Unicode.Scalar {
         case 0x2029: return "\\P"
         default:
             let (letter, digits) = value <= 0xFF ? ("x", 2) : value <= 0xFFFF ? ("u", 4) : ("U", 8)
-            return "\\" + letter + value.padded(digits, radix: 16, uppercase: true)
+            return "\\" + letter + value.zeroPadded(digits, radix: 16, uppercase: true)
         }
     }
 }

@@ -25,18 +25,18 @@ struct DemoteClusterCommand: ControlCommand {
 
     func execute(_ session: ControlSession) async throws(ControlError) {
         var section = JSONObject()
-        section["host"] = text(host)
+        section["host"] = nonEmptyJSONString(host)
         section["port"] = port.flatMap { $0 == 0 ? nil : .int(Int64($0)) }
-        section["primary_slot_name"] = text(primarySlotName)
-        section["restore_command"] = text(restoreCommand)
+        section["primary_slot_name"] = nonEmptyJSONString(primarySlotName)
+        section["restore_command"] = nonEmptyJSONString(restoreCommand)
         guard StandbyClusterSource(section) != nil else {
             throw .failed("At least --host, --port or --restore-command should be specified")
         }
-        try await ClusterRoleChange(section: section, scope: try session.scope(clusterName), isForced: force.isForced)
+        try await StandbyClusterConversion(newStandbyClusterSection: section, scope: try session.resolveScope(clusterName), skipsConfirmation: force.isForced)
             .run(session)
     }
 
-    private func text(_ value: String?) -> JSON? { value.flatMap { $0.isEmpty ? nil : .string($0) } }
+    private func nonEmptyJSONString(_ value: String?) -> JSON? { value.flatMap { $0.isEmpty ? nil : .string($0) } }
 }
 
 struct PromoteClusterCommand: ControlCommand {
@@ -48,44 +48,44 @@ struct PromoteClusterCommand: ControlCommand {
     @OptionGroup var force: ForceOption
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        try await ClusterRoleChange(section: nil, scope: try session.scope(clusterName), isForced: force.isForced)
+        try await StandbyClusterConversion(newStandbyClusterSection: nil, scope: try session.resolveScope(clusterName), skipsConfirmation: force.isForced)
             .run(session)
     }
 }
 
 /// The shared implementation of `demote-cluster` and `promote-cluster`. It changes the `standby_cluster` section and
 /// waits until the leader has the target role.
-private struct ClusterRoleChange {
+private struct StandbyClusterConversion {
     /// The new `standby_cluster` section, or nil to remove it.
-    let section: JSONObject?
+    let newStandbyClusterSection: JSONObject?
     let scope: String
-    let isForced: Bool
+    let skipsConfirmation: Bool
 
     /// `demot` or `promot`, the word stem that all messages share.
-    private var stem: String { section == nil ? "promot" : "demot" }
-    private var targetRole: MemberRole { section == nil ? .primary : .standbyLeader }
+    private var promoteOrDemoteWordStem: String { newStandbyClusterSection == nil ? "promot" : "demot" }
+    private var targetRole: MemberRole { newStandbyClusterSection == nil ? .primary : .standbyLeader }
 
     func run(_ session: ControlSession) async throws(ControlError) {
-        let view = try await session.cluster(scope, nil)
-        guard let leader = view.leaderName else { throw .failed("Cluster has no leader, \(stem)ion is not possible") }
+        let view = try await session.readCluster(scope: scope, group: nil)
+        guard let leader = view.leaderName else { throw .failed("Cluster has no leader, \(promoteOrDemoteWordStem)ion is not possible") }
         if view.cluster.leaderMember?.role == targetRole { throw .failed("Cluster is already in the required state") }
-        session.terminal.echo("Current cluster topology")
+        session.terminal.printLine("Current cluster topology")
         session.showMembers(view)
-        let question = "Are you sure you want to \(stem)e \(scope) cluster?"
-        if !isForced { try await session.terminal.requireConfirmation(question, else: "Aborted cluster \(stem)ion") }
+        let question = "Are you sure you want to \(promoteOrDemoteWordStem)e \(scope) cluster?"
+        if !skipsConfirmation { try await session.terminal.requireConfirmation(question, else: "Aborted cluster \(promoteOrDemoteWordStem)ion") }
         try await sendRequest(view, session)
         session.showMembers(try await waitForCompletion(leader, session))
     }
 
     private func sendRequest(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) {
-        let failed = "Failed to \(stem)e \(scope) cluster: "
+        let failed = "Failed to \(promoteOrDemoteWordStem)e \(scope) cluster: "
         guard let member = view.cluster.leaderMember else {
             throw .failed(failed + "the leader has not said where its REST API is")
         }
         let answer: HTTPClientResponse
         do throws(HTTPFailure) {
             answer = try await session.send(
-                .patch, "config", to: member, body: ["standby_cluster": section.map(JSON.object) ?? .null])
+                .patch, "config", to: member, body: ["standby_cluster": newStandbyClusterSection.map(JSON.object) ?? .null])
         } catch { throw .failed(failed + "\(error)") }
         if answer.status != 200 {
             throw .failed(failed + "/config PATCH status code=\(answer.status), (\(answer.text))")
@@ -97,22 +97,22 @@ private struct ClusterRoleChange {
         -> ClusterView
     {
         while true {
-            let view = try await session.cluster(scope, nil)
-            let leader = view.cluster.isUnlocked ? nil : view.cluster.leaderMember
+            let view = try await session.readCluster(scope: scope, group: nil)
+            let leader = view.cluster.isLeaderLockFree ? nil : view.cluster.leaderMember
             let old = view.cluster.member(oldLeader)
-            if leader?.role == targetRole, leader?.state == .running, section == nil || old?.state == .running {
-                session.terminal.echo("\(LocalTime.timestamp(session.now)) cluster is successfully \(stem)ed")
+            if leader?.role == targetRole, leader?.state == .running, newStandbyClusterSection == nil || old?.state == .running {
+                session.terminal.printLine("\(LocalTime.timestamp(session.now)) cluster is successfully \(promoteOrDemoteWordStem)ed")
                 return view
             }
             var parts = [
-                "\(LocalTime.timestamp(session.now)) cluster is unlocked: \(view.cluster.isUnlocked ? "True" : "False")",
+                "\(LocalTime.timestamp(session.now)) cluster is unlocked: \(view.cluster.isLeaderLockFree ? "True" : "False")",
                 "leader role: \(leader?.role?.rawValue ?? "None")",
                 "leader state: \(leader?.state?.rawValue ?? "None")",
             ]
-            if section != nil, let leader, leader.name != oldLeader, let state = old?.state {
+            if newStandbyClusterSection != nil, let leader, leader.name != oldLeader, let state = old?.state {
                 parts.append("previous leader state: '\(state.rawValue)'")
             }
-            session.terminal.echo(parts.joined(separator: ", "))
+            session.terminal.printLine(parts.joined(separator: ", "))
             await session.time.sleep(until: session.deadline(.seconds(1)))
         }
     }

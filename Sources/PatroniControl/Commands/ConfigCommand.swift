@@ -30,7 +30,7 @@ struct ExplainCommand: ControlCommand {
     var format = OutputFormat.pretty
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let view = try await session.cluster(try session.scope(clusterName), session.group(group))
+        let view = try await session.readCluster(scope: try session.resolveScope(clusterName), group: session.resolveCitusGroup(group))
         var members = view.membersWithAPILeaderFirst
         if let member {
             members = members.filter { $0.name.text == member }
@@ -42,7 +42,7 @@ struct ExplainCommand: ControlCommand {
         }
         guard let (first, explanation) = answers.first else { throw .failed("no member could be asked") }
         let others = answers.dropFirst().filter { $0.1.value != explanation.value }.map { name, other in
-            "\(name) has another: \(other.value ?? "none"), from \(other.origin)\n"
+            "\(name) has another: \(other.value ?? "none"), from \(other.effectiveValueOrigin)\n"
         }
         session.show(explanation.text(at: first) + others.joined(), Self.json(answers), format)
     }
@@ -77,7 +77,7 @@ struct ExplainCommand: ControlCommand {
 }
 
 extension SettingExplanation {
-    var origin: String { layers.first { $0.precedence == .counts }?.origin ?? "no layer" }
+    var effectiveValueOrigin: String { layers.first { $0.precedence == .effective }?.origin ?? "no layer" }
 
     /// Returns the value, followed by the layers that set it in order of precedence.
     func text(at member: MemberName) -> String {
@@ -85,11 +85,11 @@ extension SettingExplanation {
         let lines = layers.map { layer in
             let words =
                 switch layer.precedence {
-                case .counts: "counts"
-                case .shadowed: "shadowed"
+                case .effective: "counts"
+                case .overridden: "shadowed"
                 case .ignored: "ignored here"
                 }
-            return "  \(layer.value.printable.padded(min(40, width)))  \(layer.origin.printable) (\(words))"
+            return "  \(layer.value.withoutControlCharacters.padded(min(40, width)))  \(layer.origin.withoutControlCharacters) (\(words))"
         }
         return (["\(name) = \(value ?? "not set") on \(member)"] + lines + [changeRequirement] + notes).map {
             $0 + "\n"

@@ -19,9 +19,9 @@ struct FailoverCommand: ControlCommand {
     @OptionGroup var force: ForceOption
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let scope = try session.scope(clusterName)
+        let scope = try session.resolveScope(clusterName)
         try await LeaderChange(
-            kind: .failover, scope: scope, group: group.number, leader: nil, candidate: candidate, scheduled: nil,
+            kind: .failover, scope: scope, group: group.number, leader: nil, candidate: candidate, scheduledTimeText: nil,
             isForced: force.isForced
         ).run(session)
     }
@@ -44,10 +44,10 @@ struct SwitchoverCommand: ControlCommand {
     @OptionGroup var force: ForceOption
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let scope = try session.scope(clusterName)
+        let scope = try session.resolveScope(clusterName)
         try await LeaderChange(
             kind: .switchover, scope: scope, group: group.number, leader: leader, candidate: candidate,
-            scheduled: scheduled, isForced: force.isForced
+            scheduledTimeText: scheduled, isForced: force.isForced
         ).run(session)
     }
 }
@@ -62,20 +62,20 @@ private struct LeaderChange {
     var group: Int?
     var leader: String?
     var candidate: String?
-    let scheduled: String?
+    let scheduledTimeText: String?
     let isForced: Bool
 
     func run(_ session: ControlSession) async throws(ControlError) {
         var change = self
-        var view = try await session.cluster(scope, group)
+        var view = try await session.readCluster(scope: scope, group: group)
         session.showMembers(view, heading: "Current cluster topology\n")
         if view.isCitus, group == nil {
             change.group = try await promptForGroup(session)
-            view = try await session.cluster(scope, change.group)
+            view = try await session.readCluster(scope: scope, group: change.group)
         }
         if kind == .switchover { change.leader = try await resolveLeader(view, session) }
         change.candidate = try await resolveCandidate(view, session)
-        try await confirmAsynchronous(change.candidate, view, session)
+        try await confirmFailoverToAsyncReplica(change.candidate, view, session)
         let schedule = try await resolveSchedule(view, session)
         try await confirm(schedule, view, session)
         try await change.submit(schedule, view, session)
@@ -86,7 +86,7 @@ private struct LeaderChange {
         while true {
             let answer = try await session.terminal.prompt("Citus group")
             if let group = Int(answer) { return group }
-            session.terminal.echo("Error: '\(answer)' is not a valid integer.")
+            session.terminal.printLine("Error: '\(answer)' is not a valid integer.")
         }
     }
 
@@ -123,7 +123,7 @@ private struct LeaderChange {
         throw .failed("Member \(named) does not exist in cluster \(scope) or is tagged as nofailover")
     }
 
-    private func confirmAsynchronous(
+    private func confirmFailoverToAsyncReplica(
         _ candidate: String?, _ view: ClusterView, _ session: ControlSession
     ) async throws(ControlError) {
         guard !isForced, kind == .failover, view.settings.isSynchronous, !view.cluster.sync.isEmpty, let candidate,
@@ -137,9 +137,9 @@ private struct LeaderChange {
         -> ScheduledTime?
     {
         guard kind == .switchover else { return nil }
-        var answer = scheduled
+        var answer = scheduledTimeText
         if answer == nil, !isForced {
-            let example = LocalTime.example(after: session.now)
+            let example = LocalTime.exampleScheduleText(after: session.now)
             answer = try await session.terminal.prompt(
                 "When should the switchover take place (e.g. \(example) ) ", default: "now")
         }
@@ -154,7 +154,7 @@ private struct LeaderChange {
         if isForced { return }
         let demotion = view.leaderName.map { ", demoting current leader \($0)" } ?? ""
         let question =
-            schedule.map { "schedule switchover of cluster \(scope) at \($0.iso)" }
+            schedule.map { "schedule switchover of cluster \(scope) at \($0.iso8601Text)" }
             ?? "\(kind.rawValue) cluster \(scope)"
         let refusal = schedule == nil ? "Aborting \(kind.rawValue)" : "Aborting scheduled \(kind.rawValue)"
         try await session.terminal.requireConfirmation(
@@ -168,34 +168,34 @@ private struct LeaderChange {
     {
         var body: JSONObject = ["candidate": JSON(candidate)]
         body["leader"] = leader.map(JSON.string)
-        body["scheduled_at"] = schedule.map { .string($0.iso) }
+        body["scheduled_at"] = schedule.map { .string($0.iso8601Text) }
         let target =
             view.leaderName == nil ? view.cluster.member(candidate.map { MemberName($0) }) : view.cluster.leaderMember
         if let target, let answer = await post(target, body, session) {
             guard answer.status == 200 || answer.status == 202 else {
                 let word = kind == .failover ? "Failover" : "Switchover"
-                session.terminal.echo("\(word) failed, details: \(answer.status), \(answer.text)")
+                session.terminal.printLine("\(word) failed, details: \(answer.status), \(answer.text)")
                 // Print the hint on a separate line, because scripts depend on the line above matching Patroni's
                 // output.
                 let names = view.cluster.sync.standbys.map(\.text).sorted().joined(separator: ", ")
                 if answer.text == "candidate name does not match with sync_standby", !names.isEmpty {
-                    session.terminal.echo("Only a synchronous standby can be the candidate: \(names)")
+                    session.terminal.printLine("Only a synchronous standby can be the candidate: \(names)")
                 }
                 return
             }
             let after = try await session.refresh(view)
-            session.terminal.echo("\(timestamp(session)) \(answer.text)")
+            session.terminal.printLine("\(timestamp(session)) \(answer.text)")
             session.showMembers(after)
             return
         }
         session.logger.warning("Failing over to DCS")
-        session.terminal.echo("\(timestamp(session)) Could not \(kind.rawValue) using Patroni api, falling back to DCS")
+        session.terminal.printLine("\(timestamp(session)) Could not \(kind.rawValue) using Patroni api, falling back to DCS")
         let request = FailoverRequest(
             leader: leader.map { MemberName($0) },
             candidate: candidate.flatMap { $0.isEmpty ? nil : MemberName($0) }, scheduledAt: schedule)
-        let outcome = await (try session.dcs(scope, group)).writeFailover(
+        let outcome = await (try session.dcsClient(scope: scope, group: group)).writeFailover(
             request, ifVersion: nil, by: session.deadline())
-        try session.requireWritten(outcome)
+        try session.requireSuccessfulDCSWrite(outcome)
         session.showMembers(view)
     }
 
@@ -218,7 +218,7 @@ private struct LeaderChange {
 
 extension ControlSession {
     /// Throws unless the write is known to have succeeded.
-    func requireWritten(_ outcome: WriteOutcome) throws(ControlError) {
+    func requireSuccessfulDCSWrite(_ outcome: WriteOutcome) throws(ControlError) {
         switch outcome {
         case .written: return
         case .conflict: throw .failed("Another client changed the same key at the same time: nothing was written")

@@ -10,16 +10,16 @@ import PatroniPorts
 enum FormerPrimaryCheck {
     /// Returns why a primary might be running that will not notice the end of maintenance mode, or nil if there is no
     /// such risk.
-    static func problem(in view: ClusterView, _ session: ControlSession) async -> String? {
+    static func splitBrainRisk(in view: ClusterView, _ session: ControlSession) async -> String? {
         if view.settings.isStandbyCluster { return nil }
         let reports = await view.cluster.members.queryAll { member in
             await session.fetchJSON("patroni", from: member, within: .seconds(3)).flatMap(
                 MemberReport.init(statusPage:))
         }
-        return problem(in: view.cluster, reports: reports.compactMapValues(\.self))
+        return splitBrainRisk(in: view.cluster, reports: reports.compactMapValues(\.self))
     }
 
-    static func problem(in cluster: Cluster, reports: [MemberName: MemberReport]) -> String? {
+    static func splitBrainRisk(in cluster: Cluster, reports: [MemberName: MemberReport]) -> String? {
         if let leader = cluster.leaderName { return "the leader \"\(leader)\" did not respond to the request" }
         // Query the agents instead of trusting the DCS, because the role in a member's key stays `primary` after the
         // operator has stopped PostgreSQL.

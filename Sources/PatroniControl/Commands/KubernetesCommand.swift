@@ -13,11 +13,11 @@ struct KubernetesCommand: ParsableCommand {
 }
 
 /// The label that the Services should select on.
-enum LabelStepChoice: String, CaseIterable, ExpressibleByArgument, Sendable {
-    case toTemporary = "to-temporary"
-    case toRole = "to-role"
+enum LabelMigrationStepArgument: String, CaseIterable, ExpressibleByArgument, Sendable {
+    case toTemporaryLabel = "to-temporary"
+    case toRoleLabel = "to-role"
 
-    var step: LabelMigration.Step { self == .toTemporary ? .toTemporary : .toRole }
+    var step: LabelMigration.Step { self == .toTemporaryLabel ? .switchToTemporaryLabel : .switchToRoleLabel }
 }
 
 struct MigrateLabelsCommand: ControlCommand {
@@ -27,7 +27,7 @@ struct MigrateLabelsCommand: ControlCommand {
 
     @ParentCommand var patronictl: Patronictl
     @Argument(help: "to-temporary before the values change, to-role afterwards")
-    var step: LabelStepChoice
+    var step: LabelMigrationStepArgument
     @Argument var clusterName: String?
     @Option(name: .customLong("temporary-label"), help: "The temporary label; default: kubernetes.tmp_role_label")
     var temporaryLabel: String?
@@ -36,11 +36,11 @@ struct MigrateLabelsCommand: ControlCommand {
     @OptionGroup var force: ForceOption
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let scope = try session.scope(clusterName)
-        let configuration = session.configuration.dcsConfiguration(
+        let scope = try session.resolveScope(clusterName)
+        let configuration = session.configuration.configurationForDCSClient(
             scope: scope, group: session.configuration.citus?.group)
         do throws(DCSError) {
-            guard let api = try KubernetesOperator(configuration, time: session.time, logger: session.logger) else {
+            guard let api = try KubernetesAdminClient(configuration, time: session.time, logger: session.logger) else {
                 throw DCSError(.denied, "the configuration has no section kubernetes")
             }
             let result = await Result.of { () async throws(DCSError) in try await migrate(api, session) }
@@ -49,25 +49,25 @@ struct MigrateLabelsCommand: ControlCommand {
         } catch { throw .failed(error.explanation) }
     }
 
-    private func migrate(_ api: KubernetesOperator, _ session: ControlSession) async throws(DCSError) {
-        guard let migration = api.migration(temporaryLabel: temporaryLabel) else {
+    private func migrate(_ api: KubernetesAdminClient, _ session: ControlSession) async throws(DCSError) {
+        guard let migration = api.labelMigration(temporaryLabel: temporaryLabel) else {
             throw DCSError(.denied, "no temporary label: set kubernetes.tmp_role_label or give --temporary-label")
         }
-        let obstacles = migration.obstacles(step.step, pods: try await api.pods())
-        for line in obstacles { session.terminal.echo("Not ready: \(line)") }
+        let obstacles = migration.reasonsStepIsUnsafe(step.step, pods: try await api.pods())
+        for line in obstacles { session.terminal.printLine("Not ready: \(line)") }
         if !obstacles.isEmpty, !force.isForced, !dryRun {
             throw DCSError(.denied, "Nothing was changed: clients would find no server (--force changes anyway)")
         }
         let selectorChanges = migration.selectorChanges(step.step, try await api.services())
-        if selectorChanges.isEmpty { session.terminal.echo("No Service is to be changed") }
+        if selectorChanges.isEmpty { session.terminal.printLine("No Service is to be changed") }
         for selectorChange in selectorChanges {
             let change =
-                "Service \(selectorChange.service): selects by \(selectorChange.name)=\(selectorChange.value) instead of \(selectorChange.removedLabel)"
+                "Service \(selectorChange.service): selects by \(selectorChange.addedLabel)=\(selectorChange.addedLabelValue) instead of \(selectorChange.removedLabel)"
             if dryRun {
-                session.terminal.echo("Would change \(change)")
+                session.terminal.printLine("Would change \(change)")
             } else {
                 try await api.apply(selectorChange)
-                session.terminal.echo("Changed \(change)")
+                session.terminal.printLine("Changed \(change)")
             }
         }
     }

@@ -24,9 +24,9 @@ struct ListCommand: ControlCommand {
 
     func execute(_ session: ControlSession) async throws(ControlError) {
         try await MemberListing(
-            names: clusterNames, group: group.number, isExtended: extended, printsTime: printsTime,
+            clusterNames: clusterNames, group: group.number, isExtended: extended, printsTime: printsTime,
             layout: .list(format),
-            interval: watch.seconds
+            refreshIntervalSeconds: watch.refreshIntervalSeconds
         ).show(session)
     }
 }
@@ -42,37 +42,37 @@ struct TopologyCommand: ControlCommand {
 
     func execute(_ session: ControlSession) async throws(ControlError) {
         try await MemberListing(
-            names: clusterNames, group: group.number, layout: .topology, interval: watch.seconds
+            clusterNames: clusterNames, group: group.number, layout: .topology, refreshIntervalSeconds: watch.refreshIntervalSeconds
         ).show(session)
     }
 }
 
 /// The shared implementation of `list` and `topology`.
 private struct MemberListing {
-    var names: [String]
+    var clusterNames: [String]
     var group: Int?
     var isExtended = false
     var printsTime = false
     var layout: MemberTable.Layout
-    var interval: Double?
+    var refreshIntervalSeconds: Double?
 
     func show(_ session: ControlSession) async throws(ControlError) {
-        let names = names.isEmpty ? session.configuration.scope.map { [$0] } ?? [] : names
+        let names = clusterNames.isEmpty ? session.configuration.scope.map { [$0] } ?? [] : clusterNames
         if names.isEmpty {
             session.logger.warning("Listing members: No cluster names were provided")
             return
         }
         while true {
             let start = session.time.now
-            if interval != nil { session.terminal.clear() }
-            if printsTime { session.terminal.echo(LocalTime.timestamp(session.now)) }
+            if refreshIntervalSeconds != nil { session.terminal.clearScreen() }
+            if printsTime { session.terminal.printLine(LocalTime.timestamp(session.now)) }
             for name in names {
-                let view = try await session.cluster(name, group)
+                let view = try await session.readCluster(scope: name, group: group)
                 for complaint in view.groups.flatMap(\.cluster.warnings) { session.logger.info("\(complaint)") }
                 session.terminal.write(MemberTable(view: view, isExtended: isExtended, layout: layout).text())
             }
-            guard let interval, !Task.isCancelled else { return }
-            await session.time.sleep(until: start + .milliseconds(Int64(interval * 1000)))
+            guard let refreshIntervalSeconds, !Task.isCancelled else { return }
+            await session.time.sleep(until: start + .milliseconds(Int64(refreshIntervalSeconds * 1000)))
         }
     }
 }

@@ -11,14 +11,14 @@ import PatroniSupport
 extension ControlSession {
     /// Prints one line about a response, and returns whether the request succeeded.
     @discardableResult
-    func report(_ answer: HTTPClientResponse, _ action: String, _ member: Member, isSilentOnSuccess: Bool = false)
+    func printResult(_ answer: HTTPClientResponse, ofAction action: String, on member: Member, isSilentOnSuccess: Bool = false)
         -> Bool
     {
         if answer.status >= 400 {
-            terminal.echo("Failed: \(action) for member \(member.name), status code=\(answer.status), (\(answer.text))")
+            terminal.printLine("Failed: \(action) for member \(member.name), status code=\(answer.status), (\(answer.text))")
             return false
         }
-        if !isSilentOnSuccess { terminal.echo("Success: \(action) for member \(member.name)") }
+        if !isSilentOnSuccess { terminal.printLine("Success: \(action) for member \(member.name)") }
         return true
     }
 }
@@ -32,24 +32,24 @@ struct ReloadCommand: ControlCommand {
     @Argument var memberNames: [String] = []
     @OptionGroup var group: GroupOption
     @Option(name: [.customLong("role"), .customShort("r")], help: "Reload only members with this role")
-    var role = RoleChoice.any
+    var role = MemberRoleFilter.any
     @OptionGroup var force: ForceOption
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let view = try await session.cluster(clusterName, group.number)
-        let selection = MemberSelection("reload", role: role, isForced: force.isForced)
+        let view = try await session.readCluster(scope: clusterName, group: group.number)
+        let selection = MemberSelection("reload", role: role, skipsPrompts: force.isForced)
         let members = try await selection.pick(memberNames, from: view, session)
         try await selection.confirm(members, session)
         for member in members {
             let answer = try await session.sendOrFail(.post, "reload", to: member)
             switch answer.status {
-            case 200: session.terminal.echo("No changes to apply on member \(member.name)")
+            case 200: session.terminal.printLine("No changes to apply on member \(member.name)")
             case 202:
                 let seconds = view.settings.loopWait.wholeSeconds
-                session.terminal.echo(
+                session.terminal.printLine(
                     "Reload request received for member \(member.name) and will be processed within \(seconds) seconds")
             default:
-                session.terminal.echo(
+                session.terminal.printLine(
                     "Failed: reload for member \(member.name), status code=\(answer.status), (\(answer.text))")
             }
         }
@@ -65,7 +65,7 @@ struct FlushCommand: ControlCommand {
     @Argument(help: "Members, and at the end what to flush: restart or switchover")
     var words: [String]
     @Option(name: [.customLong("role"), .customShort("r")], help: "Flush only members with this role")
-    var role = RoleChoice.any
+    var role = MemberRoleFilter.any
     @OptionGroup var force: ForceOption
 
     mutating func validate() throws {
@@ -77,7 +77,7 @@ struct FlushCommand: ControlCommand {
     }
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let view = try await session.cluster(clusterName, group.number)
+        let view = try await session.readCluster(scope: clusterName, group: group.number)
         if words.last == "restart" {
             try await flushRestarts(view, session)
         } else {
@@ -86,32 +86,32 @@ struct FlushCommand: ControlCommand {
     }
 
     private func flushRestarts(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) {
-        let selection = MemberSelection("flush", role: role, isForced: force.isForced)
+        let selection = MemberSelection("flush", role: role, skipsPrompts: force.isForced)
         let members = try await selection.pick(Array(words.dropLast()), from: view, session)
         try await selection.confirm(members, session)
         for member in members {
             if member.scheduledRestart != nil {
                 let answer = try await session.sendOrFail(.delete, "restart", to: member)
-                session.report(answer, "flush scheduled restart", member)
+                session.printResult(answer, ofAction: "flush scheduled restart", on: member)
             } else {
-                session.terminal.echo("No scheduled restart for member \(member.name)")
+                session.terminal.printLine("No scheduled restart for member \(member.name)")
             }
         }
     }
 
     private func flushSwitchover(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) {
         guard let request = view.cluster.failover, request.scheduledAt != nil else {
-            session.terminal.echo("No pending scheduled switchover")
+            session.terminal.printLine("No pending scheduled switchover")
             return
         }
         for member in view.membersWithAPILeaderFirst {
             do throws(HTTPFailure) {
                 let answer = try await session.send(.delete, "switchover", to: member)
                 if answer.status == 200 || answer.status == 404 {
-                    session.terminal.echo("\(answer.status == 200 ? "Success" : "Failed"): \(answer.text)")
+                    session.terminal.printLine("\(answer.status == 200 ? "Success" : "Failed"): \(answer.text)")
                     return
                 }
-                session.terminal.echo(
+                session.terminal.printLine(
                     "Failed: member=\(member.name), status_code=\(answer.status), (\(answer.text))")
             } catch {
                 session.logger.warning("\(error)")
@@ -119,11 +119,11 @@ struct FlushCommand: ControlCommand {
             }
         }
         session.logger.warning("Failing over to DCS")
-        session.terminal.echo(
+        session.terminal.printLine(
             "\(LocalTime.timestamp(session.now, digits: 5)) Could not find any accessible member of cluster \(view.scope)"
         )
-        let outcome = await (try session.dcs(view.scope, view.groupSelection.group)).writeFailover(
+        let outcome = await (try session.dcsClient(scope: view.scope, group: view.groupSelection.group)).writeFailover(
             nil, ifVersion: request.version, by: session.deadline())
-        try session.requireWritten(outcome)
+        try session.requireSuccessfulDCSWrite(outcome)
     }
 }

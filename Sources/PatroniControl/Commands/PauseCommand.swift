@@ -17,8 +17,8 @@ struct PauseCommand: ControlCommand {
     var wait = false
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        try await MaintenanceModeChange(isPause: true, shouldWait: wait).run(
-            try session.scope(clusterName), session.group(group), session)
+        try await MaintenanceModeChange(isPause: true, waitsUntilAppliedByAllMembers: wait).run(
+            try session.resolveScope(clusterName), session.resolveCitusGroup(group), session)
     }
 }
 
@@ -33,21 +33,21 @@ struct ResumeCommand: ControlCommand {
     @OptionGroup var force: ForceOption
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        try await MaintenanceModeChange(isPause: false, shouldWait: wait, isForced: force.isForced).run(
-            try session.scope(clusterName), session.group(group), session)
+        try await MaintenanceModeChange(isPause: false, waitsUntilAppliedByAllMembers: wait, isForced: force.isForced).run(
+            try session.resolveScope(clusterName), session.resolveCitusGroup(group), session)
     }
 }
 
 private struct MaintenanceModeChange {
     let isPause: Bool
-    let shouldWait: Bool
+    let waitsUntilAppliedByAllMembers: Bool
     var isForced = false
 
     private var commandName: String { isPause ? "pause" : "resume" }
     private var successMessage: String { "Success: cluster management is \(isPause ? "paused" : "resumed")" }
 
     func run(_ scope: String, _ group: Int?, _ session: ControlSession) async throws(ControlError) {
-        let view = try await session.cluster(scope, group)
+        let view = try await session.readCluster(scope: scope, group: group)
         if view.settings.isPaused == isPause { throw .failed("Cluster is \(isPause ? "already" : "not") paused") }
         var needsCheck = !isPause
         for member in view.membersWithAPILeaderFirst {
@@ -55,7 +55,7 @@ private struct MaintenanceModeChange {
             // unnecessary if the leader processes the request, because that proves that the leader can reach the DCS.
             if needsCheck, member.name != view.leaderName {
                 needsCheck = false
-                try await confirmRisk(view, session)
+                try await confirmSplitBrainRisk(view, session)
             }
             let answer: HTTPClientResponse
             do throws(HTTPFailure) { answer = try await sendPatch(member, session) } catch {
@@ -64,13 +64,13 @@ private struct MaintenanceModeChange {
                 continue
             }
             if answer.status != 200 {
-                session.terminal.echo(
+                session.terminal.printLine(
                     "Failed: \(commandName) cluster management status code=\(answer.status), (\(answer.text))")
                 throw .failed("The cluster is \(isPause ? "not" : "still") paused")
-            } else if shouldWait {
-                try await waitUntilRecognized(view, session)
+            } else if waitsUntilAppliedByAllMembers {
+                try await waitUntilAppliedByAllMembers(view, session)
             } else {
-                session.terminal.echo(successMessage)
+                session.terminal.printLine(successMessage)
             }
             return
         }
@@ -79,8 +79,8 @@ private struct MaintenanceModeChange {
 
     /// Warns about a risk of split-brain and prompts for confirmation. Without a terminal it only warns, because
     /// scripts must be able to resume after a real failure.
-    private func confirmRisk(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) {
-        guard let problem = await FormerPrimaryCheck.problem(in: view, session) else { return }
+    private func confirmSplitBrainRisk(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) {
+        guard let problem = await FormerPrimaryCheck.splitBrainRisk(in: view, session) else { return }
         session.terminal.printError(
             """
             WARNING: resuming might cause split-brain: \(problem).
@@ -106,8 +106,8 @@ private struct MaintenanceModeChange {
 
     /// Waits until all members have applied the change. Members that no longer update their key are not reported as
     /// failures (CTL-133).
-    private func waitUntilRecognized(_ old: ClusterView, _ session: ControlSession) async throws(ControlError) {
-        session.terminal.echo("'\(commandName)' request sent, waiting until it is recognized by all nodes")
+    private func waitUntilAppliedByAllMembers(_ old: ClusterView, _ session: ControlSession) async throws(ControlError) {
+        session.terminal.printLine("'\(commandName)' request sent, waiting until it is recognized by all nodes")
         let before = old.cluster.members.filter { $0.apiURL != nil }
         let loopWait = old.settings.loopWait
         let end = session.deadline(loopWait + .seconds(1))
@@ -121,12 +121,12 @@ private struct MaintenanceModeChange {
                 let alive = missing.filter { member in !before.contains(member) }
                 if alive.isEmpty { break }
                 let names = alive.map(\.name.text).joined(separator: ", ")
-                session.terminal.echo(
+                session.terminal.printLine(
                     "\(names) members didn't recognized pause state after \(loopWait.wholeSeconds) seconds")
                 return
             }
             await session.time.sleep(until: session.deadline(.seconds(1)))
         }
-        session.terminal.echo(successMessage)
+        session.terminal.printLine(successMessage)
     }
 }

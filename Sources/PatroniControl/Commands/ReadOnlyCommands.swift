@@ -18,7 +18,7 @@ struct HistoryCommand: ControlCommand {
     var format = OutputFormat.pretty
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let view = try await session.cluster(try session.scope(clusterName), session.group(group))
+        let view = try await session.readCluster(scope: try session.resolveScope(clusterName), group: session.resolveCitusGroup(group))
         let table = OutputTable(
             columns: ["TL", "LSN", "Reason", "Timestamp", "New Leader"],
             rows: (view.cluster.history?.rows ?? []).map { row in
@@ -29,7 +29,7 @@ struct HistoryCommand: ControlCommand {
             })
         session.terminal.write(
             format == .pretty
-                ? table.prettyText(right: ["TL", "LSN"]) : table.machineText(format, omittingEmpty: false))
+                ? table.prettyText(rightAligned: ["TL", "LSN"]) : table.machineReadableText(format, omittingEmpty: false))
     }
 }
 
@@ -39,7 +39,7 @@ struct DSNCommand: ControlCommand {
 
     @ParentCommand var patronictl: Patronictl
     @Option(name: [.customLong("role"), .customShort("r")], help: "Give a dsn of any member with this role")
-    var role: RoleChoice?
+    var role: MemberRoleFilter?
     @Option(name: [.customLong("member"), .customShort("m")], help: "Generate a dsn for this member")
     var member: String?
     @Argument var clusterName: String?
@@ -47,7 +47,7 @@ struct DSNCommand: ControlCommand {
 
     func execute(_ session: ControlSession) async throws(ControlError) {
         if role != nil, member != nil { throw .failed("--role and --member are mutually exclusive options") }
-        let view = try await session.cluster(try session.scope(clusterName), group.number)
+        let view = try await session.readCluster(scope: try session.resolveScope(clusterName), group: group.number)
         let candidates = view.members(member == nil ? role ?? .leader : .any)
         guard let found = candidates.first(where: { member == nil || $0.name.text == member }) else {
             throw .failed("Can not find a suitable member")
@@ -55,7 +55,7 @@ struct DSNCommand: ControlCommand {
         guard let endpoint = found.endpoint else {
             throw .failed("Member \(found.name) has published no address of its PostgreSQL")
         }
-        session.terminal.echo("host=\(endpoint.host) port=\(endpoint.port)")
+        session.terminal.printLine("host=\(endpoint.host) port=\(endpoint.port)")
     }
 }
 
@@ -67,9 +67,9 @@ struct ShowConfigCommand: ControlCommand {
     @OptionGroup var group: GroupOption
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let view = try await session.cluster(try session.scope(clusterName), session.group(group))
+        let view = try await session.readCluster(scope: try session.resolveScope(clusterName), group: session.resolveCitusGroup(group))
         guard let stored = view.cluster.configuration else { return }
-        session.terminal.echo(YAML.text(.object(stored.values)))
+        session.terminal.printLine(YAML.text(.object(stored.values)))
     }
 }
 
@@ -84,20 +84,20 @@ struct VersionCommand: ControlCommand {
 
     /// The version line of patronictl. Nothing may be appended to it, because Percona's operator parses everything
     /// after "patronictl version " as a version number.
-    private var ownVersion: String { "patronictl version \(PatroniVersion.text)" }
-    var standaloneOutput: String? { clusterName == nil ? ownVersion : nil }
+    private var patronictlVersionLine: String { "patronictl version \(PatroniVersion.text)" }
+    var outputWithoutDCS: String? { clusterName == nil ? patronictlVersionLine : nil }
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        session.terminal.echo(ownVersion)
+        session.terminal.printLine(patronictlVersionLine)
         guard let clusterName else { return }
-        session.terminal.echo("")
-        for member in try await session.cluster(clusterName, group.number).members(.any)
+        session.terminal.printLine("")
+        for member in try await session.readCluster(scope: clusterName, group: group.number).members(.any)
         where member.apiURL != nil && (memberNames.isEmpty || memberNames.contains(member.name.text)) {
-            session.terminal.echo("\(member.name): \(await describe(member, session))")
+            session.terminal.printLine("\(member.name): \(await fetchVersionText(of: member, session))")
         }
     }
 
-    private func describe(_ member: Member, _ session: ControlSession) async -> String {
+    private func fetchVersionText(of member: Member, _ session: ControlSession) async -> String {
         do throws(HTTPFailure) {
             let answer = try await session.send(.get, "patroni", to: member, within: .seconds(10))
             guard let page = answer.json, page.object != nil else {

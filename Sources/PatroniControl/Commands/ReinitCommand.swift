@@ -23,19 +23,19 @@ struct ReinitCommand: ControlCommand {
     var wait = false
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let view = try await session.cluster(clusterName, group.number)
-        var selection = MemberSelection("reinitialize", role: .replica, isForced: force.isForced)
+        let view = try await session.readCluster(scope: clusterName, group: group.number)
+        var selection = MemberSelection("reinitialize", role: .replica, skipsPrompts: force.isForced)
         selection.roleText = "replica"
         let members = try await selection.pick(memberNames, from: view, session)
-        if !force.isForced, let leader = view.cluster.leaderMember, let cost = await session.reinitCost(leader) {
-            session.terminal.echo("A new copy carries \(cost).")
+        if !force.isForced, let leader = view.cluster.leaderMember, let cost = await session.baseBackupEstimate(from: leader) {
+            session.terminal.printLine("A new copy carries \(cost).")
         }
         try await selection.confirm(members, session)
         var waiting: [ReinitProgress] = []
         for member in members {
             // Remember the member's last failure, so that an old failure is not mistaken for a failure of this
             // reinitialization.
-            let previousFailure = await wait ? session.lastFailure(member) : nil
+            let previousFailure = await wait ? session.lastFailedJob(of: member) : nil
             if try await start(member, session), wait {
                 waiting.append(ReinitProgress(member: member, previousFailure: previousFailure))
             }
@@ -48,7 +48,7 @@ struct ReinitCommand: ControlCommand {
         while true {
             let answer = try await session.sendOrFail(
                 .post, "reinitialize", to: member, body: body, within: .seconds(3600))
-            if session.report(answer, "reinitialize", member) { return true }
+            if session.printResult(answer, ofAction: "reinitialize", on: member) { return true }
             let refusal = ReinitRefusal(body: answer.text, headerValue: answer.header(ReinitRefusal.headerName))
             guard refusal.isJobInProgress, !force.isForced,
                 try await session.terminal.confirm("Do you want to cancel it and reinitialize anyway?")
@@ -64,7 +64,7 @@ struct ReinitCommand: ControlCommand {
         while !waiting.isEmpty {
             if waiting.count != shown {
                 let names = waiting.map(\.member.name.text).joined(separator: ", ")
-                session.terminal.echo("Waiting for reinitialize to complete on: \(names)")
+                session.terminal.printLine("Waiting for reinitialize to complete on: \(names)")
                 shown = waiting.count
             }
             await session.time.sleep(until: session.deadline(.seconds(2)))
@@ -73,9 +73,9 @@ struct ReinitCommand: ControlCommand {
                 let name = copy.member.name
                 switch try await copy.poll(session) {
                 case .running: stillRunning.append(copy)
-                case .done: session.terminal.echo("Reinitialize is completed on: \(name)")
+                case .done: session.terminal.printLine("Reinitialize is completed on: \(name)")
                 case .failed(let why):
-                    session.terminal.echo("Failed: reinitialize for member \(name): \(why)")
+                    session.terminal.printLine("Failed: reinitialize for member \(name): \(why)")
                     failed.append(name.text)
                 }
             }
@@ -98,12 +98,12 @@ private struct ReinitProgress {
     let member: Member
     /// The member's last failure before this request.
     let previousFailure: JSON?
-    var idlePolls = 0
+    var consecutiveIdlePollCount = 0
 
     /// Checks the progress of the reinitialization. It examines the member's last reported failure as well as its
     /// state, because a member retries a failed clone immediately and its state might never show the failure.
     mutating func poll(_ session: ControlSession) async throws(ControlError) -> Progress {
-        if let failure = await session.lastFailure(member), failure != previousFailure {
+        if let failure = await session.lastFailedJob(of: member), failure != previousFailure {
             return .failed("\(failure["task"]?.string ?? "a task"): \(failure["why"]?.string ?? "no reason")")
         }
         let answer = try await session.sendOrFail(.get, "patroni", to: member)
@@ -111,24 +111,24 @@ private struct ReinitProgress {
         switch MemberState(rawValue: state) {
         case .running: return .done
         case .creatingReplica, .starting, .restarting:
-            idlePolls = 0
+            consecutiveIdlePollCount = 0
             return .running
         default:
             // The member is briefly idle between two steps of the reinitialization.
-            idlePolls += 1
-            return idlePolls < 5 ? .running : .failed("PostgreSQL is in state \"\(state)\"")
+            consecutiveIdlePollCount += 1
+            return consecutiveIdlePollCount < 5 ? .running : .failed("PostgreSQL is in state \"\(state)\"")
         }
     }
 }
 
 extension ControlSession {
     /// Returns the size and duration of a base backup, or nil if the leader does not report its data size.
-    fileprivate func reinitCost(_ leader: Member) async -> String? {
-        WriteReport(json: await fetchJSON("writes", from: leader, within: .seconds(3)))?.dataSize.map(ReinitAdvice.cost)
+    fileprivate func baseBackupEstimate(from leader: Member) async -> String? {
+        WriteReport(json: await fetchJSON("writes", from: leader, within: .seconds(3)))?.baseBackupSize.map(ReinitAdvice.sizeAndDurationText)
     }
 
     /// Returns the member's last failed job, or nil if it reports none. Patroni never reports one.
-    fileprivate func lastFailure(_ member: Member) async -> JSON? {
+    fileprivate func lastFailedJob(of member: Member) async -> JSON? {
         guard let answer = try? await send(.get, "why", to: member, within: .seconds(5)), answer.isSuccess,
             let failure = answer.json?["last_failure"], !failure.isNull
         else { return nil }

@@ -14,7 +14,7 @@ struct RemoveCommand: ControlCommand {
     var format = OutputFormat.pretty
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let view = try await session.cluster(clusterName, group.number)
+        let view = try await session.readCluster(scope: clusterName, group: group.number)
         if view.isCitus, group.number == nil { throw .failed(GroupOption.missingGroupMessage) }
         session.terminal.write(MemberTable(view: view, layout: .list(format)).text())
         let name = try await session.terminal.prompt("Please confirm the cluster name to remove")
@@ -28,7 +28,7 @@ struct RemoveCommand: ControlCommand {
                 "This cluster currently is healthy. Please specify the leader name to continue")
             if typed != leader.text { throw .failed("You did not specify the current leader of the cluster") }
         }
-        try session.requireWritten(
-            await (try session.dcs(clusterName, group.number)).deleteCluster(by: session.deadline(.seconds(30))))
+        try session.requireSuccessfulDCSWrite(
+            await (try session.dcsClient(scope: clusterName, group: group.number)).deleteCluster(by: session.deadline(.seconds(30))))
     }
 }

@@ -15,7 +15,7 @@ struct RestartCommand: ControlCommand {
     @Argument var memberNames: [String] = []
     @OptionGroup var group: GroupOption
     @Option(name: [.customLong("role"), .customShort("r")], help: "Restart only members with this role")
-    var role = RoleChoice.any
+    var role = MemberRoleFilter.any
     @Flag(name: .customLong("any"), help: "Restart a single member only")
     var onlyOne = false
     @Option(
@@ -33,13 +33,13 @@ struct RestartCommand: ControlCommand {
     @OptionGroup var force: ForceOption
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let view = try await session.cluster(clusterName, group.number)
-        let selection = MemberSelection("restart", role: role, isForced: force.isForced)
+        let view = try await session.readCluster(scope: clusterName, group: group.number)
+        let selection = MemberSelection("restart", role: role, skipsPrompts: force.isForced)
         var members = try await selection.pick(memberNames, from: view, session)
         var answer = scheduled
         if answer == nil, !force.isForced {
             answer = try await session.terminal.prompt(
-                "When should the restart take place (e.g. \(LocalTime.example(after: session.now))) ", default: "now")
+                "When should the restart take place (e.g. \(LocalTime.exampleScheduleText(after: session.now))) ", default: "now")
         }
         let schedule = try LocalTime.parseSchedule(answer, now: session.now)
         if pending, schedule == nil { members = members.filter(\.pendingRestart) }
@@ -48,11 +48,11 @@ struct RestartCommand: ControlCommand {
             members = [members[Int(session.time.now.nanoseconds.magnitude / 1000 % UInt64(members.count))]]
         }
         try await selection.confirm(members, at: schedule, pendingOnly: pending, session)
-        let body = try await body(schedule, view, session)
+        let body = try await restartRequestBody(schedule, view, session)
         for member in members { try await restart(member, body, session) }
     }
 
-    private func body(
+    private func restartRequestBody(
         _ schedule: ScheduledTime?, _ view: ClusterView, _ session: ControlSession
     ) async throws(ControlError) -> JSONObject {
         var limit = version
@@ -68,7 +68,7 @@ struct RestartCommand: ControlCommand {
         }
         if let schedule {
             if view.settings.isPaused { throw .failed("Can't schedule restart in the paused state") }
-            body["schedule"] = .string(schedule.iso)
+            body["schedule"] = .string(schedule.iso8601Text)
         }
         body["timeout"] = timeout.map(JSON.string)
         return body
@@ -87,14 +87,14 @@ struct RestartCommand: ControlCommand {
     private func restart(_ member: Member, _ body: JSONObject, _ session: ControlSession) async throws(ControlError) {
         if body["schedule"] != nil, force.isForced, member.scheduledRestart != nil {
             let answer = try await session.sendOrFail(.delete, "restart", to: member)
-            session.report(answer, "flush scheduled restart", member, isSilentOnSuccess: true)
+            session.printResult(answer, ofAction: "flush scheduled restart", on: member, isSilentOnSuccess: true)
         }
         let answer = try await session.sendOrFail(.post, "restart", to: member, body: body, within: .seconds(3600))
         switch answer.status {
-        case 200: session.terminal.echo("Success: restart on member \(member.name)")
-        case 202: session.terminal.echo("Success: restart scheduled on member \(member.name)")
-        case 409: session.terminal.echo("Failed: another restart is already scheduled on member \(member.name)")
-        default: session.report(answer, "restart", member)
+        case 200: session.terminal.printLine("Success: restart on member \(member.name)")
+        case 202: session.terminal.printLine("Success: restart scheduled on member \(member.name)")
+        case 409: session.terminal.printLine("Failed: another restart is already scheduled on member \(member.name)")
+        default: session.printResult(answer, ofAction: "restart", on: member)
         }
     }
 }

@@ -21,7 +21,7 @@ struct WhyCommand: ControlCommand {
     var format = OutputFormat.pretty
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let (scope, group) = (try session.scope(clusterName), session.group(group))
+        let (scope, group) = (try session.resolveScope(clusterName), session.resolveCitusGroup(group))
         var poller = ClusterPoller(scope, group, session)
         try await poller.readDCS(within: .seconds(5))
         // If the DCS is unreachable, query the members anyway, because they can still report their own role changes.
@@ -39,10 +39,10 @@ struct WhyCommand: ControlCommand {
             if let account = poller.whyResponses[member.name] {
                 report.responses.append(account)
             } else {
-                report.responses.append(await session.fetchWhy(member))
+                report.responses.append(await session.fetchWhyResponse(from: member))
             }
         }
-        if memberName == nil { report.headline = Assessment(facts).headline(at: session.now) }
+        if memberName == nil { report.statusHeadline = Assessment(facts).headline(at: session.now) }
         report.isDCSUnreachable = facts.dcsError != nil
         session.show(report.text(zone: LocalTimeZone.offset), report.json, format)
         if report.responses.allSatisfy({ $0.responseBody == nil }) { throw .failed("no member could be asked") }
@@ -51,13 +51,13 @@ struct WhyCommand: ControlCommand {
 
 extension ControlSession {
     /// Fetches a member's report of its recent transitions.
-    func fetchWhy(_ member: Member) async -> WhyReport.Response {
+    func fetchWhyResponse(from member: Member) async -> WhyReport.Response {
         do throws(HTTPFailure) {
             let answer = try await send(.get, "why", to: member, within: .seconds(5))
             guard let page = answer.json, page["recent"] != nil else {
-                return WhyReport.Response(member: member.name, kind: .unsupported)
+                return WhyReport.Response(member: member.name, kind: .endpointNotSupported)
             }
-            return WhyReport.Response(member: member.name, kind: .page(page))
+            return WhyReport.Response(member: member.name, kind: .jsonBody(page))
         } catch {
             return WhyReport.Response(member: member.name, kind: .unreachable("\(error)"))
         }
@@ -68,23 +68,23 @@ extension ControlSession {
 struct WhyReport: Sendable {
     struct Response: Sendable {
         enum Kind: Sendable {
-            case page(JSON)
+            case jsonBody(JSON)
             /// The member responded but has no `/why` endpoint, because it runs Patroni or an older version.
-            case unsupported
+            case endpointNotSupported
             case unreachable(String)
         }
 
         var member: MemberName
         var kind: Kind
 
-        var responseBody: JSON? { if case .page(let page) = kind { page } else { nil } }
-        var lastChange: TransitionReport? { TransitionReport(json: responseBody?["last_change"]) }
+        var responseBody: JSON? { if case .jsonBody(let page) = kind { page } else { nil } }
+        var lastTransition: TransitionReport? { TransitionReport(json: responseBody?["last_change"]) }
         var lastLeaderChange: TransitionReport? { TransitionReport(json: responseBody?["last_leader_change"]) }
         /// The reason why this member provided no report, if any.
         var errorMessage: String? {
             switch kind {
-            case .page: nil
-            case .unsupported: "\(member) keeps no flight record: it runs another program, or an older version"
+            case .jsonBody: nil
+            case .endpointNotSupported: "\(member) keeps no flight record: it runs another program, or an older version"
             case .unreachable(let why): "\(member) can't be asked: \(why)"
             }
         }
@@ -95,26 +95,26 @@ struct WhyReport: Sendable {
     var isAboutOneMember: Bool
     var responses: [Response]
     /// A one-line summary of the cluster's current state, the same one that `patronictl top` shows.
-    var headline: Headline?
+    var statusHeadline: Headline?
     /// Whether the DCS is unreachable, so that the leader is unknown.
     var isDCSUnreachable = false
 
     /// The report of the last leader change. It comes from the new leader. If the new leader is unreachable, the most
     /// recent report from any other member is used.
-    private var leaderChange: TransitionReport? {
+    private var lastLeaderChangeReport: TransitionReport? {
         // Ignore reports about the promotion of an earlier leader, which would contradict the cluster's current status.
         // Such a report can appear to be the latest if a member is unreachable or its clock is ahead.
         let all = responses.compactMap(\.lastLeaderChange).filter { leader == nil || $0.newLeader == leader }
-        return all.filter(\.isTakeover).max { $0.ended < $1.ended } ?? all.max { $0.ended < $1.ended }
+        return all.filter(\.didBecomeLeader).max { $0.ended < $1.ended } ?? all.max { $0.ended < $1.ended }
     }
 
     // MARK: Text output
 
     func text(zone: (WallTime) -> Int) -> String {
         var parts: [String] = []
-        if let headline {
-            let items = headline.details.map { "  - \($0)\n" }.joined()
-            parts.append("\(headline.message)\n\(headline.advice)\n\(items)")
+        if let statusHeadline {
+            let items = statusHeadline.details.map { "  - \($0)\n" }.joined()
+            parts.append("\(statusHeadline.message)\n\(statusHeadline.advice)\n\(items)")
         }
         if leader == nil, !isDCSUnreachable { parts.append(noLeaderExplanation) }
         for answer in responses {
@@ -125,22 +125,22 @@ struct WhyReport: Sendable {
         if isAboutOneMember {
             for answer in responses where answer.responseBody != nil {
                 let stories = [
-                    answer.lastChange, answer.lastLeaderChange == answer.lastChange ? nil : answer.lastLeaderChange,
+                    answer.lastTransition, answer.lastLeaderChange == answer.lastTransition ? nil : answer.lastLeaderChange,
                 ]
                 let texts = stories.compactMap { $0?.text(zone: zone) }
                 parts += texts.isEmpty ? ["Nothing has changed at \(answer.member) that it knows of.\n"] : texts
             }
         } else {
-            let change = leaderChange
+            let change = lastLeaderChangeReport
             let whose = leader.map { "how \($0) became the leader" } ?? "a change of leader"
             parts.append(change?.text(zone: zone) ?? "No member that could be asked has seen \(whose).\n")
             let others = responses.compactMap { answer -> String? in
-                guard answer.member != change?.member, let story = answer.lastChange else { return nil }
+                guard answer.member != change?.member, let story = answer.lastTransition else { return nil }
                 let last = story.lines.last.map { ": \($0.text)" } ?? ""
                 return "\(story.ended.timeOfDay(zone(story.ended)))  \(story.title)\(last)\n"
             }
             if !others.isEmpty { parts.append(others.joined()) }
-            let lost = losses(since: change)
+            let lost = lostTransactionMessages(since: change)
             if !lost.isEmpty { parts.append(lost.joined()) }
         }
         if let sealedFailoverNote { parts.append(sealedFailoverNote) }
@@ -151,7 +151,7 @@ struct WhyReport: Sendable {
 
     /// Returns descriptions of the transactions that were lost in the leader change, as reported by the former leaders
     /// that have rejoined the cluster.
-    private func losses(since change: TransitionReport?) -> [String] {
+    private func lostTransactionMessages(since change: TransitionReport?) -> [String] {
         responses.compactMap { answer in
             guard let lost = answer.responseBody?["lost"], let text = lost["text"]?.string, let change,
                 let at = lost["at"]?.wallTime, at >= change.began
@@ -188,15 +188,15 @@ struct WhyReport: Sendable {
         }
         if isAboutOneMember, let only = members.first { return only }
         return [
-            "headline": headline.map { .object($0.json) } ?? .null, "cluster": .string(scope),
+            "headline": statusHeadline.map { .object($0.json) } ?? .null, "cluster": .string(scope),
             "leader": leader.map { .string($0.text) } ?? .null,
-            "last_leader_change": leaderChange.map { .object($0.json) } ?? .null, "members": .array(members),
+            "last_leader_change": lastLeaderChangeReport.map { .object($0.json) } ?? .null, "members": .array(members),
         ]
     }
 }
 
 extension WhyReport.Response {
-    func clockAhead(of now: WallTime) -> Duration? {
+    func memberClockAhead(of now: WallTime) -> Duration? {
         responseBody.flatMap { MemberResponse.clockAhead(in: $0, of: now) }
     }
 }

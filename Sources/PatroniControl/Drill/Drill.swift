@@ -8,7 +8,7 @@ import PatroniSupport
 
 struct Drill {
     let kind: DrillKind
-    let address: ClusterAddress
+    let address: ScopeAndGroup
     let forecast: Forecast
     let connectionString: String
     let session: ControlSession
@@ -30,7 +30,7 @@ struct Drill {
         }
         let rows = try await writer.execute("SELECT row FROM \(table)", within: .seconds(60)).jsonRows
         let kept = Set(rows.compactMap { $0.first?.int })
-        let all = writer.acknowledged
+        let all = writer.acknowledgedRows
         report.acknowledgedRows = all.count
         report.lostRows = all.count { !kept.contains($0.number) }
         _ = try await writer.execute("DROP TABLE \(table)", within: .seconds(60))
@@ -39,32 +39,32 @@ struct Drill {
 
     private func measure(_ writer: DrillWriter, _ cluster: Cluster) async throws(ControlError) -> DrillReport {
         guard let former = cluster.leaderMember else { throw .failed("no member leads") }
-        try await wait("rows are written", .seconds(10), writer) { writer.acknowledged.count >= 50 }
+        try await wait("rows are written", .seconds(10), writer) { writer.acknowledgedRows.count >= 50 }
         let (began, wall) = (time.now, session.now)
         session.terminal.printError("\(LocalTime.timestamp(wall)) \(kind.rawValue) of \(former.name)")
-        try await trigger(former)
+        try await triggerLeaderChange(on: former)
         let limit = (forecast.maximumDowntime ?? .zero) * 2 + .seconds(60)
         let leader = await waitForSuccessor(of: former.name, by: began + limit)
         try await wait("rows are written again", limit, writer) {
             // Keep writing for a while after writes resume, so that a second interruption is also detected.
-            let last = writer.acknowledged.last?.at ?? began
+            let last = writer.acknowledgedRows.last?.acknowledgedAt ?? began
             return last - began > .seconds(1)
-                && writer.acknowledged.suffix(50).allSatisfy { last - $0.at < .seconds(5) }
+                && writer.acknowledgedRows.suffix(50).allSatisfy { last - $0.acknowledgedAt < .seconds(5) }
         }
         session.terminal.printError(
             "\(LocalTime.timestamp(session.now)) \(leader?.text ?? "no member") leads, writes go on")
         return DrillReport(
-            scope: address.scope, kind: kind, began: wall, forecast: forecast, leader: leader,
-            downtime: Self.longestPause(writer.acknowledged.map(\.at), since: began), acknowledgedRows: 0, lostRows: 0,
-            rejoinTime: await waitForRejoin(former.name, since: began))
+            scope: address.scope, kind: kind, began: wall, forecast: forecast, newLeader: leader,
+            downtime: Self.longestGapBetweenWrites(writer.acknowledgedRows.map(\.acknowledgedAt), since: began), acknowledgedRows: 0, lostRows: 0,
+            formerLeaderRejoinDuration: await waitForRejoin(former.name, since: began))
     }
 
     /// Returns the longest gap between two consecutive acknowledged rows that ended after `began`.
-    static func longestPause(_ moments: [Moment], since began: Moment) -> Duration {
+    static func longestGapBetweenWrites(_ moments: [Moment], since began: Moment) -> Duration {
         zip(moments, moments.dropFirst()).filter { $1 >= began }.map { $1 - $0 }.max() ?? .zero
     }
 
-    private func trigger(_ leader: Member) async throws(ControlError) {
+    private func triggerLeaderChange(on leader: Member) async throws(ControlError) {
         let body: JSONObject = kind == .failover ? ["failover": true] : ["leader": .string(leader.name.text)]
         let answer = try await session.sendOrFail(
             .post, kind == .failover ? "drill" : "switchover", to: leader, body: body, within: .seconds(120))
@@ -76,7 +76,7 @@ struct Drill {
 
     private func waitForSuccessor(of former: MemberName, by end: Moment) async -> MemberName? {
         while time.now < end {
-            if let view = try? await session.cluster(address.scope, address.group), let leader = view.leaderName,
+            if let view = try? await session.readCluster(scope: address.scope, group: address.group), let leader = view.leaderName,
                 leader != former
             {
                 return leader
@@ -89,7 +89,7 @@ struct Drill {
     private func waitForRejoin(_ former: MemberName, since began: Moment) async -> Duration? {
         let end = time.now + .seconds(120)
         while time.now < end {
-            if let member = try? await session.cluster(address.scope, address.group).cluster.member(former),
+            if let member = try? await session.readCluster(scope: address.scope, group: address.group).cluster.member(former),
                 member.isRunning,
                 member.replicationState == "streaming"
             {

@@ -14,7 +14,7 @@ enum DrillKind: String, CaseIterable, ExpressibleByArgument, Sendable {
 
     var title: String { self == .failover ? "Failover" : "Switchover" }
 
-    func event(_ leader: MemberName) -> WhatIf { self == .failover ? .failure(leader) : .switchover(to: nil) }
+    func whatIfEvent(leader: MemberName) -> WhatIf { self == .failover ? .hostFailure(leader) : .switchover(to: nil) }
 }
 
 struct DrillCommand: ControlCommand {
@@ -51,10 +51,10 @@ struct DrillCommand: ControlCommand {
     @OptionGroup var force: ForceOption
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let scope = try session.scope(clusterName)
+        let scope = try session.resolveScope(clusterName)
         let schedule = try LocalTime.parseSchedule(hour, now: session.now)
         if let schedule, schedule.time < session.now { throw .failed("\(schedule.displayText) is over") }
-        let login = try await session.databaseCredentials(username, dbname, promptsForPassword: password)
+        let login = try await session.databaseCredentials(user: username, database: dbname, promptsForPassword: password)
         let (forecast, _) = try await forecastDrill(scope, session)
         for line in forecast.lines { session.terminal.printError(line) }
         let when = schedule.map { " at \($0.displayText)" } ?? " now"
@@ -64,12 +64,12 @@ struct DrillCommand: ControlCommand {
         // The cluster might have changed while the command was waiting.
         let (last, live) = try await forecastDrill(scope, session)
         let result = try await Drill(
-            kind: kind, address: ClusterAddress(scope: scope, group: session.group(group)), forecast: last,
+            kind: kind, address: ScopeAndGroup(scope: scope, group: session.resolveCitusGroup(group)), forecast: last,
             connectionString: connectionString(live.cluster, login), session: session
         ).run(live.cluster)
-        session.show(result.lines, result.json, format)
+        session.show(result.markdownLines, result.json, format)
         if let report { try await save(result, to: FilePath(report)) }
-        if !result.deviations.isEmpty { throw .exitStatus(1) }
+        if !result.resultsWorseThanForecast.isEmpty { throw .exitWithoutMessage(1) }
     }
 
     /// Forecasts the result of the drill. Throws if the expected downtime or data loss exceeds the allowed limits or is
@@ -77,14 +77,14 @@ struct DrillCommand: ControlCommand {
     private func forecastDrill(_ scope: String, _ session: ControlSession) async throws(ControlError) -> (
         Forecast, LiveCluster
     ) {
-        let live = try await session.liveCluster(scope, session.group(group))
-        let readiness = Readiness(live, allowed.budget)
+        let live = try await session.fetchLiveCluster(scope: scope, group: session.resolveCitusGroup(group))
+        let readiness = FailureReadiness(live, allowed.budget)
         guard readiness.verdict == .ready, let leader = live.leader else {
             for line in readiness.lines { session.terminal.printError(line) }
             session.terminal.printError("No drill: the cluster has to be ready for it (patronictl ready)")
-            throw .exitStatus(readiness.verdict == .unknown ? ReadyCommand.unknownExitCode : 1)
+            throw .exitWithoutMessage(readiness.verdict == .unknown ? ReadyCommand.unknownExitCode : 1)
         }
-        return (live.forecast(kind.event(leader)), live)
+        return (live.forecast(kind.whatIfEvent(leader: leader)), live)
     }
 
     private func connectionString(_ cluster: Cluster, _ login: ConnectionString) -> String {
@@ -103,7 +103,7 @@ struct DrillCommand: ControlCommand {
     private func save(_ result: DrillReport, to path: FilePath) async throws(ControlError) {
         let text =
             path.fileName.hasSuffix(".json")
-            ? JSON.object(result.json).text(.spaced) : result.lines.joined(separator: "\n")
+            ? JSON.object(result.json).text(.spaceAfterSeparators) : result.markdownLines.joined(separator: "\n")
         do throws(FileError) {
             try await offPool { () throws(FileError) in try AtomicFile.write(path, text + "\n", mode: 0o644) }
         } catch {

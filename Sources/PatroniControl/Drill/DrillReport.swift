@@ -9,21 +9,21 @@ struct DrillReport: Sendable {
     var kind: DrillKind
     var began: WallTime
     var forecast: Forecast
-    var leader: MemberName?
+    var newLeader: MemberName?
     /// The longest time between two acknowledged rows.
     var downtime: Duration
     var acknowledgedRows: Int
     var lostRows: Int
     /// How long the old leader took to start streaming from the new leader, or nil if it is not streaming yet.
-    var rejoinTime: Duration?
+    var formerLeaderRejoinDuration: Duration?
 
     /// The results that were worse than the forecast.
-    var deviations: [String] {
+    var resultsWorseThanForecast: [String] {
         var found: [String] = []
-        if let leader, !(forecast.nextLeaders + forecast.leadersIfAhead).contains(leader) {
-            found.append("\(leader) leads, which was not foreseen")
+        if let newLeader, !(forecast.possibleNextLeaders + forecast.leadersIfTheyHadMoreWAL).contains(newLeader) {
+            found.append("\(newLeader) leads, which was not foreseen")
         }
-        if leader == nil { found.append("no member has taken over") }
+        if newLeader == nil { found.append("no member has taken over") }
         if let most = forecast.maximumDowntime, downtime > most {
             found.append("nothing could be written for \(downtime.preciseDescription), longer than foreseen")
         }
@@ -42,21 +42,21 @@ struct DrillReport: Sendable {
     private var forecastLoss: String {
         switch forecast.loss {
         case .nothing: "none"
-        case .unsent: "those that a standby has not received"
+        case .unreplicatedWAL: "those that a standby has not received"
         }
     }
 
-    var lines: [String] {
-        let foreseen = (forecast.nextLeaders + forecast.leadersIfAhead).map(\.text).joined(separator: " or ")
+    var markdownLines: [String] {
+        let foreseen = (forecast.possibleNextLeaders + forecast.leadersIfTheyHadMoreWAL).map(\.text).joined(separator: " or ")
         let former = forecast.formerLeader?.text ?? "the old leader"
         return [
             "# \(kind.title) drill of \(scope), \(LocalTime.timestamp(began))", "",
             "| | foreseen | happened |", "|---|---|---|",
-            "| leader after \(former) | \(foreseen) | \(leader?.text ?? "none") |",
+            "| leader after \(former) | \(foreseen) | \(newLeader?.text ?? "none") |",
             "| nothing could be written for | \(forecastDowntime) | \(downtime.preciseDescription) |",
             "| acknowledged rows lost | \(forecastLoss) | \(lostRows) of \(acknowledgedRows) |",
-            "| \(former) follows again after | | \(rejoinTime?.preciseDescription ?? "not yet") |", "",
-        ] + (deviations.isEmpty ? ["All went as foreseen."] : deviations.map { "- \($0)" })
+            "| \(former) follows again after | | \(formerLeaderRejoinDuration?.preciseDescription ?? "not yet") |", "",
+        ] + (resultsWorseThanForecast.isEmpty ? ["All went as foreseen."] : resultsWorseThanForecast.map { "- \($0)" })
     }
 
     var json: JSONObject {
@@ -66,10 +66,10 @@ struct DrillReport: Sendable {
         return [
             "cluster": .string(scope), "drill": .string(kind.rawValue), "began": .string(began.iso8601()),
             "former_leader": forecast.formerLeader.map { .string($0.text) } ?? .null,
-            "leader": leader.map { .string($0.text) } ?? .null, "seconds_without_writes": seconds(downtime),
+            "leader": newLeader.map { .string($0.text) } ?? .null, "seconds_without_writes": seconds(downtime),
             "rows_acknowledged": .int(Int64(acknowledgedRows)), "rows_lost": .int(Int64(lostRows)),
-            "seconds_until_former_leader_follows": seconds(rejoinTime), "forecast": .object(forecast.json),
-            "surprises": .array(deviations.map(JSON.string)),
+            "seconds_until_former_leader_follows": seconds(formerLeaderRejoinDuration), "forecast": .object(forecast.json),
+            "surprises": .array(resultsWorseThanForecast.map(JSON.string)),
         ]
     }
 }

@@ -7,13 +7,13 @@ import PatroniSupport
 import Synchronization
 
 final class DrillWriter: Sendable {
-    struct Row: Sendable, Hashable {
+    struct AcknowledgedRow: Sendable, Hashable {
         var number: Int64
-        var at: Moment
+        var acknowledgedAt: Moment
     }
 
     private struct State {
-        var acknowledged: [Row] = []
+        var acknowledgedRows: [AcknowledgedRow] = []
         var isStopped = false
         var lastError: String?
     }
@@ -30,7 +30,7 @@ final class DrillWriter: Sendable {
         self.time = time
     }
 
-    var acknowledged: [Row] { state.withLock { $0.acknowledged } }
+    var acknowledgedRows: [AcknowledgedRow] { state.withLock { $0.acknowledgedRows } }
     /// Why the last write failed.
     var lastError: String? { state.withLock { $0.lastError } }
     func stop() { state.withLock { $0.isStopped = true } }
@@ -48,8 +48,8 @@ final class DrillWriter: Sendable {
                 connection = open
                 number += 1
                 _ = try await open.executeClientScript("INSERT INTO \(table) VALUES (\(number))")
-                let row = Row(number: number, at: time.now)
-                state.withLock { $0.acknowledged.append(row) }
+                let row = AcknowledgedRow(number: number, acknowledgedAt: time.now)
+                state.withLock { $0.acknowledgedRows.append(row) }
                 await time.sleep(until: time.now + .milliseconds(10))
             } catch {
                 state.withLock { $0.lastError = error.singleLineMessage }

@@ -10,7 +10,7 @@ enum ConfigurationEdit {
         var values = values
         for pair in pairs {
             guard let equals = pair.firstIndex(of: "=") else { throw .failed("Invalid parameter setting \(pair)") }
-            let path = Self.path(String(pair[..<equals]))
+            let path = Self.pathComponents(ofKey: String(pair[..<equals]))
             let text = String(pair[pair.index(after: equals)...])
             let value = try parseYAML(Array(text.utf8), source: pair)
             // A plain `nil` in this expression would become a JSON null.
@@ -21,7 +21,7 @@ enum ConfigurationEdit {
 
     /// Splits a key at its dots. Everything after `postgresql.parameters` is one name, because PostgreSQL parameter
     /// names can contain dots.
-    private static func path(_ text: String) -> [String] {
+    private static func pathComponents(ofKey text: String) -> [String] {
         let bare = text.drop { $0 == " " }.dropLast { $0 == " " }
         let parts = bare.split(separator: ".", omittingEmptySubsequences: false).map(String.init)
         guard parts.count > 2, parts[0] == "postgresql", parts[1] == "parameters" else { return parts }

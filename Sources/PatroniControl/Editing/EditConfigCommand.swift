@@ -52,38 +52,38 @@ struct EditConfigCommand: ControlCommand {
     }
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let scope = try session.scope(clusterName)
-        let view = try await session.cluster(scope, session.group(group))
+        let scope = try session.resolveScope(clusterName)
+        let view = try await session.readCluster(scope: scope, group: session.resolveCitusGroup(group))
         guard let stored = view.cluster.configuration else {
             throw .failed("The config key does not exist in the cluster \(scope)")
         }
         if confirmed || undo {
             return try await session.resolveUnconfirmedChange(
-                of: ClusterAddress(scope: scope, group: session.group(group)), keeping: confirmed)
+                of: ScopeAndGroup(scope: scope, group: session.resolveCitusGroup(group)), keeping: confirmed)
         }
-        var trial: ProvisionalChange?
-        if let confirm { trial = try await ProvisionalChange(confirm, view, session) }
+        var trial: AutoRollbackConfigChange?
+        if let confirm { trial = try await AutoRollbackConfigChange(confirm, view, session) }
         let before = YAML.text(.object(stored.values))
-        let edited = try await validatedChange(stored.values, before, scope, session)
+        let edited = try await editUntilValid(stored.values, originalText: before, scope: scope, session)
         if edited.values == stored.values {
-            if !quiet { session.terminal.echo("Not changed") }
+            if !quiet { session.terminal.printLine("Not changed") }
             session.warnAboutUnconfirmedChange(in: stored.values)
             return
         }
-        if !quiet { try await show(UnifiedDiff(before, edited.text).text(), session) }
+        if !quiet { try await showDiff(UnifiedDiff(before, edited.text).diffLines(), session) }
         // Print warnings just before the prompt, because members silently ignore a misspelt name.
         for warning in DynamicSettings.newWarnings(edited.values, replacing: stored.values) {
             session.terminal.printError(warning)
         }
         if apply == "-" || replace == "-", !force.isForced {
-            session.terminal.echo("Use --force option to apply changes")
+            session.terminal.printLine("Use --force option to apply changes")
             return
         }
         if !force.isForced, try await !session.terminal.confirm("Apply these changes?") { return }
         let written = try await write(edited.values, over: stored, trial, scope, session)
-        session.terminal.echo("Configuration changed")
+        session.terminal.printLine("Configuration changed")
         if let trial {
-            session.terminal.echo(trial.rollbackNotice(written, clusterName))
+            session.terminal.printLine(trial.rollbackNotice(forWritten: written, clusterName: clusterName))
         } else {
             session.warnAboutUnconfirmedChange(in: written)
         }
@@ -91,20 +91,20 @@ struct EditConfigCommand: ControlCommand {
 
     /// Returns the new values after validating them as the members would. In the editor, the operator can correct
     /// errors without losing any text.
-    private func validatedChange(
-        _ values: JSONObject, _ before: String, _ scope: String, _ session: ControlSession
+    private func editUntilValid(
+        _ values: JSONObject, originalText before: String, scope: String, _ session: ControlSession
     ) async throws(ControlError) -> (values: JSONObject, text: String) {
-        var edited = try await applyChanges(values, before, scope, session)
+        var edited = try await applyChanges(to: values, originalText: before, scope: scope, session)
         while true {
-            let problems = DynamicSettings.problems(edited.values, replacing: values)
+            let problems = DynamicSettings.newErrors(in: edited.values, replacing: values)
             if problems.isEmpty { break }
             let text = problems.joined(separator: "\n")
             if !usesEditor || force.isForced { throw .failed(text) }
             session.terminal.printError(text)
             if (try? await session.terminal.confirm("Edit again?")) != true {
-                throw Self.abortSavingDraft(edited.text, scope)
+                throw Self.saveDraftAndMakeAbortError(edited.text, scope: scope)
             }
-            edited = try await self.editUntilParsed(edited.text, scope, session)
+            edited = try await self.editUntilParsed(edited.text, scope: scope, session)
         }
         return edited
     }
@@ -115,41 +115,41 @@ struct EditConfigCommand: ControlCommand {
     /// values or as a patch is applied again to the new version. A configuration that was edited or replaced as a whole
     /// causes an error instead, because writing it would silently revert the other client's change.
     private func write(
-        _ values: JSONObject, over stored: StoredConfiguration, _ trial: ProvisionalChange?, _ scope: String,
+        _ values: JSONObject, over stored: StoredConfiguration, _ trial: AutoRollbackConfigChange?, _ scope: String,
         _ session: ControlSession
     ) async throws(ControlError) -> JSONObject {
         let isPatch = replace == nil && apply != "-" && !(pairs.isEmpty && postgresPairs.isEmpty && apply == nil)
         var (values, stored) = (values, stored)
         for _ in 0..<5 {
-            let written = try trial?.addingRollbackRecord(values, over: stored.values, session.now) ?? values
-            let outcome = await (try session.dcs(scope, session.group(group))).writeConfiguration(
+            let written = try trial?.addingRollbackRecord(to: values, previous: stored.values, now: session.now) ?? values
+            let outcome = await (try session.dcsClient(scope: scope, group: session.resolveCitusGroup(group))).writeConfiguration(
                 written, ifVersion: stored.version, by: session.deadline())
             guard outcome == .conflict else {
-                try session.requireWritten(outcome)
+                try session.requireSuccessfulDCSWrite(outcome)
                 return written
             }
-            guard isPatch, let fresh = try await session.cluster(scope, session.group(group)).cluster.configuration
+            guard isPatch, let fresh = try await session.readCluster(scope: scope, group: session.resolveCitusGroup(group)).cluster.configuration
             else { break }
             stored = fresh
-            values = try await applyChanges(fresh.values, "", scope, session).values
+            values = try await applyChanges(to: fresh.values, originalText: "", scope: scope, session).values
             if values == fresh.values { return values }
         }
         throw .failed("Config modification aborted due to concurrent changes")
     }
 
     private func applyChanges(
-        _ values: JSONObject, _ before: String, _ scope: String, _ session: ControlSession
+        to values: JSONObject, originalText before: String, scope: String, _ session: ControlSession
     ) async throws(ControlError) -> (values: JSONObject, text: String) {
         let all = pairs + postgresPairs.map { "postgresql.parameters." + $0.drop { $0 == " " } }
-        if usesEditor { return try await editUntilParsed(before, scope, session) }
+        if usesEditor { return try await editUntilParsed(before, scope: scope, session) }
         var values = values
-        if let replace { values = try ConfigurationEdit.merge(Self.read(replace), source: replace, into: [:]) }
-        if let apply { values = try ConfigurationEdit.merge(Self.read(apply), source: apply, into: values) }
+        if let replace { values = try ConfigurationEdit.merge(Self.readFileOrStandardInput(replace), source: replace, into: [:]) }
+        if let apply { values = try ConfigurationEdit.merge(Self.readFileOrStandardInput(apply), source: apply, into: values) }
         values = try ConfigurationEdit.apply(all, to: values)
         return (values, YAML.text(.object(values)))
     }
 
-    static func read(_ path: String) throws(ControlError) -> [UInt8] {
+    static func readFileOrStandardInput(_ path: String) throws(ControlError) -> [UInt8] {
         do throws(ConfigurationError) {
             return try path == "-"
                 ? ConfigurationFiles.standardInput() : ConfigurationFiles.contents(of: FilePath(path))
@@ -161,35 +161,35 @@ struct EditConfigCommand: ControlCommand {
     /// Returns the configuration as edited by the operator. After a syntax error, the editor can be reopened with the
     /// same text.
     private func editUntilParsed(
-        _ before: String, _ scope: String, _ session: ControlSession
+        _ before: String, scope: String, _ session: ControlSession
     ) async throws(ControlError) -> (JSONObject, String) {
         var text = before
         while true {
-            text = try await runEditor(text, scope)
+            text = try await runEditor(on: text, scope: scope)
             do throws(ControlError) {
                 if let values = try ConfigurationEdit.parseYAML(Array(text.utf8), source: "the edited text").object {
                     return (values, text)
                 }
                 session.terminal.printError("The edited configuration does not hold names with values")
             } catch { session.terminal.printError(error.message ?? "The edited text can't be read") }
-            if (try? await session.terminal.confirm("Edit again?")) != true { throw Self.abortSavingDraft(text, scope) }
+            if (try? await session.terminal.confirm("Edit again?")) != true { throw Self.saveDraftAndMakeAbortError(text, scope: scope) }
         }
     }
 
     /// Saves the text to a file and returns an error that names the file.
-    private static func abortSavingDraft(_ text: String, _ scope: String) -> ControlError {
+    private static func saveDraftAndMakeAbortError(_ text: String, scope: String) -> ControlError {
         let file = try? ScratchFile(
-            name: fileName(scope), suffix: ".yaml", contents: text, ProcessEnvironment.readForChildProcesses())
+            name: draftFilePrefix(scope: scope), suffix: ".yaml", contents: text, ProcessEnvironment.readForChildProcesses())
         let place = file.map { ". The text is kept in \($0.path): patronictl edit-config --replace \($0.path)" }
         return .failed("Nothing was changed" + (place ?? ""))
     }
 
-    private static func fileName(_ scope: String) -> String {
+    private static func draftFilePrefix(scope: String) -> String {
         scope.split(separator: "/", omittingEmptySubsequences: false).joined(separator: "_") + "-config-"
     }
 
     /// Opens the text in the operator's editor.
-    private func runEditor(_ before: String, _ scope: String) async throws(ControlError) -> String {
+    private func runEditor(on before: String, scope: String) async throws(ControlError) -> String {
         let environment = ProcessEnvironment.readForChildProcesses()
         let named = environment["EDITOR"].flatMap { $0.isEmpty ? nil : $0 }
         let found =
@@ -205,15 +205,15 @@ struct EditConfigCommand: ControlCommand {
             throw .failed(
                 "There is no program \(editor): set the EDITOR environment variable to an editor's name or path")
         }
-        let file = try ScratchFile(name: Self.fileName(scope), suffix: ".yaml", contents: before, environment)
+        let file = try ScratchFile(name: Self.draftFilePrefix(scope: scope), suffix: ".yaml", contents: before, environment)
         defer { file.remove() }
         let code = try await InteractiveProgram.run(program, words.dropFirst() + [file.path.string], environment)
         if code != 0 { throw .failed("Editor exited with return code \(code)") }
-        return String(decoding: try Self.read(file.path.string), as: UTF8.self)
+        return String(decoding: try Self.readFileOrStandardInput(file.path.string), as: UTF8.self)
     }
 
     /// Prints the diff as plain text to a file or pipe, and in colour through a pager on a terminal.
-    private func show(_ lines: [String], _ session: ControlSession) async throws(ControlError) {
+    private func showDiff(_ lines: [String], _ session: ControlSession) async throws(ControlError) {
         guard session.terminal.isOutputTerminal else {
             session.terminal.write(lines.map { $0 + "\n" }.joined())
             return

@@ -23,40 +23,40 @@ struct ConfirmationTimeout: ExpressibleByArgument, Sendable, Hashable {
     }
 }
 
-struct ProvisionalChange: Sendable {
+struct AutoRollbackConfigChange: Sendable {
     /// The member that will roll back the change.
-    struct RollbackMember: Sendable, Hashable {
+    struct RollbackExecutingMember: Sendable, Hashable {
         var name: MemberName
         /// How far the member's clock is ahead of this host's. The member's clock determines when the deadline passes.
-        var clockAhead: Duration
+        var clockAheadOfThisHost: Duration
 
         /// Returns nil if the member is unreachable, or runs Patroni or an older version that never rolls back a
         /// change.
         init?(_ answer: WhyReport.Response, at now: WallTime) {
             // Only agent versions that support rollback include `last_failure` in their `/why` response.
-            guard answer.responseBody?.object?["last_failure"] != nil, let ahead = answer.clockAhead(of: now) else {
+            guard answer.responseBody?.object?["last_failure"] != nil, let ahead = answer.memberClockAhead(of: now) else {
                 return nil
             }
             name = answer.member
-            clockAhead = ahead
+            clockAheadOfThisHost = ahead
         }
     }
 
-    private let timeout: Duration
-    private let rollbackMember: RollbackMember
-    private let isLeader: Bool
+    private let confirmationTimeout: Duration
+    private let rollbackMember: RollbackExecutingMember
+    private let rollbackMemberIsLeader: Bool
 
-    init(_ time: ConfirmationTimeout, by rollbackMember: RollbackMember, isLeader: Bool) {
-        timeout = time.duration
+    init(_ time: ConfirmationTimeout, by rollbackMember: RollbackExecutingMember, rollbackMemberIsLeader: Bool) {
+        confirmationTimeout = time.duration
         self.rollbackMember = rollbackMember
-        self.isLeader = isLeader
+        self.rollbackMemberIsLeader = rollbackMemberIsLeader
     }
 
     /// Selects a member that supports rollback, and throws if there is none.
     init(_ time: ConfirmationTimeout, _ view: ClusterView, _ session: ControlSession) async throws(ControlError) {
         for member in view.membersWithAPILeaderFirst {
-            guard let rollbackMember = RollbackMember(await session.fetchWhy(member), at: session.now) else { continue }
-            self.init(time, by: rollbackMember, isLeader: member.name == view.cluster.leaderName)
+            guard let rollbackMember = RollbackExecutingMember(await session.fetchWhyResponse(from: member), at: session.now) else { continue }
+            self.init(time, by: rollbackMember, rollbackMemberIsLeader: member.name == view.cluster.leaderName)
             return
         }
         throw .failed(
@@ -65,65 +65,65 @@ struct ProvisionalChange: Sendable {
     }
 
     /// Returns the configuration to write: the new values plus the information needed to roll them back.
-    func addingRollbackRecord(_ values: JSONObject, over old: JSONObject, _ now: WallTime) throws(ControlError)
+    func addingRollbackRecord(to values: JSONObject, previous old: JSONObject, now: WallTime) throws(ControlError)
         -> JSONObject
     {
-        if let waiting = UnconfirmedChange(in: old) {
+        if let waiting = UnconfirmedConfigurationChange(in: old) {
             throw .failed(
                 "Nothing was changed: \(waiting.summary). Keep it (--confirmed) or undo it (--undo) before the next one"
             )
         }
-        return UnconfirmedChange(from: old, to: values, deadline: now + rollbackMember.clockAhead + timeout).added(
+        return UnconfirmedConfigurationChange(from: old, to: values, confirmationDeadline: now + rollbackMember.clockAheadOfThisHost + confirmationTimeout).added(
             to: values)
     }
 
-    func rollbackNotice(_ written: JSONObject, _ cluster: String?) -> String {
-        guard let change = UnconfirmedChange(in: written) else { return "" }
+    func rollbackNotice(forWritten written: JSONObject, clusterName cluster: String?) -> String {
+        guard let change = UnconfirmedConfigurationChange(in: written) else { return "" }
         let command = (["patronictl edit-config --confirmed"] + [cluster].compactMap(\.self)).joined(separator: " ")
         let delay =
-            isLeader
-            ? .zero : UnconfirmedChange.replicaRollbackDelay(loopWait: ClusterSettings(dynamic: written).loopWait)
-        let time = LocalTime.timestamp(change.deadline + delay - rollbackMember.clockAhead)
+            rollbackMemberIsLeader
+            ? .zero : UnconfirmedConfigurationChange.replicaRollbackDelay(loopWait: ClusterSettings(dynamic: written).loopWait)
+        let time = LocalTime.timestamp(change.confirmationDeadline + delay - rollbackMember.clockAheadOfThisHost)
         let who =
-            isLeader
+            rollbackMemberIsLeader
             ? "" : " by \(rollbackMember.name) (the leader runs Patroni or an older version, or doesn't answer)"
         return "It is undone at \(time)\(who), unless you keep it: \(command)"
     }
 }
 
-extension UnconfirmedChange {
+extension UnconfirmedConfigurationChange {
     /// A description such as `a change of ttl waits to be confirmed until 2026-11-21 05:00:00`.
     var summary: String {
-        "a change of \(settingChanges.names) waits to be confirmed until \(LocalTime.timestamp(deadline))"
+        "a change of \(settingChanges.names) waits to be confirmed until \(LocalTime.timestamp(confirmationDeadline))"
     }
 }
 
 extension ControlSession {
     /// Warns the operator if some of the current settings are unconfirmed and might be rolled back.
     func warnAboutUnconfirmedChange(in values: JSONObject) {
-        if let waiting = UnconfirmedChange(in: values) { terminal.printError("Note: \(waiting.summary)") }
+        if let waiting = UnconfirmedConfigurationChange(in: values) { terminal.printError("Note: \(waiting.summary)") }
     }
 
     /// Confirms or rolls back the unconfirmed change.
-    func resolveUnconfirmedChange(of place: ClusterAddress, keeping: Bool) async throws(ControlError) {
+    func resolveUnconfirmedChange(of place: ScopeAndGroup, keeping: Bool) async throws(ControlError) {
         for _ in 0..<5 {
-            guard let stored = try await cluster(place.scope, place.group).cluster.configuration,
-                let change = UnconfirmedChange(in: stored.values)
+            guard let stored = try await readCluster(scope: place.scope, group: place.group).cluster.configuration,
+                let change = UnconfirmedConfigurationChange(in: stored.values)
             else {
                 throw .failed("No change waits to be confirmed: it was kept or undone already, or its time is over")
             }
-            let undoing = change.undo(in: stored.values)
-            let values = keeping ? UnconfirmedChange.confirmed(in: stored.values) : undoing.values
-            let outcome = await (try dcs(place.scope, place.group)).writeConfiguration(
+            let undoing = change.rollback(appliedTo: stored.values)
+            let values = keeping ? UnconfirmedConfigurationChange.removingRollbackRecord(from: stored.values) : undoing.restoredConfiguration
+            let outcome = await (try dcsClient(scope: place.scope, group: place.group)).writeConfiguration(
                 values, ifVersion: stored.version, by: deadline())
             if outcome == .conflict { continue }
-            try requireWritten(outcome)
+            try requireSuccessfulDCSWrite(outcome)
             if keeping {
-                terminal.echo("Confirmed: \(change.settingChanges.names)")
+                terminal.printLine("Confirmed: \(change.settingChanges.names)")
             } else {
-                terminal.echo(undoing.undone.isEmpty ? "Nothing was left to undo" : "Undone: \(undoing.undone.names)")
-                if !undoing.kept.isEmpty {
-                    terminal.echo("Changed again since, so left as it is: \(undoing.kept.names)")
+                terminal.printLine(undoing.revertedChanges.isEmpty ? "Nothing was left to undo" : "Undone: \(undoing.revertedChanges.names)")
+                if !undoing.supersededChanges.isEmpty {
+                    terminal.printLine("Changed again since, so left as it is: \(undoing.supersededChanges.names)")
                 }
             }
             return

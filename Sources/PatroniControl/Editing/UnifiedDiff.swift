@@ -18,82 +18,82 @@ struct UnifiedDiff {
         text.dropLast { $0 == "\n" }.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
     }
 
-    private struct Run {
-        var old: Int
-        var new: Int
+    private struct MatchingLines {
+        var oldStart: Int
+        var newStart: Int
         var count: Int
     }
 
     /// A pair of line ranges that are either equal or different.
-    private struct Piece {
+    private struct DiffSegment {
         var isEqual: Bool
         var old: Range<Int>
         var new: Range<Int>
     }
 
-    private func longestRun(_ oldRange: Range<Int>, _ newRange: Range<Int>) -> Run {
-        var best = Run(old: oldRange.lowerBound, new: newRange.lowerBound, count: 0)
+    private func longestMatch(inOld oldRange: Range<Int>, inNew newRange: Range<Int>) -> MatchingLines {
+        var best = MatchingLines(oldStart: oldRange.lowerBound, newStart: newRange.lowerBound, count: 0)
         var lengths: [Int: Int] = [:]
         for index in oldRange {
             var next: [Int: Int] = [:]
             for place in newLineIndices[old[index]] ?? [] where newRange.contains(place) {
                 let count = (lengths[place - 1] ?? 0) + 1
                 next[place] = count
-                if count > best.count { best = Run(old: index - count + 1, new: place - count + 1, count: count) }
+                if count > best.count { best = MatchingLines(oldStart: index - count + 1, newStart: place - count + 1, count: count) }
             }
             lengths = next
         }
         return best
     }
 
-    private func runs() -> [Run] {
-        var found: [Run] = []
+    private func allMatches() -> [MatchingLines] {
+        var found: [MatchingLines] = []
         var open = [(old.indices, new.indices)]
         while let (oldRange, newRange) = open.popLast() {
-            let run = longestRun(oldRange, newRange)
+            let run = longestMatch(inOld: oldRange, inNew: newRange)
             if run.count == 0 { continue }
             found.append(run)
-            open.append((oldRange.lowerBound..<run.old, newRange.lowerBound..<run.new))
-            open.append((run.old + run.count..<oldRange.upperBound, run.new + run.count..<newRange.upperBound))
+            open.append((oldRange.lowerBound..<run.oldStart, newRange.lowerBound..<run.newStart))
+            open.append((run.oldStart + run.count..<oldRange.upperBound, run.newStart + run.count..<newRange.upperBound))
         }
-        return found.sorted { ($0.old, $0.new) < ($1.old, $1.new) }
+        return found.sorted { ($0.oldStart, $0.newStart) < ($1.oldStart, $1.newStart) }
     }
 
-    private func pieces() -> [Piece] {
-        var result: [Piece] = []
+    private func segments() -> [DiffSegment] {
+        var result: [DiffSegment] = []
         var oldEnd = 0
         var newEnd = 0
-        for run in runs() + [Run(old: old.count, new: new.count, count: 0)] {
-            if run.old > oldEnd || run.new > newEnd {
-                result.append(Piece(isEqual: false, old: oldEnd..<run.old, new: newEnd..<run.new))
+        for run in allMatches() + [MatchingLines(oldStart: old.count, newStart: new.count, count: 0)] {
+            if run.oldStart > oldEnd || run.newStart > newEnd {
+                result.append(DiffSegment(isEqual: false, old: oldEnd..<run.oldStart, new: newEnd..<run.newStart))
             }
             if run.count > 0 {
                 if let last = result.last, last.isEqual {
-                    result[result.count - 1].old = last.old.lowerBound..<run.old + run.count
-                    result[result.count - 1].new = last.new.lowerBound..<run.new + run.count
+                    result[result.count - 1].old = last.old.lowerBound..<run.oldStart + run.count
+                    result[result.count - 1].new = last.new.lowerBound..<run.newStart + run.count
                 } else {
                     result.append(
-                        Piece(isEqual: true, old: run.old..<run.old + run.count, new: run.new..<run.new + run.count))
+                        DiffSegment(isEqual: true, old: run.oldStart..<run.oldStart + run.count, new: run.newStart..<run.newStart + run.count))
                 }
             }
-            oldEnd = run.old + run.count
-            newEnd = run.new + run.count
+            oldEnd = run.oldStart + run.count
+            newEnd = run.newStart + run.count
         }
         return result
     }
 
     /// Groups the changes into hunks with `context` lines around them. Nearby changes share a hunk.
-    private func hunks(context: Int = 3) -> [[Piece]] {
-        var result: [[Piece]] = []
-        var group: [Piece] = []
-        let all = pieces()
+    private func hunks(context: Int = 3) -> [[DiffSegment]] {
+        var result: [[DiffSegment]] = []
+        var group: [DiffSegment] = []
+        let all = segments()
         for (index, piece) in all.enumerated() {
             guard piece.isEqual else {
                 group.append(piece)
                 continue
             }
-            let head = Piece(isEqual: true, old: piece.old.prefix(context), new: piece.new.prefix(context))
-            let tail = Piece(isEqual: true, old: piece.old.suffix(context), new: piece.new.suffix(context))
+            let head = DiffSegment(isEqual: true, old: piece.old.prefix(context), new: piece.new.prefix(context))
+            let tail = DiffSegment(isEqual: true, old: piece.old.suffix(context), new: piece.new.suffix(context))
             if index == 0 {
                 group = [tail]
             } else if index == all.count - 1 {
@@ -111,7 +111,7 @@ struct UnifiedDiff {
     }
 
     /// Returns the lines of the diff without line breaks. The result is empty if the texts are equal.
-    func text() -> [String] {
+    func diffLines() -> [String] {
         var result: [String] = []
         for group in hunks() {
             guard let first = group.first, let last = group.last else { continue }

@@ -7,14 +7,14 @@ import PatroniPlatform
 import PatroniPorts
 
 extension ControlSession {
-    func liveCluster(_ scope: String, _ group: Int?) async throws(ControlError) -> LiveCluster {
-        let view = try await cluster(scope, group)
-        let reports = await view.cluster.members.queryAll { await self.report(of: $0) }.compactMapValues(\.self)
+    func fetchLiveCluster(scope: String, group: Int?) async throws(ControlError) -> LiveCluster {
+        let view = try await readCluster(scope: scope, group: group)
+        let reports = await view.cluster.members.queryAll { await self.fetchStatusReport(of: $0) }.compactMapValues(\.self)
         return try liveCluster(view.cluster, reports, scope, group)
     }
 
     /// Builds the live cluster from responses that have already been collected.
-    func liveCluster(in facts: ClusterFacts, _ group: Int?) throws(ControlError) -> LiveCluster {
+    func liveCluster(from facts: ClusterFacts, group: Int?) throws(ControlError) -> LiveCluster {
         let reports = facts.responses.compactMapValues { $0.statusPage.flatMap(MemberReport.init(statusPage:)) }
         return try liveCluster(facts.cluster, reports, facts.scope, group)
     }
@@ -25,12 +25,12 @@ extension ControlSession {
         let settings = cluster.settings
         // With Consul, assume that the leader lock can expire after half of `ttl`, because a Consul session can expire
         // at any time between half of `ttl` and the full `ttl`.
-        let shortest = try dcs(scope, group).dcsType == "consul" ? settings.ttl / 2 : settings.ttl
+        let shortest = try dcsClient(scope: scope, group: group).dcsType == "consul" ? settings.ttl / 2 : settings.ttl
         return LiveCluster(
-            cluster: cluster, settings: settings, wallTime: now, reports: reports, shortestLease: shortest)
+            cluster: cluster, settings: settings, wallTime: now, reports: reports, minimumLeaderLockLifetime: shortest)
     }
 
-    private func report(of member: Member) async -> MemberReport? {
+    private func fetchStatusReport(of member: Member) async -> MemberReport? {
         await fetchJSON("patroni", from: member, within: .seconds(3)).flatMap(MemberReport.init(statusPage:))
     }
 }

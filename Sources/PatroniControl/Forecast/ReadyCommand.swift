@@ -21,19 +21,19 @@ struct FailureBudgetOptions: ParsableArguments {
     var allowLoss: String?
 
     mutating func validate() throws {
-        if let allowDowntime, seconds == nil {
+        if let allowDowntime, allowedDowntimeSeconds == nil {
             throw ValidationError("--allow-downtime: '\(allowDowntime)' is no time, expected such as 30s or 2min")
         }
-        if let allowLoss, bytes == nil {
+        if let allowLoss, allowedLossBytes == nil {
             throw ValidationError("--allow-loss: '\(allowLoss)' is no size, expected such as 0 or 16MB")
         }
     }
 
-    private var seconds: Int64? { allowDowntime.flatMap { SettingNumber.integer(.string($0), unit: "s") } }
-    private var bytes: Int64? { allowLoss.flatMap { SettingNumber.integer(.string($0), unit: "B") } }
+    private var allowedDowntimeSeconds: Int64? { allowDowntime.flatMap { SettingNumberParser.integer(.string($0), unit: "s") } }
+    private var allowedLossBytes: Int64? { allowLoss.flatMap { SettingNumberParser.integer(.string($0), unit: "B") } }
 
     var budget: FailureBudget {
-        FailureBudget(downtime: seconds.map { .seconds($0) }, loss: bytes.map { ByteCount($0) })
+        FailureBudget(maximumDowntime: allowedDowntimeSeconds.map { .seconds($0) }, maximumDataLoss: allowedLossBytes.map { ByteCount($0) })
     }
 }
 
@@ -51,25 +51,25 @@ struct ReadyCommand: ControlCommand {
 
     /// The exit code if the command itself fails. It is the code for "unknown", because such a failure implies nothing
     /// about the cluster's health.
-    var failureCode: Int32 { Self.unknownExitCode }
+    var failureExitCode: Int32 { Self.unknownExitCode }
     static let unknownExitCode: Int32 = 3
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let (scope, group) = (try session.scope(clusterName), session.group(group))
+        let (scope, group) = (try session.resolveScope(clusterName), session.resolveCitusGroup(group))
         var poller = ClusterPoller(scope, group, session)
         try await poller.readDCS(within: .seconds(5))
         await poller.queryMembers()
         let headline = Assessment(poller.facts).headline(at: session.now)
-        var readiness = Readiness(withoutDCS: headline)
+        var readiness = FailureReadiness(withoutDCS: headline)
         if poller.facts.dcsError == nil {
-            readiness = Readiness(try session.liveCluster(in: poller.facts, group), allowed.budget)
+            readiness = FailureReadiness(try session.liveCluster(from: poller.facts, group: group), allowed.budget)
             readiness.apply(headline)
         }
         session.show(readiness.lines, readiness.json, format)
         switch readiness.verdict {
         case .ready: return
-        case .notReady: throw .exitStatus(1)
-        case .unknown: throw .exitStatus(Self.unknownExitCode)
+        case .notReady: throw .exitWithoutMessage(1)
+        case .unknown: throw .exitWithoutMessage(Self.unknownExitCode)
         }
     }
 }

@@ -6,7 +6,7 @@ import PatroniConfiguration
 import PatroniDiagnostics
 import PatroniSupport
 
-struct SettingsPreview {
+struct ConfigurationChangePreview {
     struct Change: Equatable {
         var path: String
         var before: JSON?
@@ -24,25 +24,25 @@ struct SettingsPreview {
     let immediateEffects: [String]
     let warnings: [String]
     /// The forecast for each event with the current settings and with the new ones.
-    let forecasts: [(now: Forecast, then: Forecast)]
+    let forecastsBeforeAndAfter: [(now: Forecast, then: Forecast)]
 
     init(_ live: LiveCluster, from old: JSONObject, to new: JSONObject) {
-        changes = Self.changes(Self.leaves(old), Self.leaves(new))
+        changes = Self.changes(from: Self.leafValuesByPath(old), to: Self.leafValuesByPath(new))
         warnings = DynamicSettings.newWarnings(new, replacing: old)
         let settings = ClusterSettings(dynamic: new)
-        immediateEffects = live.reactions(to: settings)
+        immediateEffects = live.predictedOperations(afterApplying: settings)
         let then = live.with(settings)
-        let asked: [WhatIf] = (live.leader.map { [.failure($0)] } ?? []) + [.dcsOutage]
-        forecasts = asked.map { (live.forecast($0), then.forecast($0)) }
+        let asked: [WhatIf] = (live.leader.map { [.hostFailure($0)] } ?? []) + [.dcsOutage]
+        forecastsBeforeAndAfter = asked.map { (live.forecast($0), then.forecast($0)) }
     }
 
-    private static func changes(_ old: [String: JSON], _ new: [String: JSON]) -> [Change] {
+    private static func changes(from old: [String: JSON], to new: [String: JSON]) -> [Change] {
         Set(old.keys).union(new.keys).sorted().filter { old[$0] != new[$0] }.map { path in
             Change(path: path, before: old[path], after: new[path], requiresRestart: needsRestart(path))
         }
     }
 
-    private static func leaves(_ table: JSONObject) -> [String: JSON] {
+    private static func leafValuesByPath(_ table: JSONObject) -> [String: JSON] {
         Dictionary(table.leaves.map { ($0.path, $0.value) }) { $1 }
     }
 
@@ -52,7 +52,7 @@ struct SettingsPreview {
         let section = "postgresql.parameters."
         guard path.hasPrefix(section) else { return false }
         let name = path.dropFirst(section.count)
-        return ControlledParameter.isControlled(String(name)) && !name.hasPrefix("wal_keep")
+        return AgentControlledParameter.isControlled(String(name)) && !name.hasPrefix("wal_keep")
     }
 
     var lines: [String] {
@@ -61,7 +61,7 @@ struct SettingsPreview {
         lines += warnings.map { "  \($0)" }
         lines += ["", immediateEffects.isEmpty ? "No member would act differently." : "At once:"]
         lines += immediateEffects.map { "  \($0)" }
-        for (now, then) in forecasts {
+        for (now, then) in forecastsBeforeAndAfter {
             lines += ["", "If \(now.event.text):"]
             if now == then {
                 lines += ["  as with the present settings"] + now.lines.map { "  \($0)" }
@@ -83,7 +83,7 @@ struct SettingsPreview {
                     ]
                 }),
             "doubts": .array(warnings.map(JSON.string)), "at_once": .array(immediateEffects.map(JSON.string)),
-            "events": .array(forecasts.map { ["now": .object($0.now.json), "then": .object($0.then.json)] }),
+            "events": .array(forecastsBeforeAndAfter.map { ["now": .object($0.now.json), "then": .object($0.then.json)] }),
         ]
     }
 }

@@ -7,7 +7,7 @@ struct WhatIfArguments: Equatable {
     enum Query: Equatable {
         case event(WhatIf)
         /// A file with changes to the dynamic configuration.
-        case apply(String)
+        case applyConfigurationFile(String)
     }
 
     var scope: String?
@@ -34,12 +34,12 @@ struct WhatIfArguments: Equatable {
         guard let last = words.last else { return nil }
         func before(_ count: Int) -> [String] { Array(words.dropLast(count)) }
         if words.suffix(3) == ["store", "is", "gone"] { return (3, .event(.dcsOutage)) }
-        if last == "dies", let name = before(1).last { return (2, .event(.failure(MemberName(name)))) }
+        if last == "dies", let name = before(1).last { return (2, .event(.hostFailure(MemberName(name)))) }
         if words.suffix(3) == ["is", "cut", "off"], let name = before(3).last {
-            return (4, .event(.partition(MemberName(name))))
+            return (4, .event(.networkPartition(MemberName(name))))
         }
         if before(1).suffix(2) == ["switchover", "to"] { return (3, .event(.switchover(to: MemberName(last)))) }
-        if before(1).last == "apply" { return (2, .apply(last)) }
+        if before(1).last == "apply" { return (2, .applyConfigurationFile(last)) }
         return last == "switchover" ? (1, .event(.switchover(to: nil))) : nil
     }
 }

@@ -25,22 +25,22 @@ struct WhatIfCommand: ControlCommand {
     }
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        guard let words = WhatIfArguments(event) else { throw .usage("there is no such event") }
-        let live = try await session.liveCluster(try session.scope(words.scope), session.group(group))
+        guard let words = WhatIfArguments(event) else { throw .invalidUsage("there is no such event") }
+        let live = try await session.fetchLiveCluster(scope: try session.resolveScope(words.scope), group: session.resolveCitusGroup(group))
         switch words.query {
         case .event(let event):
-            try check(event, live.cluster)
+            try requireNamedMemberExists(for: event, in: live.cluster)
             let answer = WhatIfResult(event, live)
             session.show(answer.lines, answer.json, format)
-        case .apply(let file):
-            let preview = try preview(file, live)
+        case .applyConfigurationFile(let file):
+            let preview = try previewConfigurationFile(file, on: live)
             session.show(preview.lines, preview.json, format)
         }
     }
 
-    private func check(_ event: WhatIf, _ cluster: Cluster) throws(ControlError) {
+    private func requireNamedMemberExists(for event: WhatIf, in cluster: Cluster) throws(ControlError) {
         switch event {
-        case .failure(let name), .partition(let name), .switchover(to: let name?):
+        case .hostFailure(let name), .networkPartition(let name), .switchover(to: let name?):
             if cluster.hasMember(name) { return }
             let names = cluster.members.map(\.name.text).joined(separator: ", ")
             throw .failed("\(name) is not a member of the cluster; its members are: \(names)")
@@ -48,14 +48,14 @@ struct WhatIfCommand: ControlCommand {
         }
     }
 
-    private func preview(_ file: String, _ live: LiveCluster) throws(ControlError) -> SettingsPreview {
+    private func previewConfigurationFile(_ file: String, on live: LiveCluster) throws(ControlError) -> ConfigurationChangePreview {
         let old = live.cluster.configuration?.values ?? [:]
-        let new = try ConfigurationEdit.merge(EditConfigCommand.read(file), source: file, into: old)
-        let problems = DynamicSettings.problems(new, replacing: old)
+        let new = try ConfigurationEdit.merge(EditConfigCommand.readFileOrStandardInput(file), source: file, into: old)
+        let problems = DynamicSettings.newErrors(in: new, replacing: old)
         if !problems.isEmpty {
             throw .failed("no member would take this configuration:\n" + problems.joined(separator: "\n"))
         }
-        return SettingsPreview(live, from: old, to: new)
+        return ConfigurationChangePreview(live, from: old, to: new)
     }
 }
 
@@ -65,34 +65,34 @@ struct WhatIfResult: Sendable {
     var forecast: Forecast
     var unreachableMembers: [MemberName]
     /// The forecast if the unreachable members are in the state that the DCS shows, or nil if that makes no difference.
-    var ifAllReachable: Forecast?
+    var forecastIfAllReachable: Forecast?
 
     init(_ event: WhatIf, _ live: LiveCluster) {
         forecast = live.forecast(event)
         unreachableMembers = live.unreachableMembers
         let other = unreachableMembers.isEmpty ? forecast : live.assumingAllReachable.forecast(event)
         let isSame =
-            other.nextLeaders == forecast.nextLeaders && other.writes == forecast.writes && other.loss == forecast.loss
-        ifAllReachable = isSame ? nil : other
+            other.possibleNextLeaders == forecast.possibleNextLeaders && other.writes == forecast.writes && other.loss == forecast.loss
+        forecastIfAllReachable = isSame ? nil : other
     }
 
     private var unreachableNames: String { unreachableMembers.map(\.text).joined(separator: ", ") }
 
     var lines: [String] {
-        guard let ifAllReachable else {
+        guard let forecastIfAllReachable else {
             return forecast.lines
                 + (unreachableMembers.isEmpty
                     ? [] : ["\(unreachableNames) can't be asked, which makes no difference here."])
         }
         return ["\(unreachableNames) can't be asked, and it depends on that.", "If dead:"]
             + forecast.lines.map { "  \($0)" }
-            + ["If alive:"] + ifAllReachable.lines.map { "  \($0)" }
+            + ["If alive:"] + forecastIfAllReachable.lines.map { "  \($0)" }
     }
 
     var json: JSONObject {
         var out = forecast.json
         out["silent"] = .array(unreachableMembers.map { .string($0.text) })
-        out["if_they_live"] = ifAllReachable.map { .object($0.json) }
+        out["if_they_live"] = forecastIfAllReachable.map { .object($0.json) }
         return out
     }
 }

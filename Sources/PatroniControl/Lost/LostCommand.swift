@@ -30,11 +30,11 @@ struct LostListCommand: ControlCommand {
     var format = OutputFormat.pretty
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let view = try await session.cluster(try session.scope(clusterName), session.group(group))
-        let (report, _) = await session.lossReport(view, of: view.members(.any))
+        let view = try await session.readCluster(scope: try session.resolveScope(clusterName), group: session.resolveCitusGroup(group))
+        let (report, _) = await session.fetchLostTransactionReport(view, of: view.members(.any))
         session.terminal.write(report.text(format, zone: LocalTimeZone.offset))
         if report.responseCount == 0 { throw .failed("no member could be asked") }
-        if !report.incompletenessReasons.isEmpty { throw .exitStatus(LostCommand.incompleteExitCode) }
+        if !report.incompletenessReasons.isEmpty { throw .exitWithoutMessage(LostCommand.incompleteExitCode) }
     }
 }
 
@@ -53,12 +53,12 @@ struct LostShowCommand: ControlCommand {
     var format = OutputFormat.pretty
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let view = try await session.cluster(try session.scope(clusterName), session.group(group))
+        let view = try await session.readCluster(scope: try session.resolveScope(clusterName), group: session.resolveCitusGroup(group))
         let members = view.members(.any).filter { member == nil || $0.name.text == member }
         if members.isEmpty {
             throw .failed(member.map { "\($0) is not a member of cluster" } ?? "the cluster has no members")
         }
-        let (report, sources) = await session.lossReport(
+        let (report, sources) = await session.fetchLostTransactionReport(
             view, of: members, member: member, timeline: timeline.map { Timeline($0) })
         if report.responseCount == 0 {
             for complaint in report.errors { session.terminal.printError(complaint.escapedForDisplay) }
@@ -71,20 +71,20 @@ struct LostShowCommand: ControlCommand {
         }
         let (isScript, isYAML) = (format == .pretty || format == .tsv, format == .yaml || format == .yml)
         var json = ""
-        var export = LossExport(
-            session, renderer: isScript ? ReplayScript() : LossJSON(),
+        var export = LostTransactionExport(
+            session, renderer: isScript ? ReplayScript() : LostTransactionJSONRenderer(),
             incompletenessReasons: report.incompletenessReasons
         ) { text in
             if isYAML { json += text } else { session.terminal.write(text) }
         }
         // Sort diverged WAL ranges that begin at the same LSN longest first, because the longest range contains the
         // others.
-        let tails = report.divergedWAL.filter { $0.loss?.isEmpty != true }.sorted {
+        let tails = report.divergedWAL.filter { $0.lossSummary?.isEmpty != true }.sorted {
             ($0.commonTimeline, $0.forkLSN, $1.endLSN ?? .zero) < ($1.commonTimeline, $1.forkLSN, $0.endLSN ?? .zero)
         }
         for tail in tails {
             guard let source = sources.first(where: { $0.divergedWAL.contains(tail) }) else { continue }
-            await export.add(tail, of: source.member, streams: source.supportsStreaming)
+            await export.exportTransactions(in: tail, of: source.member, streams: source.supportsStreaming)
         }
         export.finish()
         if isYAML { session.terminal.write(YAML.text((try? JSON.parse(json)) ?? .null)) }
@@ -94,11 +94,11 @@ struct LostShowCommand: ControlCommand {
         }
         if session.terminal.hasFailedToWrite { throw .failed("could not write all of the output") }
         for gap in export.incompletenessReasons { session.terminal.printError("INCOMPLETE: \(gap.escapedForDisplay)") }
-        if !export.incompletenessReasons.isEmpty { throw .exitStatus(LostCommand.incompleteExitCode) }
+        if !export.incompletenessReasons.isEmpty { throw .exitWithoutMessage(LostCommand.incompleteExitCode) }
     }
 }
 
-private struct LossSource {
+private struct MemberWithDivergedWAL {
     var member: Member
     var divergedWAL: [DivergedWAL]
     /// The member supports `GET /lost?stream=ID`.
@@ -106,16 +106,16 @@ private struct LossSource {
 }
 
 extension ControlSession {
-    fileprivate func lossReport(
+    fileprivate func fetchLostTransactionReport(
         _ view: ClusterView, of members: [Member], member: String? = nil, timeline: Timeline? = nil
-    ) async -> (LostReport, [LossSource]) {
+    ) async -> (LostTransactionReport, [MemberWithDivergedWAL]) {
         let days = view.cluster.configuration?.values["postgresql"]?["lost_wal"]?["days"]?.int ?? 30
-        var report = LostReport(
+        var report = LostTransactionReport(
             history: view.cluster.history?.rows ?? [],
-            recordsExpectedSince: now - .seconds(86400 * min(max(days, 1), 36500)),
-            member: member, timeline: timeline)
+            retentionPeriodStart: now - .seconds(86400 * min(max(days, 1), 36500)),
+            memberFilter: member, timelineFilter: timeline)
         report.checkForOngoingFailover(leader: view.cluster.leaderMember)
-        var sources: [LossSource] = []
+        var sources: [MemberWithDivergedWAL] = []
         for member in members {
             if member.role == .primary, member.name != view.leaderName {
                 report.add(.error("\(member.name) is running as a primary without the leader lock"))
@@ -133,7 +133,7 @@ extension ControlSession {
                 }
                 report.add(.divergedWAL(tails))
                 sources.append(
-                    LossSource(member: member, divergedWAL: tails, supportsStreaming: page?["streams"] == true))
+                    MemberWithDivergedWAL(member: member, divergedWAL: tails, supportsStreaming: page?["streams"] == true))
             } catch { report.add(.error("\(member.name) can't be asked: \(error)")) }
         }
         return (report, sources)

@@ -26,7 +26,7 @@ struct QueryCommand: ControlCommand {
     var username: String?
     @OptionGroup var watch: WatchOptions
     @Option(name: [.customLong("role"), .customShort("r")], help: "Query any member with this role")
-    var role: RoleChoice?
+    var role: MemberRoleFilter?
     @Option(name: [.customLong("member"), .customShort("m")], help: "Query a specific member")
     var member: String?
     @Option(name: .customLong("delimiter"), help: "The column delimiter")
@@ -38,24 +38,24 @@ struct QueryCommand: ControlCommand {
 
     func execute(_ session: ControlSession) async throws(ControlError) {
         if role != nil, member != nil { throw .failed("--role and --member are mutually exclusive options") }
-        let statements = try await statements()
-        var login = try await session.databaseCredentials(username, dbname, promptsForPassword: password)
+        let statements = try await readSQLStatements()
+        var login = try await session.databaseCredentials(user: username, database: dbname, promptsForPassword: password)
         login["fallback_application_name"] = "Patroni ctl"
         login["connect_timeout"] = "5"
         // Results are decoded as UTF-8.
         login["client_encoding"] = "UTF8"
-        let view = try await session.cluster(try session.scope(clusterName), group.number)
+        let view = try await session.readCluster(scope: try session.resolveScope(clusterName), group: group.number)
         while true {
             let start = session.time.now
             let (answer, complaints) = await runQuery(view, statements, login)
             for complaint in complaints { session.terminal.printError(complaint) }
             show(answer, session)
-            guard let seconds = watch.seconds, !Task.isCancelled else { return }
+            guard let seconds = watch.refreshIntervalSeconds, !Task.isCancelled else { return }
             await session.time.sleep(until: start + .milliseconds(Int64(seconds * 1000)))
         }
     }
 
-    private func statements() async throws(ControlError) -> String {
+    private func readSQLStatements() async throws(ControlError) -> String {
         switch (file, command) {
         case (nil, nil): throw .failed("You need to specify either --command or --file")
         case (_?, _?): throw .failed("--file and --command are mutually exclusive options")
@@ -92,11 +92,11 @@ struct QueryCommand: ControlCommand {
             do throws(SQLError) {
                 // The connection is closed when it goes out of scope.
                 let connection = try await SQLConnection.openClientSession(target.text)
-                let isStandby = try await connection.prepareSession()
+                let isStandby = try await connection.adjustIsolationAndDetectReplica()
                 if member == nil, !role.matches(isStandby: isStandby) { continue }
                 return (.rows(try await connection.executeClientScript(statements)), complaints)
             } catch {
-                let message = String(error.bareMessage.dropLast(while: \.isNewline))
+                let message = String(error.messageWithoutPrefix.dropLast(while: \.isNewline))
                 guard case .cannotConnect = error else {
                     return (
                         .failure("ERROR, SQLSTATE: \(error.sqlState ?? error.singleLineMessage)"),
@@ -123,18 +123,18 @@ struct QueryCommand: ControlCommand {
         // The statement has no result set.
         if table.columns.isEmpty { return }
         switch OutputFormat(rawValue: format) {
-        case .pretty: session.terminal.write(table.prettyText(right: []))
+        case .pretty: session.terminal.write(table.prettyText(rightAligned: []))
         case .tsv:
             let lines = (hasNames ? [table.columns] : []) + table.rows.map { $0.map(\.pythonText) }
-            for line in lines { session.terminal.echo(line.joined(separator: delimiter)) }
-        case let format?: session.terminal.write(table.machineText(format, omittingEmpty: false))
+            for line in lines { session.terminal.printLine(line.joined(separator: delimiter)) }
+        case let format?: session.terminal.write(table.machineReadableText(format, omittingEmpty: false))
         // Patroni also prints nothing for an unknown format (CTL-120).
         case nil: session.logger.warning("--format \(format): there is no such format, nothing is shown")
         }
     }
 }
 
-extension RoleChoice {
+extension MemberRoleFilter {
     /// Whether a PostgreSQL server with this recovery state has the requested role. The recovery state is checked
     /// because the role in the DCS can be stale. For `leader`, the DCS is trusted.
     fileprivate func matches(isStandby: Bool) -> Bool {
@@ -146,7 +146,7 @@ extension SQLConnection {
     /// Prepares the session for the user's statements and returns whether the server is a replica. A replica rejects
     /// serializable transactions, so on a replica that default is changed to repeatable read. All other session
     /// parameters keep their configured values.
-    fileprivate nonisolated func prepareSession() async throws(SQLError) -> Bool {
+    fileprivate nonisolated func adjustIsolationAndDetectReplica() async throws(SQLError) -> Bool {
         let isolation = try await executeClientScript("SHOW default_transaction_isolation").rows.first?[0]
         let isSerializable = isolation == "serializable"
         if isSerializable { _ = try await executeClientScript("SET default_transaction_isolation = 'repeatable read'") }

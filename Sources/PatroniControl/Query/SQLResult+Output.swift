@@ -6,7 +6,7 @@ import PatroniSupport
 extension SQLResult {
     /// The rows as JSON values. Booleans, numbers and JSON columns keep their types, and all other values are strings.
     var jsonRows: [[JSON]] {
-        rows.map { row in zip(row.values, types).map { text, type in text.map { Self.json($0, type: type) } ?? .null } }
+        rows.map { row in zip(row.values, columnTypeOIDs).map { text, type in text.map { Self.json($0, type: type) } ?? .null } }
     }
 
     /// The OIDs of built-in types are the same in all PostgreSQL versions.
@@ -24,5 +24,5 @@ extension SQLResult {
 
 extension SQLError {
     /// The message with spaces in place of its line breaks.
-    var singleLineMessage: String { bareMessage.split(separator: "\n").joined(separator: " ") }
+    var singleLineMessage: String { messageWithoutPrefix.split(separator: "\n").joined(separator: " ") }
 }

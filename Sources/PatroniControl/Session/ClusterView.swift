@@ -5,7 +5,7 @@ import PatroniConfiguration
 import PatroniSupport
 
 /// Identifies the cluster, or the Citus group, whose keys a DCS client reads and writes.
-struct ClusterAddress: Hashable {
+struct ScopeAndGroup: Hashable {
     var scope: String
     var group: Int?
 }
@@ -18,7 +18,7 @@ struct ClusterView: Sendable {
         /// One group of a Citus cluster.
         case group(Int)
         /// The coordinator's group together with all worker groups (CTL-015).
-        case all(workers: [Int: Cluster])
+        case allGroups(workers: [Int: Cluster])
 
         /// The group number, if the view covers a single group.
         var group: Int? { if case .group(let number) = self { number } else { nil } }
@@ -38,7 +38,7 @@ struct ClusterView: Sendable {
         switch groupSelection {
         case .notCitus: [(CitusGroup.coordinator, cluster)]
         case .group(let number): [(number, cluster)]
-        case .all(let workers):
+        case .allGroups(let workers):
             [(CitusGroup.coordinator, cluster)] + workers.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
         }
     }

@@ -5,27 +5,27 @@ enum ControlError: Error, Hashable, Sendable {
     /// The command failed. It prints `Error: …` and exits with 1.
     case failed(String)
     /// The operator cancelled a prompt. The command prints `Aborted!` and exits with 1.
-    case aborted
+    case abortedAtPrompt
     /// The command line is invalid. The command exits with 2.
-    case usage(String)
+    case invalidUsage(String)
     /// The result has already been printed, and this exit code reports it to scripts.
-    case exitStatus(Int32)
+    case exitWithoutMessage(Int32)
 
     /// Returns the exit code. `failure` is the code to use for a failed or aborted command.
     func exitCode(failure: Int32) -> Int32 {
         switch self {
-        case .failed, .aborted: failure
-        case .exitStatus(let code): code
-        case .usage: 2
+        case .failed, .abortedAtPrompt: failure
+        case .exitWithoutMessage(let code): code
+        case .invalidUsage: 2
         }
     }
 
     /// The message to print, or nil if everything has already been printed.
     var message: String? {
         switch self {
-        case .exitStatus: nil
-        case .failed(let text), .usage(let text): "Error: \(text)"
-        case .aborted: "Aborted!"
+        case .exitWithoutMessage: nil
+        case .failed(let text), .invalidUsage(let text): "Error: \(text)"
+        case .abortedAtPrompt: "Aborted!"
         }
     }
 }

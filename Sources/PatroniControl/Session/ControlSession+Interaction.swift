@@ -8,8 +8,8 @@ extension ControlSession {
     /// Prints either the text or the JSON value, depending on `format`.
     func show(_ text: String, _ json: JSON, _ format: OutputFormat) {
         switch format {
-        case .pretty, .tsv: terminal.write(text.printableLines)
-        case .json: terminal.echo(json.text(.spaced))
+        case .pretty, .tsv: terminal.write(text.withoutControlCharactersKeepingLines)
+        case .json: terminal.printLine(json.text(.spaceAfterSeparators))
         case .yaml, .yml: terminal.write(YAML.text(json))
         }
     }
@@ -21,14 +21,14 @@ extension ControlSession {
     /// Returns the user, database and password as libpq connection parameters. libpq supplies defaults for missing
     /// ones.
     func databaseCredentials(
-        _ user: String?, _ database: String?, promptsForPassword: Bool
+        user: String?, database: String?, promptsForPassword: Bool
     ) async throws(ControlError) -> ConnectionString {
         var login = ConnectionString()
         login["user"] = user
         login["dbname"] = database
         guard promptsForPassword else { return login }
         terminal.write("Password: ")
-        guard let text = await terminal.readSecret() else { throw .aborted }
+        guard let text = await terminal.readSecret() else { throw .abortedAtPrompt }
         login["password"] = text
         return login
     }

@@ -14,15 +14,15 @@ import Synchronization
 /// The state of one patronictl invocation.
 final class ControlSession: Sendable {
     let terminal: any Terminal
-    let configuration: ControlConfiguration
+    let configuration: PatronictlConfiguration
     let time: any TimeSource
     let logger: Logger
-    private let dcsClients = Mutex<[ClusterAddress: any DCSClient]>([:])
-    private let groupReaders = Mutex<[String: any CitusGroupReader]>([:])
-    private let client = Mutex<MemberClient?>(nil)
+    private let dcsClients = Mutex<[ScopeAndGroup: any DCSClient]>([:])
+    private let citusGroupReadersByScope = Mutex<[String: any CitusGroupReader]>([:])
+    private let cachedMemberClient = Mutex<MemberClient?>(nil)
 
     init(
-        terminal: any Terminal, configuration: ControlConfiguration, time: any TimeSource = SystemTime(), logger: Logger
+        terminal: any Terminal, configuration: PatronictlConfiguration, time: any TimeSource = SystemTime(), logger: Logger
     ) {
         self.terminal = terminal
         self.configuration = configuration
@@ -35,22 +35,22 @@ final class ControlSession: Sendable {
     func deadline(_ limit: Duration = .seconds(10)) -> Moment { time.now + limit }
 
     /// Returns the given cluster name, or the configured scope if none is given (CTL-013).
-    func scope(_ named: String?) throws(ControlError) -> String {
+    func resolveScope(_ named: String?) throws(ControlError) -> String {
         if let name = named ?? configuration.scope { return name }
         throw .failed("No cluster name was given and the configuration has no scope")
     }
 
     /// Returns the `--group` value or else the configured group, for commands that act on a single group (CTL-016).
-    func group(_ option: GroupOption) -> Int? { option.number ?? configuration.citus?.group }
+    func resolveCitusGroup(_ option: GroupOption) -> Int? { option.number ?? configuration.citus?.group }
 
     /// Returns the DCS client for a cluster or group. In a Citus cluster, the default group is the coordinator.
-    func dcs(_ scope: String, _ group: Int?) throws(ControlError) -> any DCSClient {
-        let place = ClusterAddress(
+    func dcsClient(scope: String, group: Int?) throws(ControlError) -> any DCSClient {
+        let place = ScopeAndGroup(
             scope: scope, group: group ?? configuration.citus.map { _ in CitusGroup.coordinator })
         if let dcs = dcsClients.withLock({ $0[place] }) { return dcs }
         do throws(DCSError) {
             let dcs = try DCSFactory.make(
-                configuration: configuration.dcsConfiguration(scope: scope, group: place.group), isControl: true,
+                configuration: configuration.configurationForDCSClient(scope: scope, group: place.group), isControl: true,
                 time: time, logger: logger)
             dcsClients.withLock { $0[place] = dcs }
             return dcs
@@ -60,19 +60,19 @@ final class ControlSession: Sendable {
     }
 
     private func groupReader(_ scope: String) throws(DCSError) -> any CitusGroupReader {
-        if let dcs = groupReaders.withLock({ $0[scope] }) { return dcs }
-        let dcs = try DCSFactory.groups(
-            configuration: configuration.dcsConfiguration(scope: scope, group: nil), time: time, logger: logger)
-        groupReaders.withLock { $0[scope] = dcs }
+        if let dcs = citusGroupReadersByScope.withLock({ $0[scope] }) { return dcs }
+        let dcs = try DCSFactory.makeCitusGroupReader(
+            configuration: configuration.configurationForDCSClient(scope: scope, group: nil), time: time, logger: logger)
+        citusGroupReadersByScope.withLock { $0[scope] = dcs }
         return dcs
     }
 
     /// Reads a cluster. If no group is given and the configuration is for Citus, it reads all groups (CTL-015).
-    func cluster(_ scope: String, _ group: Int?) async throws(ControlError) -> ClusterView {
-        if group == nil, configuration.citus != nil { return try await allGroups(scope) }
-        let store = try dcs(scope, group)
+    func readCluster(scope: String, group: Int?) async throws(ControlError) -> ClusterView {
+        if group == nil, configuration.citus != nil { return try await readAllCitusGroups(scope: scope) }
+        let dcs = try dcsClient(scope: scope, group: group)
         do throws(DCSError) {
-            let cluster = try await store.readCluster(by: deadline())
+            let cluster = try await dcs.readCluster(by: deadline())
             return ClusterView(scope: scope, cluster: cluster, groupSelection: group.map { .group($0) } ?? .notCitus)
         } catch {
             throw .failed(error.explanation)
@@ -81,14 +81,14 @@ final class ControlSession: Sendable {
 
     /// Reads the same cluster or group again.
     func refresh(_ view: ClusterView) async throws(ControlError) -> ClusterView {
-        try await cluster(view.scope, view.groupSelection.group)
+        try await readCluster(scope: view.scope, group: view.groupSelection.group)
     }
 
-    private func allGroups(_ scope: String) async throws(ControlError) -> ClusterView {
+    private func readAllCitusGroups(scope: String) async throws(ControlError) -> ClusterView {
         do throws(DCSError) {
             var workers = try await groupReader(scope).readGroups(by: deadline())
             let coordinator = workers.removeValue(forKey: CitusGroup.coordinator) ?? Cluster()
-            return ClusterView(scope: scope, cluster: coordinator, groupSelection: .all(workers: workers))
+            return ClusterView(scope: scope, cluster: coordinator, groupSelection: .allGroups(workers: workers))
         } catch {
             throw .failed(error.explanation)
         }
@@ -108,9 +108,9 @@ final class ControlSession: Sendable {
     }
 
     private func memberClient() throws(HTTPFailure) -> MemberClient {
-        if let made = client.withLock({ $0 }) { return made }
-        let made = try MemberClient(configuration.control, time: time)
-        client.withLock { $0 = made }
+        if let made = cachedMemberClient.withLock({ $0 }) { return made }
+        let made = try MemberClient(configuration.apiClient, time: time)
+        cachedMemberClient.withLock { $0 = made }
         return made
     }
 
@@ -141,7 +141,7 @@ final class ControlSession: Sendable {
 
     func close() async {
         for dcs in dcsClients.withLock({ $0.values.map { $0 } }) { await dcs.close() }
-        for dcs in groupReaders.withLock({ $0.values.map { $0 } }) { await dcs.close() }
-        await client.withLock { $0 }?.shutdown()
+        for dcs in citusGroupReadersByScope.withLock({ $0.values.map { $0 } }) { await dcs.close() }
+        await cachedMemberClient.withLock { $0 }?.shutdown()
     }
 }

@@ -2,8 +2,8 @@
 
 import PatroniSupport
 
-enum DCSAddress {
-    private static let ports: [(scheme: String, port: Int)] = [
+enum DCSURLOption {
+    private static let defaultPortsByScheme: [(scheme: String, port: Int)] = [
         ("zookeeper", 2181), ("exhibitor", 8181), ("consul", 8500), ("etcd", 2379), ("etcd3", 2379),
     ]
 
@@ -30,12 +30,12 @@ enum DCSAddress {
             guard digits.isEmpty || Int(digits) != nil else { throw .failed("Invalid port in \(url)") }
             port = Int(digits)
         }
-        let kind = scheme ?? ports.first { $0.port == port }?.scheme ?? "etcd"
-        guard let known = ports.first(where: { $0.scheme == kind }) else {
+        let kind = scheme ?? defaultPortsByScheme.first { $0.port == port }?.scheme ?? "etcd"
+        guard let known = defaultPortsByScheme.first(where: { $0.scheme == kind }) else {
             throw .failed("Unknown dcs scheme: \(kind)")
         }
         var result = tree
-        for (scheme, _) in ports { result[scheme] = nil }
+        for (scheme, _) in defaultPortsByScheme { result[scheme] = nil }
         result["embedded"] = nil
         let (name, number) = (host.isEmpty ? "localhost" : String(host), port ?? known.port)
         let address = JSON.string("\(name):\(number)")

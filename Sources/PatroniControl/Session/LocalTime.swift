@@ -8,17 +8,17 @@ enum LocalTime {
 
     /// Formats a time as `2026-11-21 05:00:00`, with `digits` fractional digits.
     static func timestamp(_ time: WallTime, digits: Int = 0) -> String {
-        let parts = time.parts(offset: LocalTimeZone.offset(at: time))
-        let day = "\(parts.year.padded(4))-\(parts.month.padded(2))-\(parts.day.padded(2))"
-        let clock = "\(parts.hour.padded(2)):\(parts.minute.padded(2)):\(parts.second.padded(2))"
-        return digits == 0 ? "\(day) \(clock)" : "\(day) \(clock).\(parts.microsecond.padded(6).prefix(digits))"
+        let parts = time.calendarParts(offset: LocalTimeZone.offset(at: time))
+        let day = "\(parts.year.zeroPadded(4))-\(parts.month.zeroPadded(2))-\(parts.day.zeroPadded(2))"
+        let clock = "\(parts.hour.zeroPadded(2)):\(parts.minute.zeroPadded(2)):\(parts.second.zeroPadded(2))"
+        return digits == 0 ? "\(day) \(clock)" : "\(day) \(clock).\(parts.microsecond.zeroPadded(6).prefix(digits))"
     }
 
     /// Formats the time of day as `05:00:00`.
     static func timeOfDay(_ time: WallTime) -> String { String(timestamp(time).suffix(8)) }
 
     /// Returns the time one hour from now as an example for prompts, such as `2026-11-21T06:00`.
-    static func example(after now: WallTime) -> String {
+    static func exampleScheduleText(after now: WallTime) -> String {
         let later = now + .seconds(3600)
         return timestamp(later).prefix(16).split(separator: " ").joined(separator: "T")
     }
@@ -27,7 +27,7 @@ enum LocalTime {
     /// host's, and the date defaults to today.
     static func parseSchedule(_ text: String?, now: WallTime) throws(ControlError) -> ScheduledTime? {
         guard let text, !text.isEmpty, text != "now" else { return nil }
-        let today = now.parts(offset: LocalTimeZone.offset(at: now))
+        let today = now.calendarParts(offset: LocalTimeZone.offset(at: now))
         if let found = ParsedDateTime(text, today: today) {
             if found.hasZone {
                 return ScheduledTime(WallTime(found.parts), utcOffsetSeconds: found.parts.utcOffsetSeconds)

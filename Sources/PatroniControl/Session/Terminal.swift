@@ -29,9 +29,9 @@ extension Terminal {
     func readSecret() async -> String? { await readLine() }
     func show(table: String) { write(table) }
 
-    func echo(_ text: String) { write(text + "\n") }
+    func printLine(_ text: String) { write(text + "\n") }
 
-    func clear() {
+    func clearScreen() {
         if isOutputTerminal { write("\u{1B}[2J\u{1B}[1;1H") }
     }
 
@@ -39,7 +39,7 @@ extension Terminal {
     func prompt(_ question: String, default fallback: String? = nil) async throws(ControlError) -> String {
         while true {
             write(question + (fallback.map { " [\($0)]" } ?? "") + ": ")
-            guard let answer = await readLine() else { throw .aborted }
+            guard let answer = await readLine() else { throw .abortedAtPrompt }
             if !answer.isEmpty { return answer }
             if let fallback { return fallback }
         }
@@ -49,11 +49,11 @@ extension Terminal {
     func confirm(_ question: String) async throws(ControlError) -> Bool {
         while true {
             write(question + " [y/N]: ")
-            guard let answer = await readLine() else { throw .aborted }
+            guard let answer = await readLine() else { throw .abortedAtPrompt }
             switch answer.lowercased().filter({ $0 != " " }) {
             case "y", "yes", "true", "t", "1", "on": return true
             case "n", "no", "false", "f", "0", "off", "": return false
-            default: echo("Error: invalid input")
+            default: printLine("Error: invalid input")
             }
         }
     }
@@ -69,12 +69,12 @@ struct StandardTerminal: Terminal {
     var isOutputTerminal: Bool { isatty(STDOUT_FILENO) == 1 }
     var isInteractive: Bool { isOutputTerminal && isatty(STDIN_FILENO) == 1 }
 
-    private static let hasFailed = Atomic(false)
-    var hasFailedToWrite: Bool { Self.hasFailed.load(ordering: .relaxed) }
+    private static let hasWriteFailed = Atomic(false)
+    var hasFailedToWrite: Bool { Self.hasWriteFailed.load(ordering: .relaxed) }
 
     func write(_ text: String) {
         let result: Void? = try? DurableFile.append(Array(text.utf8)[...], to: STDOUT_FILENO, "standard output")
-        if result == nil { Self.hasFailed.store(true, ordering: .relaxed) }
+        if result == nil { Self.hasWriteFailed.store(true, ordering: .relaxed) }
     }
 
     func printError(_ text: String) { Output.write(text + "\n", to: STDERR_FILENO) }
@@ -86,7 +86,7 @@ struct StandardTerminal: Terminal {
     func readSecret() async -> String? {
         guard SecretInput.isAvailable else { return await readLine() }
         let line = await offPool { SecretInput.readLine() }
-        echo("")
+        printLine("")
         return line
     }
 }

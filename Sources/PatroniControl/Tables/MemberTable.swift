@@ -24,21 +24,21 @@ struct MemberTable {
         }
         let rows = pages.flatMap(\.page.rows)
         let extra = extraColumns(rows)
-        let hasPorts = needsPorts(rows)
+        let hasPorts = mustShowPorts(rows)
         var table = OutputTable(columns: Self.columns + extra, rows: [])
         if view.isCitus { table.columns.insert("Group", at: 1) }
         for (group, page) in pages {
-            let members = layout == .topology ? Topology.sorted(page.rows) : page.rows.map { ($0.name.text, $0) }
+            let members = layout == .topology ? ReplicationTree.indentedRows(page.rows) : page.rows.map { ($0.name.text, $0) }
             for (name, row) in members {
-                var values = cells(name, row, hasPorts)
-                for column in extra { values.append(self.extra(column, row)) }
+                var values = cells(memberName: name, row: row, showsPorts: hasPorts)
+                for column in extra { values.append(self.extraCell(column: column, row: row)) }
                 if view.isCitus { values.insert(.int(Int64(group)), at: 1) }
                 table.rows.append(values)
             }
         }
         switch layout {
-        case .list(let format) where format != .pretty: return table.machineText(format, omittingEmpty: true)
-        default: return pretty(table) + pages.map { footer($0.page, of: $0.group) }.joined()
+        case .list(let format) where format != .pretty: return table.machineReadableText(format, omittingEmpty: true)
+        default: return humanReadableText(table) + pages.map { footer($0.page, of: $0.group) }.joined()
         }
     }
 
@@ -65,27 +65,27 @@ struct MemberTable {
 
     /// Whether ports must be shown. Host names are enough only if all members use port 5432 and no two share a host
     /// (CTL-084).
-    private func needsPorts(_ rows: [ClusterOverview.Row]) -> Bool {
+    private func mustShowPorts(_ rows: [ClusterOverview.Row]) -> Bool {
         let endpoints = rows.compactMap(\.endpoint)
         return endpoints.contains { $0.port != 5432 } || Set(endpoints.map(\.host)).count < endpoints.count
     }
 
-    private func cells(_ name: String, _ row: ClusterOverview.Row, _ hasPorts: Bool) -> [JSON] {
+    private func cells(memberName name: String, row: ClusterOverview.Row, showsPorts hasPorts: Bool) -> [JSON] {
         let host = row.endpoint.map { hasPorts ? "\($0.host):\($0.port)" : $0.host } ?? ""
         return [
             .string(view.scope), .string(name), .string(host), .string(row.role.title), .string(row.state),
             row.timeline.map { .int(Int64($0.rawValue)) } ?? "",
-        ] + positions(row)
+        ] + lsnAndLagCells(for: row)
     }
 
     /// Returns the cells for the received and replayed LSNs and their lag. Members that run an old Patroni version
     /// report only one LSN (CTL-087).
-    private func positions(_ row: ClusterOverview.Row) -> [JSON] {
+    private func lsnAndLagCells(for row: ClusterOverview.Row) -> [JSON] {
         guard let progress = row.progress else { return ["", "", "", ""] }
         var received = progress.received
         var replayed = progress.replayed
-        if received == .unknown, replayed == .unknown, progress.current != .unknown {
-            if row.state == "streaming" { received = progress.current } else { replayed = progress.current }
+        if received == .unknown, replayed == .unknown, progress.furthest != .unknown {
+            if row.state == "streaming" { received = progress.furthest } else { replayed = progress.furthest }
         }
         return cells(received) + cells(replayed)
     }
@@ -101,20 +101,20 @@ struct MemberTable {
         }
     }
 
-    private func extra(_ column: String, _ row: ClusterOverview.Row) -> JSON {
+    private func extraCell(column: String, row: ClusterOverview.Row) -> JSON {
         switch column {
         case "Pending restart": return row.pendingRestart ? "*" : ""
-        case "Pending restart reason": return .string(reason(row))
+        case "Pending restart reason": return .string(pendingRestartReasonText(row))
         case "Scheduled restart":
             guard let restart = row.scheduledRestart, let schedule = restart["schedule"] else { return "" }
             let version = restart["postgres_version"].map { " if version < \($0.pythonText)" } ?? ""
             return .string(schedule.pythonText + version)
         case "Guards": return .string(row.fencingMechanisms ?? "")
-        default: return tags(row)
+        default: return tagsCell(row)
         }
     }
 
-    private func reason(_ row: ClusterOverview.Row) -> String {
+    private func pendingRestartReasonText(_ row: ClusterOverview.Row) -> String {
         let lines = (row.pendingRestartReason ?? JSONObject()).pairs.map { name, change in
             let old = change["old_value"]?.pythonText ?? ""
             let new = change["new_value"]?.pythonText ?? ""
@@ -124,7 +124,7 @@ struct MemberTable {
         return lines.joined(separator: "\n")
     }
 
-    private func tags(_ row: ClusterOverview.Row) -> JSON {
+    private func tagsCell(_ row: ClusterOverview.Row) -> JSON {
         if row.tags.isEmpty { return "" }
         switch layout {
         case .list(.pretty): return .string(String(YAML.text(.object(row.tags)).dropLast()))
@@ -135,24 +135,24 @@ struct MemberTable {
 
     // MARK: Human-readable output
 
-    private func pretty(_ table: OutputTable) -> String {
+    private func humanReadableText(_ table: OutputTable) -> String {
         var table = table
         // Drop the leading columns whose values are already in the title.
         let titleColumnCount = view.groupSelection.group == nil ? 1 : 2
         table.columns = table.columns.dropFirst(titleColumnCount).map { $0.hasSuffix(" Lag") ? "Lag" : $0 }
         table.rows = table.rows.map { Array($0.dropFirst(titleColumnCount)) }
-        return table.prettyText(title: title, right: ["Group", "Receive LSN", "Replay LSN", "Lag", "TL"])
+        return table.prettyText(title: title, rightAligned: ["Group", "Receive LSN", "Replay LSN", "Lag", "TL"])
     }
 
     private var title: String {
         switch view.groupSelection {
-        case .notCitus: " Cluster: \(view.scope) (\(identifier)) "
-        case .group(let group): " Citus cluster: \(view.scope) (group: \(group), \(identifier)) "
-        case .all: " Citus cluster: \(view.scope) "
+        case .notCitus: " Cluster: \(view.scope) (\(systemIdentifierText)) "
+        case .group(let group): " Citus cluster: \(view.scope) (group: \(group), \(systemIdentifierText)) "
+        case .allGroups: " Citus cluster: \(view.scope) "
         }
     }
 
-    private var identifier: String {
+    private var systemIdentifierText: String {
         switch view.cluster.initialize {
         case .absent: "uninitialized"
         case .inProgress: "initializing"
@@ -167,18 +167,18 @@ struct MemberTable {
         if let cluster = view.groups.first(where: { $0.number == group })?.cluster, let upgrade = cluster.upgrade,
             upgrade.isInProgress
         {
-            let isLeaderless = upgrade.isCommitted && upgrade.problem == nil && cluster.leader == nil
+            let isLeaderless = upgrade.hasReplacedOldDatabase && upgrade.problem == nil && cluster.leader == nil
             lines.append(
-                " Upgrade to PostgreSQL \(upgrade.targetVersion): \(isLeaderless ? UpgradeMonitor.noLeaderMessage : upgrade.text)"
+                " Upgrade to PostgreSQL \(upgrade.targetVersion): \(isLeaderless ? UpgradeMonitor.noLeaderMessage : upgrade.statusMessage)"
             )
         }
         if let plan = page.scheduledSwitchover {
-            lines.append(" Switchover scheduled at: \(plan.at.iso)")
+            lines.append(" Switchover scheduled at: \(plan.at.iso8601Text)")
             for (word, name) in [("from", plan.from), ("to", plan.to)] {
                 if let name { lines.append(String(repeating: " ", count: 24 - word.count) + "\(word): \(name)") }
             }
         }
-        if case .all = view.groupSelection, !lines.isEmpty { lines.insert("Citus group: \(group)", at: 0) }
+        if case .allGroups = view.groupSelection, !lines.isEmpty { lines.insert("Citus group: \(group)", at: 0) }
         return lines.map { $0 + "\n" }.joined()
     }
 }
@@ -191,10 +191,10 @@ extension ClusterOverview.Role {
 }
 
 /// Arranges the members as a replication tree (CTL-092).
-enum Topology {
+enum ReplicationTree {
     /// Returns the leader first and each replica below its upstream, with names indented to draw the tree. Members in a
     /// replication cycle are omitted.
-    static func sorted(_ rows: [ClusterOverview.Row]) -> [(String, ClusterOverview.Row)] {
+    static func indentedRows(_ rows: [ClusterOverview.Row]) -> [(String, ClusterOverview.Row)] {
         let leader = rows.first { $0.isLeader }
         let replicas = rows.filter { !$0.isLeader }
         let names = Set(replicas.map(\.name.text))

@@ -15,19 +15,19 @@ struct OutputTable {
     /// The rows. A missing value is an empty string.
     var rows: [[JSON]]
 
-    private var objects: [JSONObject] {
+    private var rowsAsJSONObjects: [JSONObject] {
         rows.map { row in JSONObject(zip(columns, row).map { ($0, $1) }) }
     }
 
     /// Returns the table in a machine-readable format, ending with a line break. `omittingEmpty` drops empty strings
     /// from JSON and YAML.
-    func machineText(_ format: OutputFormat, omittingEmpty: Bool) -> String {
-        let shown = objects.map { object in
+    func machineReadableText(_ format: OutputFormat, omittingEmpty: Bool) -> String {
+        let shown = rowsAsJSONObjects.map { object in
             JSON.object(
                 omittingEmpty ? JSONObject(object.pairs.filter { $0.value != "" }.map { ($0.key, $0.value) }) : object)
         }
         switch format {
-        case .json: return JSON.array(shown).text(.spaced) + "\n"
+        case .json: return JSON.array(shown).text(.spaceAfterSeparators) + "\n"
         case .yaml, .yml: return YAML.text(.array(shown)) + "\n"
         case .tsv, .pretty:
             let lines = [columns] + rows.map { $0.map(\.pythonText) }
@@ -36,9 +36,9 @@ struct OutputTable {
     }
 
     /// Returns the table in human-readable form. `right` names the right-aligned columns.
-    func prettyText(title: String = "", right: Set<String>) -> String {
+    func prettyText(title: String = "", rightAligned: Set<String>) -> String {
         TextTable(
-            title: title, columns: columns.map { ($0, right.contains($0) ? .right : .left) },
+            title: title, columns: columns.map { ($0, rightAligned.contains($0) ? .right : .left) },
             rows: rows.map { $0.map(\.pythonText) }
         ).text() + "\n"
     }

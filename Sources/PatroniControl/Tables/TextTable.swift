@@ -14,7 +14,7 @@ struct TextTable {
     /// horizontal rules (CTL-083).
     func text() -> String {
         let rowLines = rows.map {
-            $0.map { $0.splitAtLineFeeds(omittingEmptyLines: false).map { String($0).printable } }
+            $0.map { $0.splitAtLineFeeds(omittingEmptyLines: false).map { String($0).withoutControlCharacters } }
         }
         let widths = columns.indices.map { column in
             rowLines.map { row in row[column].map(\.displayWidth).max() ?? 0 }.reduce(
@@ -22,7 +22,7 @@ struct TextTable {
         }
         let rule = "+" + widths.map { String(repeating: "-", count: $0 + 2) }.joined(separator: "+") + "+"
         let hasRules = rowLines.contains { $0.contains { $0.count > 1 } }
-        var lines = [titled(rule), line(columns.map(\.name), widths), rule]
+        var lines = [topBorderWithTitle(rule), line(columns.map(\.name), widths), rule]
         for (index, row) in rowLines.enumerated() {
             let height = row.map(\.count).max() ?? 1
             for number in 0..<height {
@@ -34,8 +34,8 @@ struct TextTable {
         return lines.joined(separator: "\n")
     }
 
-    private func titled(_ rule: String) -> String {
-        let shown = title.printable.prefix(max(0, rule.count - 2))
+    private func topBorderWithTitle(_ rule: String) -> String {
+        let shown = title.withoutControlCharacters.prefix(max(0, rule.count - 2))
         return "+" + shown + rule.dropFirst(1 + shown.count)
     }
 

@@ -17,7 +17,7 @@ struct ClusterEvent: Hashable {
             guard let why = answer.whyResponse else { continue }
             for story in [why["last_leader_change"], why["last_change"]].compactMap({ TransitionReport(json: $0) }) {
                 events.insert(ClusterEvent(at: story.ended - answer.clockAhead, text: story.oneLineSummary))
-                if story.isTakeover { takeovers.append(story) }
+                if story.didBecomeLeader { takeovers.append(story) }
             }
             if let failure = why["last_failure"], let task = failure["task"]?.string,
                 let at = failure["at"]?.wallTime
@@ -50,12 +50,12 @@ extension TransitionReport {
     fileprivate var oneLineSummary: String {
         // If this member was a replica before and after the change, show no reason. Only the new leader's record shows
         // why the leader changed.
-        if case .following? = before, case .following? = after { return title }
+        if case .following? = stateBefore, case .following? = stateAfter { return title }
         if let request = lines.first(where: { $0.kind == .operatorRequest }) {
-            return isTakeover ? "\(title): \(request.text)" : title
+            return didBecomeLeader ? "\(title): \(request.text)" : title
         }
-        if case .following(let former)? = before, isTakeover,
-            lines.contains(where: { $0.unreachable.contains(former) })
+        if case .following(let former)? = stateBefore, didBecomeLeader,
+            lines.contains(where: { $0.unreachableMembers.contains(former) })
         {
             return "\(title), which held the leader key no more and did not answer"
         }

@@ -22,12 +22,12 @@ struct ClusterPoller {
     init(_ scope: String, _ group: Int?, _ session: ControlSession) {
         self.session = session
         self.group = group
-        facts = ClusterFacts(scope: scope, cluster: Cluster(), settings: Cluster().settings, at: session.now)
+        facts = ClusterFacts(scope: scope, cluster: Cluster(), settings: Cluster().settings, observedAt: session.now)
     }
 
     /// Reads the DCS. If it is unreachable, the last cluster state is kept.
     mutating func readDCS(within limit: Duration = .seconds(3)) async throws(ControlError) {
-        let dcs = try session.dcs(facts.scope, group)
+        let dcs = try session.dcsClient(scope: facts.scope, group: group)
         do throws(DCSError) {
             let cluster = try await dcs.readCluster(by: session.deadline(limit))
             absentMembers.update(with: cluster, at: session.now)
@@ -37,37 +37,37 @@ struct ClusterPoller {
         } catch {
             facts.dcsError = error.explanation
         }
-        facts.at = session.now
+        facts.observedAt = session.now
     }
 
     /// Queries all members concurrently. A member that does not respond in time is marked as unreachable.
     mutating func queryMembers() async {
-        if facts.cluster.members.isEmpty, facts.dcsError != nil { await discoverMembers() }
+        if facts.cluster.members.isEmpty, facts.dcsError != nil { await discoverMembersWithoutDCS() }
         let everybody = absentMembers.allMembers.isEmpty ? facts.cluster.members : absentMembers.allMembers
         let members = everybody.filter { $0.apiURL != nil }
         let fetchesWhy = needsWhyFetch
         if fetchesWhy { lastWhyFetch = (session.time.now, facts.cluster.leaderName, facts.cluster.timeline) }
         let (session, known, leader) = (session, facts.responses, facts.cluster.leaderName)
         let all = await members.queryAll {
-            await Self.query($0, fetchesWhy, $0.name == leader, known[$0.name], session)
+            await Self.query($0, fetchesWhy: fetchesWhy, isLeader: $0.name == leader, previousResponse: known[$0.name], session)
         }
         facts.responses = all.mapValues(\.answer)
         whyResponses.merge(all.compactMapValues(\.account)) { $1 }
-        facts.at = session.now
+        facts.observedAt = session.now
         if facts.dcsError != nil {
             facts.cluster = facts.cluster.updated(with: facts.responses)
         }
-        facts.lease = lease
+        facts.lease = lastKnownLeaderLease
     }
 
     // MARK: Discovery without the DCS
 
     /// Gets the member list from the agent on this host, for use when the DCS is unreachable. Patroni provides the list
     /// only in failsafe mode.
-    private mutating func discoverMembers() async {
-        guard let own = session.configuration.ownMember else { return }
+    private mutating func discoverMembersWithoutDCS() async {
+        guard let own = session.configuration.localMember else { return }
         facts.cluster.members = [own]
-        let remembered = await session.fetchWhy(own).responseBody?["remembered"]
+        let remembered = await session.fetchWhyResponse(from: own).responseBody?["remembered"]
         if let settings = remembered?["settings"]?.object {
             facts.cluster.configuration = StoredConfiguration(values: settings, version: KeyVersion(""))
             facts.settings = facts.cluster.settings
@@ -92,7 +92,7 @@ struct ClusterPoller {
     }
 
     private static func query(
-        _ member: Member, _ fetchesWhy: Bool, _ isLeader: Bool, _ known: MemberResponse?, _ session: ControlSession
+        _ member: Member, fetchesWhy: Bool, isLeader: Bool, previousResponse known: MemberResponse?, _ session: ControlSession
     ) async -> (answer: MemberResponse, account: WhyReport.Response?) {
         var answer = MemberResponse(
             status: .unreachable(""), whyResponse: known?.whyResponse, clockAhead: known?.clockAhead ?? .zero)
@@ -107,23 +107,23 @@ struct ClusterPoller {
             answer.status = .unreachable("\(error)")
             return (answer, WhyReport.Response(member: member.name, kind: .unreachable("\(error)")))
         }
-        let account = fetchesWhy ? await session.fetchWhy(member) : nil
+        let account = fetchesWhy ? await session.fetchWhyResponse(from: member) : nil
         if let account {
             answer.whyResponse = account.responseBody
-            answer.clockAhead = account.clockAhead(of: session.now) ?? answer.clockAhead
+            answer.clockAhead = account.memberClockAhead(of: session.now) ?? answer.clockAhead
         }
         if isLeader || answer.acceptsWrites {
-            answer.writes = WriteReport(json: await session.fetchJSON("writes", from: member, within: .seconds(6)))
+            answer.writeReport = WriteReport(json: await session.fetchJSON("writes", from: member, within: .seconds(6)))
         }
         return (answer, account)
     }
 
     /// The leader's lease. If the leader is unreachable, this is the last known lease.
-    private var lease: LeaseView? {
+    private var lastKnownLeaderLease: ObservedLeaderLease? {
         guard let leader = facts.cluster.leaderName else { return nil }
         let ttl = facts.settings.ttl
         if let seen = facts.responses[leader]?.dcsLastSeen {
-            return LeaseView(holder: leader, expiresAt: seen + ttl, ttl: ttl)
+            return ObservedLeaderLease(holder: leader, expiresAt: seen + ttl, ttl: ttl)
         }
         return facts.lease?.holder == leader ? facts.lease : nil
     }

@@ -8,23 +8,23 @@ import PatroniPlatform
 import PatroniSupport
 import Synchronization
 
-struct LiveTop {
+struct TopEventLoop {
     private enum Event: Sendable {
-        case keys([TopKey])
-        case facts(ClusterFacts)
+        case keysPressed([TopKey])
+        case clusterPolled(ClusterFacts)
         case commandOutput([String])
         /// A periodic tick that redraws the clock and the remaining lease time.
-        case tick
+        case redrawTick
         case failed(ControlError)
         case terminalClosed
     }
 
     private let session: ControlSession
-    private let palette: Palette
+    private let palette: TerminalPalette
     private let scope: String
     private let group: Int?
 
-    init(_ scope: String, _ group: Int?, _ session: ControlSession, _ palette: Palette) {
+    init(_ scope: String, _ group: Int?, _ session: ControlSession, _ palette: TerminalPalette) {
         self.scope = scope
         self.group = group
         self.palette = palette
@@ -38,58 +38,58 @@ struct LiveTop {
         do throws(Errno) { try FullScreen.enter() } catch {
             throw .failed("The terminal can't be used: \(error)")
         }
-        let result = await Result.of { () async throws(ControlError) in try await show() }
+        let result = await Result.of { () async throws(ControlError) in try await runUntilQuit() }
         FullScreen.restore()
         await session.close()
         try result.get()
     }
 
     /// Runs until the operator quits.
-    private func show() async throws(ControlError) {
+    private func runUntilQuit() async throws(ControlError) {
         let (stream, events) = AsyncStream.makeStream(of: Event.self)
         let sources = [
             Task { await readKeys(events) }, Task { await poll(events) },
             Task {
                 while !Task.isCancelled {
                     await session.time.sleep(until: session.deadline(.milliseconds(200)))
-                    events.yield(.tick)
+                    events.yield(.redrawTick)
                 }
             },
         ]
         defer { for source in sources { source.cancel() } }
-        var model = TopModel(facts: ClusterPoller(scope, group, session).facts)
+        var model = TopScreenState(facts: ClusterPoller(scope, group, session).facts)
         var (shown, isKnown) = ("", false)
         for await event in stream {
             switch event {
-            case .keys(let keys):
+            case .keysPressed(let keys):
                 for key in keys {
-                    switch model.press(key) {
+                    switch model.handleKeyPress(key) {
                     case .quit: return
-                    case .run(let choice): Task { events.yield(.commandOutput(await execute(choice))) }
+                    case .runCommand(let choice): Task { events.yield(.commandOutput(await execute(choice))) }
                     case nil: break
                     }
                 }
-            case .facts(let facts): (model.facts, isKnown) = (facts, true)
+            case .clusterPolled(let facts): (model.facts, isKnown) = (facts, true)
             case .commandOutput(let lines): model.showOutput(lines)
             case .failed(let error): throw error
             case .terminalClosed: return
-            case .tick: break
+            case .redrawTick: break
             }
-            let frame = isKnown ? frame(model) : "\u{1B}[H\u{1B}[J Asking the store about \(scope.printable) ..."
+            let frame = isKnown ? renderFrame(model) : "\u{1B}[H\u{1B}[J Asking the store about \(scope.withoutControlCharacters) ..."
             if frame != shown { session.terminal.write(frame) }
             shown = frame
         }
     }
 
-    private func frame(_ model: TopModel) -> String {
+    private func renderFrame(_ model: TopScreenState) -> String {
         let size = FullScreen.size ?? FullScreen.Size(columns: 80, rows: 24)
         let screen = TopScreen(model, now: session.now, width: size.columns, height: size.rows)
         // Overwrite each line in place, because clearing the screen first would flicker.
-        return "\u{1B}[H" + screen.lines.map { $0.escaped(palette) + "\u{1B}[K" }.joined(separator: "\r\n") + "\u{1B}[J"
+        return "\u{1B}[H" + screen.lines.map { $0.ansiText(using: palette) + "\u{1B}[K" }.joined(separator: "\r\n") + "\u{1B}[J"
     }
 
     private func readKeys(_ events: AsyncStream<Event>.Continuation) async {
-        while let bytes = await FullScreen.readInput() { events.yield(.keys(TopKey.read(bytes))) }
+        while let bytes = await FullScreen.readInput() { events.yield(.keysPressed(TopKey.read(bytes))) }
         events.yield(.terminalClosed)
     }
 
@@ -102,22 +102,22 @@ struct LiveTop {
                 return
             }
             // Show the DCS state immediately, without waiting for unreachable members.
-            if !poller.facts.responses.isEmpty { events.yield(.facts(poller.facts)) }
+            if !poller.facts.responses.isEmpty { events.yield(.clusterPolled(poller.facts)) }
             await poller.queryMembers()
-            events.yield(.facts(poller.facts))
+            events.yield(.clusterPolled(poller.facts))
             await session.time.sleep(until: start + .seconds(1))
         }
     }
 
-    private var groupOption: [String] { group.map { ["--group", String($0)] } ?? [] }
+    private var citusGroupArguments: [String] { group.map { ["--group", String($0)] } ?? [] }
 
     /// Runs the patronictl command as if it had been typed, and returns its output.
     private func execute(_ choice: TopPrompt.Choice) async -> [String] {
-        let terminal = CapturingTerminal(answers: choice.answers)
-        guard let parsed = try? Patronictl.parseAsRoot(choice.command + groupOption),
+        let terminal = CapturingTerminal(answers: choice.promptAnswers)
+        guard let parsed = try? Patronictl.parseAsRoot(choice.patronictlArguments + citusGroupArguments),
             let command = parsed as? any ControlCommand
         else {
-            return ["Not done: patronictl does not understand \(choice.command.joined(separator: " "))"]
+            return ["Not done: patronictl does not understand \(choice.patronictlArguments.joined(separator: " "))"]
         }
         let session = ControlSession(
             terminal: terminal, configuration: session.configuration, time: session.time, logger: session.logger)

@@ -4,7 +4,7 @@ import PatroniClusterModel
 import PatroniDiagnostics
 
 struct MemberColumn {
-    enum Kind: CaseIterable { case name, role, state, lag, timeline, guards }
+    enum Kind: CaseIterable { case name, role, state, lag, timeline, fencingMechanisms }
 
     let kind: Kind
     var width: Int
@@ -16,15 +16,15 @@ struct MemberColumn {
         case .state: "STATE"
         case .lag: "BEHIND"
         case .timeline: "TL"
-        case .guards: "GUARD"
+        case .fencingMechanisms: "GUARD"
         }
     }
 
     /// Returns the columns that fit into `room`, with their widths. The least important columns are dropped first.
-    static func fitting(_ room: Int, _ members: [Assessment.Member], _ cluster: Assessment) -> [MemberColumn] {
+    static func columns(fittingWidth room: Int, members: [Assessment.Member], assessment cluster: Assessment) -> [MemberColumn] {
         var columns = Kind.allCases.compactMap { kind -> MemberColumn? in
             var column = MemberColumn(kind: kind, width: 0)
-            let widest = members.map { column.text($0, cluster).displayWidth }.reduce(0, max)
+            let widest = members.map { column.cellText(for: $0, in: cluster).displayWidth }.reduce(0, max)
             // Skip a column that is empty for all members. For example, the GUARD column is empty if the members run
             // Patroni or if the DCS is unreachable.
             if widest == 0 { return nil }
@@ -32,9 +32,9 @@ struct MemberColumn {
             return column
         }
         func needed() -> Int { columns.reduce(-2) { $0 + $1.width + 2 } }
-        for kind in [Kind.guards, .timeline, .role, .lag] where needed() > room {
+        for kind in [Kind.fencingMechanisms, .timeline, .role, .lag] where needed() > room {
             // Try truncating the last column before dropping it.
-            if kind == .guards, columns.last?.kind == kind, needed() - room <= columns[columns.count - 1].width - 12 {
+            if kind == .fencingMechanisms, columns.last?.kind == kind, needed() - room <= columns[columns.count - 1].width - 12 {
                 columns[columns.count - 1].width -= needed() - room
                 continue
             }
@@ -44,10 +44,10 @@ struct MemberColumn {
         return columns
     }
 
-    func text(_ member: Assessment.Member, _ cluster: Assessment) -> String {
-        let row = member.row
+    func cellText(for member: Assessment.Member, in cluster: Assessment) -> String {
+        let row = member.overviewRow
         switch kind {
-        case .name: return member.name.text.printable
+        case .name: return member.name.text.withoutControlCharacters
         case .role:
             switch row?.role {
             case .leader: return "primary"
@@ -58,14 +58,14 @@ struct MemberColumn {
             case nil: return ""
             }
         case .state:
-            var words = [member.problem?.brief ?? (member.isUnreachable ? "does not answer" : row?.state ?? "")]
+            var words = [member.problem?.shortLabel ?? (member.isUnreachable ? "does not answer" : row?.state ?? "")]
             if row?.pendingRestart == true { words.append("needs a restart") }
             if row.map({ !Tags($0.tags).isEligibleForPromotion }) == true { words.append("never leads") }
-            return words.joined(separator: ", ").printable
+            return words.joined(separator: ", ").withoutControlCharacters
         case .lag:
             return member.lag?.humanReadable ?? ""
         case .timeline: return row?.timeline.map { "\($0)" } ?? ""
-        case .guards: return (row?.fencingMechanisms ?? "").printable
+        case .fencingMechanisms: return (row?.fencingMechanisms ?? "").withoutControlCharacters
         }
     }
 }

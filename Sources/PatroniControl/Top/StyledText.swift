@@ -6,51 +6,51 @@ import PatroniSupport
 enum TextStyle: Sendable, Hashable {
     case plain, strong, dim, good, warning, bad
     /// The styles of a full-width status bar.
-    case goodBar, warningBar, badBar, unknownBar
+    case goodStatusBar, warningStatusBar, badStatusBar, unknownStatusBar
     /// The selected row.
     case selected
 }
 
 struct StyledLine: Sendable, Hashable, ExpressibleByStringLiteral {
-    struct Run: Sendable, Hashable {
+    struct StyledSpan: Sendable, Hashable {
         var text: String
         var style: TextStyle
     }
 
-    var runs: [Run]
+    var spans: [StyledSpan]
 
-    init(_ text: String, _ style: TextStyle = .plain) { runs = [Run(text: text.printable, style: style)] }
+    init(_ text: String, _ style: TextStyle = .plain) { spans = [StyledSpan(text: text.withoutControlCharacters, style: style)] }
     init(stringLiteral value: String) { self.init(value) }
 
     static func + (left: StyledLine, right: StyledLine) -> StyledLine {
         var line = left
-        line.runs += right.runs
+        line.spans += right.spans
         return line
     }
 
-    var text: String { runs.map(\.text).joined() }
+    var text: String { spans.map(\.text).joined() }
 
     /// Truncates the line to `width`.
     func truncated(_ width: Int) -> StyledLine {
         var (line, room) = (self, width)
-        line.runs = runs.compactMap { run in
+        line.spans = spans.compactMap { run in
             if room <= 0 { return nil }
             defer { room -= run.text.displayWidth }
-            return Run(text: run.text.truncated(room), style: run.style)
+            return StyledSpan(text: run.text.truncated(room), style: run.style)
         }
         return line
     }
 
-    func escaped(_ palette: Palette) -> String {
-        runs.map { run in
-            let code = palette.code(run.style)
+    func ansiText(using palette: TerminalPalette) -> String {
+        spans.map { run in
+            let code = palette.ansiCode(for: run.style)
             return code.isEmpty ? run.text : "\u{1B}[\(code)m\(run.text)\u{1B}[0m"
         }.joined()
     }
 }
 
 /// The text attributes that the terminal supports.
-enum Palette: Sendable, Hashable {
+enum TerminalPalette: Sendable, Hashable {
     case colours
     /// Only bold and reverse video.
     case monochrome
@@ -70,7 +70,7 @@ enum Palette: Sendable, Hashable {
         }
     }
 
-    fileprivate func code(_ style: TextStyle) -> String {
+    fileprivate func ansiCode(for style: TextStyle) -> String {
         switch (self, style) {
         case (.none, _), (_, .plain): ""
         case (.colours, .dim): "2"
@@ -80,10 +80,10 @@ enum Palette: Sendable, Hashable {
         case (.colours, .good): "32"
         case (.colours, .warning): "33"
         case (.colours, .bad): "1;31"
-        case (.colours, .goodBar): "1;30;42"
-        case (.colours, .warningBar): "1;30;43"
-        case (.colours, .badBar): "1;37;41"
-        case (_, .unknownBar), (_, .goodBar), (_, .warningBar), (_, .badBar): "1;7"
+        case (.colours, .goodStatusBar): "1;30;42"
+        case (.colours, .warningStatusBar): "1;30;43"
+        case (.colours, .badStatusBar): "1;37;41"
+        case (_, .unknownStatusBar), (_, .goodStatusBar), (_, .warningStatusBar), (_, .badStatusBar): "1;7"
         case (.monochrome, .good): ""
         case (.monochrome, .warning), (.monochrome, .bad): "1"
         }
@@ -93,13 +93,13 @@ enum Palette: Sendable, Hashable {
 extension String {
     /// The string with control characters replaced by spaces. Names, logs and responses are untrusted and must not
     /// control the terminal.
-    var printable: String {
+    var withoutControlCharacters: String {
         guard unicodeScalars.contains(where: \.isTerminalControl) else { return self }
         return String(String.UnicodeScalarView(unicodeScalars.map { $0.isTerminalControl ? " " : $0 }))
     }
 
     /// Like ``printable``, but keeps line feeds and tabs.
-    var printableLines: String {
+    var withoutControlCharactersKeepingLines: String {
         String(
             String.UnicodeScalarView(unicodeScalars.map { $0.isTerminalControl && $0 != "\n" && $0 != "\t" ? " " : $0 })
         )

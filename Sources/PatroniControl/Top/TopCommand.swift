@@ -16,15 +16,15 @@ struct TopCommand: ControlCommand {
     @OptionGroup var group: GroupOption
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let scope = try session.scope(clusterName)
-        let palette = Palette(ProcessEnvironment.readForChildProcesses())
+        let scope = try session.resolveScope(clusterName)
+        let palette = TerminalPalette(ProcessEnvironment.readForChildProcesses())
         if session.terminal.isOutputTerminal, palette != .none, FullScreen.size != nil {
-            return try await LiveTop(scope, session.group(group), session, palette).run()
+            return try await TopEventLoop(scope, session.resolveCitusGroup(group), session, palette).run()
         }
-        var poller = ClusterPoller(scope, session.group(group), session)
+        var poller = ClusterPoller(scope, session.resolveCitusGroup(group), session)
         try await poller.readDCS()
         await poller.queryMembers()
-        let screen = TopScreen(TopModel(facts: poller.facts), now: session.now, width: 120, height: nil)
-        for line in screen.lines { session.terminal.echo(String(line.text.dropLast { $0 == " " })) }
+        let screen = TopScreen(TopScreenState(facts: poller.facts), now: session.now, width: 120, height: nil)
+        for line in screen.lines { session.terminal.printLine(String(line.text.dropLast { $0 == " " })) }
     }
 }

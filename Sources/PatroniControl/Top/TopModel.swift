@@ -30,58 +30,58 @@ enum TopKey: Sendable, Hashable {
     }
 }
 
-struct TopModel: Sendable {
+struct TopScreenState: Sendable {
     /// What is shown below the members.
-    enum Panel: Sendable, Hashable {
+    enum BottomPanel: Sendable, Hashable {
         case events
         case help
         case prompt(TopPrompt)
         /// A command is running.
-        case running(String)
-        case output([String], from: Int)
+        case commandRunning(String)
+        case commandOutput([String], from: Int)
     }
 
-    enum Effect: Sendable, Hashable {
+    enum KeyPressEffect: Sendable, Hashable {
         case quit
-        case run(TopPrompt.Choice)
+        case runCommand(TopPrompt.Choice)
     }
 
     var facts: ClusterFacts
-    var panel = Panel.events
+    var bottomPanel = BottomPanel.events
 
     /// Handles a key press. Returns nil if the screen only needs to be redrawn.
-    mutating func press(_ key: TopKey) -> Effect? {
-        switch (panel, key) {
+    mutating func handleKeyPress(_ key: TopKey) -> KeyPressEffect? {
+        switch (bottomPanel, key) {
         case (_, .character("q")): return .quit
         // Ignore keys while a command is running. Commands run one at a time, because each can depend on the result of
         // the previous command.
-        case (.running, _): return nil
+        case (.commandRunning, _): return nil
         case (.prompt(let question), .character("y")):
-            panel = .running("patronictl " + question.selectedChoice.command.joined(separator: " "))
-            return .run(question.selectedChoice)
-        case (.prompt(let question), _): panel = answer(key, to: question)
-        case (.output(let lines, let first), .up): panel = .output(lines, from: max(0, first - 1))
-        case (.output(let lines, let first), .down): panel = .output(lines, from: min(lines.count - 1, first + 1))
-        case (_, .character("?")), (_, .character("h")): panel = panel == .help ? .events : .help
+            bottomPanel = .commandRunning("patronictl " + question.selectedChoice.patronictlArguments.joined(separator: " "))
+            return .runCommand(question.selectedChoice)
+        case (.prompt(let question), _): bottomPanel = panel(afterKey: key, inPrompt: question)
+        case (.commandOutput(let lines, let first), .up): bottomPanel = .commandOutput(lines, from: max(0, first - 1))
+        case (.commandOutput(let lines, let first), .down): bottomPanel = .commandOutput(lines, from: min(lines.count - 1, first + 1))
+        case (_, .character("?")), (_, .character("h")): bottomPanel = bottomPanel == .help ? .events : .help
         case (_, .character("w")):
             let command = ["why", facts.scope]
-            panel = .running("patronictl why")
-            return .run(.init(name: "why", explanation: "", command: command))
+            bottomPanel = .commandRunning("patronictl why")
+            return .runCommand(.init(name: "why", explanation: "", patronictlArguments: command))
         case (_, .character(let letter)) where "srip".contains(letter):
-            panel =
-                Assessment(facts).prompt(for: letter).map(Panel.prompt)
-                ?? .output([Assessment.unavailableMessage(for: letter)], from: 0)
-        case (_, .escape), (_, .enter): panel = .events
+            bottomPanel =
+                Assessment(facts).prompt(forHotkey: letter).map(BottomPanel.prompt)
+                ?? .commandOutput([Assessment.unavailableMessage(for: letter)], from: 0)
+        case (_, .escape), (_, .enter): bottomPanel = .events
         default: break
         }
         return nil
     }
 
-    private func answer(_ key: TopKey, to question: TopPrompt) -> Panel {
+    private func panel(afterKey key: TopKey, inPrompt question: TopPrompt) -> BottomPanel {
         var question = question
         switch key {
-        case .up: question.move(by: -1)
-        case .down: question.move(by: 1)
+        case .up: question.moveSelection(by: -1)
+        case .down: question.moveSelection(by: 1)
         case .escape, .character("n"): return .events
         case .character(let digit):
             if let number = digit.wholeNumberValue, question.choices.indices.contains(number - 1) {
@@ -93,5 +93,5 @@ struct TopModel: Sendable {
     }
 
     /// Shows a command's output.
-    mutating func showOutput(_ lines: [String]) { panel = .output(lines.isEmpty ? ["Done."] : lines, from: 0) }
+    mutating func showOutput(_ lines: [String]) { bottomPanel = .commandOutput(lines.isEmpty ? ["Done."] : lines, from: 0) }
 }

@@ -9,9 +9,9 @@ struct TopPrompt: Sendable, Hashable {
         /// The text that tells the operator what will happen to which member, including any downtime or data loss.
         var explanation: String
         /// The arguments for `patronictl`.
-        var command: [String]
+        var patronictlArguments: [String]
         /// The answers to the command's prompts, which the operator has confirmed on the screen.
-        var answers: [String] = []
+        var promptAnswers: [String] = []
     }
 
     var title: String
@@ -20,12 +20,12 @@ struct TopPrompt: Sendable, Hashable {
 
     var selectedChoice: Choice { choices[selectedIndex] }
 
-    mutating func move(by steps: Int) { selectedIndex = min(max(0, selectedIndex + steps), choices.count - 1) }
+    mutating func moveSelection(by steps: Int) { selectedIndex = min(max(0, selectedIndex + steps), choices.count - 1) }
 }
 
 extension Assessment {
     /// Returns the prompt for a hotkey, or nil if the action applies to no member.
-    func prompt(for key: Character) -> TopPrompt? {
+    func prompt(forHotkey key: Character) -> TopPrompt? {
         let question: TopPrompt? =
             switch key {
             case "s": leader == nil ? failoverPrompt : switchoverPrompt
@@ -46,17 +46,17 @@ extension Assessment {
     }
 
     private var scope: String { facts.scope }
-    private var controllableMembers: [Member] { members.filter { !$0.isUnreachable && $0.row?.apiURL != nil } }
+    private var membersWithReachableAPI: [Member] { members.filter { !$0.isUnreachable && $0.overviewRow?.apiURL != nil } }
 
     private var switchoverPrompt: TopPrompt? {
         guard let leader else { return nil }
         let command = ["switchover", scope, "--leader", leader.name.text, "--force"]
         let cost = "Clients lose their connections and can't write until then, usually for a few seconds."
-        var choices = candidates.map { member in
+        var choices = failoverCandidates.map { member in
             TopPrompt.Choice(
                 name: "\(member.name)  \(member.lagText)",
                 explanation: "\(leader.name) stops and comes back as a replica; \(member.name) takes over. \(cost)",
-                command: command + ["--candidate", member.name.text])
+                patronictlArguments: command + ["--candidate", member.name.text])
         }
         // In maintenance mode there is no election, so the candidate must be specified.
         if !settings.isPaused, choices.count > 1 {
@@ -65,7 +65,7 @@ extension Assessment {
                     name: "the best replica",
                     explanation:
                         "\(leader.name) stops and comes back as a replica; the best replica takes over. \(cost)",
-                    command: command))
+                    patronictlArguments: command))
         }
         return TopPrompt(title: "Switch over from \(leader.name) to", choices: choices)
     }
@@ -73,39 +73,39 @@ extension Assessment {
     private var failoverPrompt: TopPrompt {
         TopPrompt(
             title: "No member leads. Which one shall?",
-            choices: controllableMembers.map { member in
+            choices: membersWithReachableAPI.map { member in
                 TopPrompt.Choice(
                     name: "\(member.name)  \(member.lagText)",
                     explanation:
                         "\(member.name) takes over as it is. What it has not received from the last leader is lost.",
-                    command: ["failover", scope, "--candidate", member.name.text, "--force"])
+                    patronictlArguments: ["failover", scope, "--candidate", member.name.text, "--force"])
             })
     }
 
     private var restartPrompt: TopPrompt {
         TopPrompt(
             title: "Restart PostgreSQL on",
-            choices: controllableMembers.map { member in
+            choices: membersWithReachableAPI.map { member in
                 TopPrompt.Choice(
                     name: member.name.text,
                     explanation: member.isLeader
                         ? "Nothing can be written until \(member.name) is up again, usually for some seconds. No replica takes over."
                         : "The clients of \(member.name) lose their connections. The leader is not touched.",
-                    command: ["restart", scope, member.name.text, "--force"])
+                    patronictlArguments: ["restart", scope, member.name.text, "--force"])
             })
     }
 
     private var reinitializePrompt: TopPrompt {
-        let cost = reinitCost.map { " (\($0))" } ?? ". This may take long"
+        let cost = reinitSizeAndDurationText.map { " (\($0))" } ?? ". This may take long"
         return TopPrompt(
             title: "Delete all data and copy them anew on",
-            choices: controllableMembers.filter { !$0.isLeader }.map { member in
+            choices: membersWithReachableAPI.filter { !$0.isLeader }.map { member in
                 TopPrompt.Choice(
-                    name: "\(member.name)  \(member.problem?.brief ?? "is well")",
+                    name: "\(member.name)  \(member.problem?.shortLabel ?? "is well")",
                     explanation:
                         "All data on \(member.name) are deleted and copied anew from another member\(cost); until then \(member.name)"
                         + " answers no query and can't take over.",
-                    command: ["reinit", scope, member.name.text], answers: ["y"])
+                    patronictlArguments: ["reinit", scope, member.name.text], promptAnswers: ["y"])
             })
     }
 
@@ -116,13 +116,13 @@ extension Assessment {
                 name: "end maintenance mode",
                 explanation:
                     "The agents take care of PostgreSQL again. If no member leads, a replica takes over at once.",
-                command: ["resume", scope, "--wait"])
+                patronictlArguments: ["resume", scope, "--wait"])
             : TopPrompt.Choice(
                 name: "start maintenance mode",
                 explanation:
                     "PostgreSQL goes on as it is, and you may stop and start it yourself. No replica takes over if the leader"
                     + " fails, until you end maintenance mode.",
-                command: ["pause", scope, "--wait"])
+                patronictlArguments: ["pause", scope, "--wait"])
         return TopPrompt(title: "Maintenance mode is \(settings.isPaused ? "on" : "off")", choices: [choice])
     }
 }

@@ -5,7 +5,7 @@ import PatroniDiagnostics
 import PatroniSupport
 
 struct TopScreen {
-    let model: TopModel
+    let model: TopScreenState
     let now: WallTime
     let width: Int
     /// The screen height, or nil for non-interactive output that has no height limit.
@@ -13,7 +13,7 @@ struct TopScreen {
 
     private let assessment: Assessment
 
-    init(_ model: TopModel, now: WallTime, width: Int, height: Int?) {
+    init(_ model: TopScreenState, now: WallTime, width: Int, height: Int?) {
         self.model = model
         self.now = now
         self.width = max(20, width)
@@ -24,44 +24,44 @@ struct TopScreen {
     /// The lines of the screen. Sections are ordered by importance, and each one is truncated from the bottom if it
     /// does not fit.
     var lines: [StyledLine] {
-        var top = [heading] + headlineLines
+        var top = [clusterNameAndClockLine] + statusHeadlineLines
         let gap: [StyledLine] = [""]
-        guard let height else { return Self.all([top, gap, members(Int.max), notes, gap, panel(Int.max)], width) }
+        guard let height else { return Self.joinedLines([top, gap, memberTableLines(maximumHeight: Int.max), noteLines, gap, bottomPanelLines(maximumHeight: Int.max)], truncatedTo: width) }
         // On a very short screen, the header has priority.
         top = Array(top.prefix(max(2, height - 4)))
         var room = height - top.count - 1
-        let desired = model.panel == .events ? 0 : min(panel(Int.max).count + 1, room * 2 / 3)
-        var middle = members(max(2, room - desired - (room > 8 ? 1 : 0)))
+        let desired = model.bottomPanel == .events ? 0 : min(bottomPanelLines(maximumHeight: Int.max).count + 1, room * 2 / 3)
+        var middle = memberTableLines(maximumHeight: max(2, room - desired - (room > 8 ? 1 : 0)))
         if room > 8 { middle = gap + middle }
         room -= middle.count
-        let notes = Array(notes.prefix(max(0, room - desired)))
+        let notes = Array(noteLines.prefix(max(0, room - desired)))
         room -= notes.count
-        let below = room > 1 ? gap + panel(room - 1) : panel(room)
+        let below = room > 1 ? gap + bottomPanelLines(maximumHeight: room - 1) : bottomPanelLines(maximumHeight: room)
         let empty = [StyledLine](repeating: "", count: max(0, room - below.count))
-        let body = Self.all([top, middle, notes, below, empty], width)
+        let body = Self.joinedLines([top, middle, notes, below, empty], truncatedTo: width)
         return body.prefix(max(0, height - 1)) + [hotkeyLine.truncated(width)]
     }
 
-    private static func all(_ parts: [[StyledLine]], _ width: Int) -> [StyledLine] {
+    private static func joinedLines(_ parts: [[StyledLine]], truncatedTo width: Int) -> [StyledLine] {
         parts.flatMap { $0.map { $0.truncated(width) } }
     }
 
     // MARK: Header
 
-    private var heading: StyledLine {
+    private var clusterNameAndClockLine: StyledLine {
         let clock = LocalTime.timeOfDay(now)
         let name = " \(assessment.facts.scope)"
         return StyledLine(name.padded(max(0, width - clock.displayWidth - 1)), .strong) + StyledLine(clock, .dim)
     }
 
-    private var headlineLines: [StyledLine] {
+    private var statusHeadlineLines: [StyledLine] {
         let headline = assessment.headline(at: now)
         let (mark, bar): (String, TextStyle) =
             switch headline.level {
-            case .good: (" ok ", .goodBar)
-            case .warning: (" !  ", .warningBar)
-            case .bad: (" !! ", .badBar)
-            case .unknown: (" ?  ", .unknownBar)
+            case .good: (" ok ", .goodStatusBar)
+            case .warning: (" !  ", .warningStatusBar)
+            case .bad: (" !! ", .badStatusBar)
+            case .unknown: (" ?  ", .unknownStatusBar)
             }
         var lines: [StyledLine] = []
         for (index, line) in headline.message.wrapped(width - 5).enumerated() {
@@ -82,14 +82,14 @@ struct TopScreen {
 
     // MARK: Members
 
-    private func members(_ room: Int) -> [StyledLine] {
+    private func memberTableLines(maximumHeight room: Int) -> [StyledLine] {
         let all = assessment.members
         if all.isEmpty { return [] }
-        let columns = MemberColumn.fitting(width - 1, all, assessment)
+        let columns = MemberColumn.columns(fittingWidth: width - 1, members: all, assessment: assessment)
         let head = columns.map { $0.title.padded($0.width) }.joined(separator: "  ")
         var shown = all
         // The member rows have priority over the lease bar.
-        let lease = room >= all.count + 2 ? leaseLine : nil
+        let lease = room >= all.count + 2 ? leaseProgressBarLine : nil
         let rows = room - 1 - (lease == nil ? 0 : 1)
         if all.count > rows {
             // The leader and the members with problems come first.
@@ -98,15 +98,15 @@ struct TopScreen {
         }
         var lines = [StyledLine(" " + head, .dim)]
         for member in shown {
-            lines.append(row(member, columns))
+            lines.append(memberLine(for: member, columns: columns))
             if member.isLeader, let lease { lines.append(lease) }
         }
         if shown.count < all.count { lines.append(StyledLine(" and \(all.count - shown.count) more", .dim)) }
         return lines
     }
 
-    private func row(_ member: Assessment.Member, _ columns: [MemberColumn]) -> StyledLine {
-        let state: TextStyle = member.level == .bad ? .bad : member.level == .warning ? .warning : .good
+    private func memberLine(for member: Assessment.Member, columns: [MemberColumn]) -> StyledLine {
+        let state: TextStyle = member.severity == .bad ? .bad : member.severity == .warning ? .warning : .good
         var line: StyledLine = " "
         for (index, column) in columns.enumerated() {
             let ink: TextStyle =
@@ -116,12 +116,12 @@ struct TopScreen {
                 default: .plain
                 }
             if index > 0 { line = line + "  " }
-            line = line + StyledLine(column.text(member, assessment).padded(column.width), ink)
+            line = line + StyledLine(column.cellText(for: member, in: assessment).padded(column.width), ink)
         }
         return line
     }
 
-    private var leaseLine: StyledLine? {
+    private var leaseProgressBarLine: StyledLine? {
         guard let leader = assessment.leader else { return nil }
         if assessment.facts.responses[leader.name]?.isFailsafeActive == true {
             return StyledLine("   goes on without the store, as all members agree", .warning)
@@ -138,7 +138,7 @@ struct TopScreen {
 
     /// Notes about scheduled switchovers and restarts, and about why a failover would have to wait for the leader lock
     /// to expire.
-    private var notes: [StyledLine] {
+    private var noteLines: [StyledLine] {
         var notes: [String] = []
         if let plan = ClusterOverview(cluster: model.facts.cluster, settings: model.facts.settings).scheduledSwitchover
         {
@@ -146,12 +146,12 @@ struct TopScreen {
                 "A switchover\(plan.to.map { " to \($0)" } ?? "") is planned for \(LocalTime.timestamp(plan.at.time)).")
         }
         for member in assessment.members {
-            guard let restart = member.row?.scheduledRestart, let schedule = restart["schedule"]?.string else {
+            guard let restart = member.overviewRow?.scheduledRestart, let schedule = restart["schedule"]?.string else {
                 continue
             }
             notes.append("A restart of \(member.name) is planned for \(schedule).")
         }
-        if let change = model.facts.cluster.configuration.flatMap({ UnconfirmedChange(in: $0.values) }) {
+        if let change = model.facts.cluster.configuration.flatMap({ UnconfirmedConfigurationChange(in: $0.values) }) {
             notes.append("Note: \(change.summary). Keep it: patronictl edit-config --confirmed")
         }
         // Omit the members' problems if an unreachable leader or DCS explains them.
@@ -169,16 +169,16 @@ struct TopScreen {
 
     // MARK: Bottom panel
 
-    private func panel(_ room: Int) -> [StyledLine] {
+    private func bottomPanelLines(maximumHeight room: Int) -> [StyledLine] {
         if room <= 0 { return [] }
-        switch model.panel {
-        case .events: return Array(events(room).prefix(room))
-        case .help: return Array(Self.help.flatMap { wrapped($0) }.prefix(room))
-        case .running(let command): return [StyledLine(" \(command)", .strong), " Waiting for the answer ..."]
-        case .output(let lines, let first):
+        switch model.bottomPanel {
+        case .events: return Array(eventLines(maximumHeight: room).prefix(room))
+        case .help: return Array(Self.helpLines.flatMap { wrapped($0) }.prefix(room))
+        case .commandRunning(let command): return [StyledLine(" \(command)", .strong), " Waiting for the answer ..."]
+        case .commandOutput(let lines, let first):
             let all = lines.flatMap { wrapped($0) }
             return Array(all.dropFirst(min(first, all.count - 1)).prefix(room))
-        case .prompt(let question): return promptLines(question, room)
+        case .prompt(let question): return promptLines(question, maximumHeight: room)
         }
     }
 
@@ -189,7 +189,7 @@ struct TopScreen {
         return line.wrapped(width - indent - 2).map { StyledLine(blanks + $0) }
     }
 
-    private func events(_ room: Int) -> [StyledLine] {
+    private func eventLines(maximumHeight room: Int) -> [StyledLine] {
         let events = ClusterEvent.all(in: model.facts).prefix(min(room - 1, 12))
         if events.isEmpty { return [] }
         let today = LocalTime.timestamp(now).prefix(10)
@@ -204,9 +204,9 @@ struct TopScreen {
             }
     }
 
-    private func promptLines(_ question: TopPrompt, _ room: Int) -> [StyledLine] {
+    private func promptLines(_ question: TopPrompt, maximumHeight room: Int) -> [StyledLine] {
         let what = question.selectedChoice.explanation.wrapped(width - 2).map { StyledLine(" " + $0) }
-        let command = "patronictl " + question.selectedChoice.command.joined(separator: " ")
+        let command = "patronictl " + question.selectedChoice.patronictlArguments.joined(separator: " ")
         let end =
             what + [
                 StyledLine(" " + command, .dim),
@@ -226,9 +226,9 @@ struct TopScreen {
     }
 
     private var hotkeyLine: StyledLine {
-        switch model.panel {
-        case .prompt, .running: return StyledLine(" q quit", .dim)
-        case .events, .help, .output: break
+        switch model.bottomPanel {
+        case .prompt, .commandRunning: return StyledLine(" q quit", .dim)
+        case .events, .help, .commandOutput: break
         }
         let isPaused = assessment.settings.isPaused
         let long =
@@ -236,7 +236,7 @@ struct TopScreen {
         return StyledLine(long.displayWidth <= width ? long : " s r i p w  ? help  q quit", .dim)
     }
 
-    private static let help = [
+    private static let helpLines = [
         "s  another leader: a planned switchover, or a failover when no member leads",
         "r  restart PostgreSQL on a member",
         "i  delete a replica's data and copy them anew",

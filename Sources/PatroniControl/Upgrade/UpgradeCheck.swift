@@ -6,8 +6,8 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 
-struct UpgradeCheck {
-    let version: Int
+struct MajorUpgradePrecheck {
+    let targetMajorVersion: Int
     let leader: MemberName?
     /// Whether commits will block after the upgrade until the first replica has been cloned, as they do with
     /// `synchronous_mode_strict`.
@@ -17,39 +17,39 @@ struct UpgradeCheck {
 
     /// Asks all members concurrently to rehearse the upgrade, and collects their reports.
     init(_ view: ClusterView, _ request: UpgradeRequest, reinitializesManually: Bool, _ session: ControlSession) async {
-        let members = view.cluster.outdatedAgentsObstacle == nil ? view.cluster.members : []
-        let answers = await members.queryAll { await Self.requestReport($0, request, session) }
+        let members = view.cluster.outdatedAgentsMessage == nil ? view.cluster.members : []
+        let answers = await members.queryAll { await Self.requestRehearsalReport($0, request, session) }
         self.init(
-            view, version: request.version, reinitializesManually: reinitializesManually,
+            view, targetMajorVersion: request.version, reinitializesManually: reinitializesManually,
             answers: answers.sorted { $0.key < $1.key }.map { ($0.key, $0.value) })
     }
 
     init(
-        _ view: ClusterView, version: Int, reinitializesManually: Bool = false,
+        _ view: ClusterView, targetMajorVersion: Int, reinitializesManually: Bool = false,
         answers: [(name: MemberName, report: UpgradeReport)]
     ) {
-        (self.version, leader, memberReports) = (version, view.leaderName, answers)
+        (self.targetMajorVersion, leader, memberReports) = (targetMajorVersion, view.leaderName, answers)
         checkCluster(view)
-        checkReceivers(view)
+        checkNonMemberReplicationClients(view)
         checkReplicas(reinitializesManually: reinitializesManually)
     }
 
-    var isPossible: Bool { clusterReport.isPossible && memberReports.allSatisfy { $0.report.isPossible } }
+    var isUpgradePossible: Bool { clusterReport.isUpgradePossible && memberReports.allSatisfy { $0.report.isUpgradePossible } }
     var estimatedDowntime: Duration? { memberReports.first { $0.name == leader }?.report.estimatedDowntime }
 
     private mutating func checkCluster(_ view: ClusterView) {
-        if let obstacle = view.cluster.outdatedAgentsObstacle { clusterReport.addFinding(.obstacle, obstacle) }
-        if leader == nil { clusterReport.addFinding(.obstacle, "no member leads: patronictl why tells more") }
+        if let obstacle = view.cluster.outdatedAgentsMessage { clusterReport.addFinding(.blocking, obstacle) }
+        if leader == nil { clusterReport.addFinding(.blocking, "no member leads: patronictl why tells more") }
         if view.settings.isPaused {
-            clusterReport.addFinding(.obstacle, "the cluster is in maintenance mode: patronictl resume")
+            clusterReport.addFinding(.blocking, "the cluster is in maintenance mode: patronictl resume")
         }
         if view.isCitus {
-            clusterReport.addFinding(.obstacle, "the groups of a Citus cluster are upgraded by hand, all at once")
+            clusterReport.addFinding(.blocking, "the groups of a Citus cluster are upgraded by hand, all at once")
         }
         if let remote = view.settings.standbyCluster {
             let place = remote.hosts.map { " of \($0)" } ?? ""
             clusterReport.addFinding(
-                .obstacle,
+                .blocking,
                 "this is a standby cluster\(place): upgrade that one first, then remove this one and let it copy anew")
         }
         if view.settings.isSynchronous, view.settings.isSynchronousModeStrict, view.cluster.members.count > 1 {
@@ -62,7 +62,7 @@ struct UpgradeCheck {
     private mutating func checkReplicas(reinitializesManually: Bool) {
         if Set(memberReports.compactMap(\.report.oldVersion)).count > 1 {
             clusterReport.addFinding(
-                .obstacle, "the members are running different major versions. Wait for the last upgrade to finish")
+                .blocking, "the members are running different major versions. Wait for the last upgrade to finish")
         }
         let space = memberReports.compactMap(\.report.hasSpaceForBothClusters)
         guard !space.isEmpty, !space.contains(true) else { return }
@@ -70,13 +70,13 @@ struct UpgradeCheck {
         if reinitializesManually {
             clusterReport.addFinding(.notice, "\(fact). Run patronictl reinit on one replica after the upgrade")
         } else {
-            clusterReport.addFinding(.obstacle, "\(fact). Free space on one replica, or use --manual-reinit")
+            clusterReport.addFinding(.blocking, "\(fact). Free space on one replica, or use --manual-reinit")
         }
     }
 
     /// Warns about replication clients that are not members, such as the leader of a standby cluster. These clients
     /// cannot continue to replicate after the major upgrade.
-    private mutating func checkReceivers(_ view: ClusterView) {
+    private mutating func checkNonMemberReplicationClients(_ view: ClusterView) {
         let names = Set(view.cluster.members.map(\.name.text))
         for (name, report) in memberReports {
             let others = Set(report.replicationClientNames).subtracting(names).sorted()
@@ -88,10 +88,10 @@ struct UpgradeCheck {
         }
     }
 
-    private static func requestReport(
+    private static func requestRehearsalReport(
         _ member: Member, _ request: UpgradeRequest, _ session: ControlSession
     ) async -> UpgradeReport {
-        func obstacle(_ text: String) -> UpgradeReport { UpgradeReport([UpgradeFinding(.obstacle, text)]) }
+        func obstacle(_ text: String) -> UpgradeReport { UpgradeReport([UpgradeFinding(.blocking, text)]) }
         do throws(HTTPFailure) {
             let answer = try await session.send(
                 .post, "upgrade", to: member, body: request.json,
@@ -112,15 +112,15 @@ struct UpgradeCheck {
         var lines: [String] = []
         for (name, report) in [("cluster", clusterReport)] + memberReports.map({ ($0.name.text, $0.report) }) {
             for finding in report.findings {
-                let mark = finding.severity == .obstacle ? "NO" : finding.severity.rawValue
+                let mark = finding.severity == .blocking ? "NO" : finding.severity.rawValue
                 lines.append("\(name)  \(mark.padded(max(6, mark.count))) \(finding.text)")
             }
         }
-        if !isPossible {
+        if !isUpgradePossible {
             return lines + ["", "The upgrade cannot begin: see the lines marked NO. Nothing has changed."]
         }
         var downtime = estimatedDowntime.map { "\($0.wholeSeconds) s" } ?? "unknown"
         if commitsWillWaitForReplica { downtime += ", plus the time of a full base backup" }
-        return lines + ["", "The upgrade to PostgreSQL \(version) can begin. Estimated write downtime: \(downtime)."]
+        return lines + ["", "The upgrade to PostgreSQL \(targetMajorVersion) can begin. Estimated write downtime: \(downtime)."]
     }
 }

@@ -52,15 +52,15 @@ struct UpgradeCommand: ControlCommand {
     }
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let view = try await session.cluster(try session.scope(clusterName), session.group(group))
-        let monitor = UpgradeMonitor(dcs: try session.dcs(view.scope, view.groupSelection.group), session: session)
-        let last = try await monitor.plan()
+        let view = try await session.readCluster(scope: try session.resolveScope(clusterName), group: session.resolveCitusGroup(group))
+        let monitor = UpgradeMonitor(dcs: try session.dcsClient(scope: view.scope, group: view.groupSelection.group), session: session)
+        let last = try await monitor.readUpgradePlan()
         if abort { return try await cancel(last, monitor, session) }
         if goesOn {
             guard let last else { throw .failed("there has been no upgrade") }
-            if last.isInProgress { return try await monitor.follow(last) }
+            if last.isInProgress { return try await monitor.printProgressUntilFinished(last) }
             if last.step == .done {
-                session.terminal.echo("Upgrade to PostgreSQL \(last.targetVersion): done")
+                session.terminal.printLine("Upgrade to PostgreSQL \(last.targetVersion): done")
                 return monitor.printAdvice(last)
             }
         } else if let last, last.isInProgress, !check {
@@ -70,11 +70,11 @@ struct UpgradeCommand: ControlCommand {
             throw .failed("name the new major version, such as 17")
         }
         let request = UpgradeRequest(version: version, binDirectory: binDir ?? (goesOn ? last?.binDirectory : nil))
-        session.terminal.echo(
+        session.terminal.printLine(
             "Rehearsing the upgrade to PostgreSQL \(version) on all members. Clients are not affected.")
-        let found = await UpgradeCheck(view, request, reinitializesManually: manualReinit, session)
-        for line in found.lines { session.terminal.echo(line) }
-        if !found.isPossible { throw .exitStatus(1) }
+        let found = await MajorUpgradePrecheck(view, request, reinitializesManually: manualReinit, session)
+        for line in found.lines { session.terminal.printLine(line) }
+        if !found.isUpgradePossible { throw .exitWithoutMessage(1) }
         if check { return }
         if !force.isForced {
             try await session.terminal.requireConfirmation(
@@ -82,20 +82,20 @@ struct UpgradeCommand: ControlCommand {
                 else: "Aborted upgrade")
         }
         let plan = MajorUpgrade(request)
-        try await monitor.write(plan, over: last)
-        try await monitor.follow(plan)
+        try await monitor.writeUpgradePlan(plan, replacing: last)
+        try await monitor.printProgressUntilFinished(plan)
     }
 
     private func cancel(
         _ plan: MajorUpgrade?, _ monitor: UpgradeMonitor, _ session: ControlSession
     ) async throws(ControlError) {
         guard let plan, plan.isInProgress else { throw .failed("no upgrade is under way") }
-        if plan.isCommitted {
+        if plan.hasReplacedOldDatabase {
             throw .failed(
                 "PostgreSQL \(plan.targetVersion) has taken over, and may have taken writes: there is no way back any more"
             )
         }
-        try await monitor.write(plan.advanced(to: .cancelled), over: plan)
-        session.terminal.echo("The upgrade is cancelled. If the primary has stopped, it restarts with the old version")
+        try await monitor.writeUpgradePlan(plan.advanced(to: .cancelled), replacing: plan)
+        session.terminal.printLine("The upgrade is cancelled. If the primary has stopped, it restarts with the old version")
     }
 }

@@ -12,10 +12,10 @@ struct ConsulResponse: Sendable {
     var status: Int
     var body: [UInt8]
     /// The Consul index of the state that was read.
-    var index: Int64?
+    var consulIndex: Int64?
 
     var json: JSON { (try? JSON.parse(body)) ?? .null }
-    var text: String { String(decoding: body.prefix(200), as: UTF8.self) }
+    var bodyExcerpt: String { String(decoding: body.prefix(200), as: UTF8.self) }
 }
 
 struct ConsulRequest: Sendable {
@@ -47,7 +47,7 @@ actor ConsulGateway: DCSGateway {
 
     /// Applies a new token, certificates and tags. Returns an error message on failure.
     func reload(_ new: ConsulSettings) async -> String? {
-        do throws(HTTPFailure) { try await http.use(new.tls) } catch { return "\(error)" }
+        do throws(HTTPFailure) { try await http.applyTLSSettings(new.tls) } catch { return "\(error)" }
         // Keep the old endpoint, because a different Consul cluster would have different keys.
         let endpoint = settings.endpoint
         settings = new
@@ -55,11 +55,11 @@ actor ConsulGateway: DCSGateway {
         return nil
     }
 
-    func candidates(isRetry: Bool, by deadline: Moment) -> [Endpoint] { [settings.endpoint] }
+    func serversToTry(isRetry: Bool, by deadline: Moment) -> [Endpoint] { [settings.endpoint] }
 
     // Consul is reached through a single endpoint, so there is no server order to update.
-    func prefer(_ server: Endpoint) {}
-    func handleFailedRound() {}
+    func makePreferredServer(_ server: Endpoint) {}
+    func handleAllServersFailed() {}
 
     /// Sends a request with retries. The statuses 404 and 409 are returned as responses and not thrown.
     func call(
@@ -77,18 +77,18 @@ actor ConsulGateway: DCSGateway {
             throw RequestFailure(Self.name, error)
         }
         let result = ConsulResponse(
-            status: response.status, body: response.body, index: response.header("X-Consul-Index").flatMap { Int64($0) }
+            status: response.status, body: response.body, consulIndex: response.header("X-Consul-Index").flatMap { Int64($0) }
         )
-        let message = "consul \(settings.endpoint): status \(response.status) \(result.text)"
+        let message = "consul \(settings.endpoint): status \(response.status) \(result.bodyExcerpt)"
         switch response.status {
         case 200, 404, 409: return result
         // The session TTL is too short. The caller parses the minimum TTL from this response.
-        case 500 where result.text.contains("Invalid Session TTL"): return result
-        case 401, 403: throw .refused(accessDenied("status \(response.status) \(result.text)"))
-        case 400, 405, 413: throw .refused(DCSError(.protocolViolation, message))
+        case 500 where result.bodyExcerpt.contains("Invalid Session TTL"): return result
+        case 401, 403: throw .permanentlyRejected(accessDenied("status \(response.status) \(result.bodyExcerpt)"))
+        case 400, 405, 413: throw .permanentlyRejected(DCSError(.protocolViolation, message))
         default:
             let failure = DCSError(.unavailable, message)
-            throw result.text.contains("No cluster leader") ? .notApplied(failure) : .unknown(failure)
+            throw result.bodyExcerpt.contains("No cluster leader") ? .notApplied(failure) : .outcomeUnknown(failure)
         }
     }
 

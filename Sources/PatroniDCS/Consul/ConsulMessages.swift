@@ -32,27 +32,27 @@ struct ConsulOperation: Sendable {
         json = ["KV": .object(body)]
     }
 
-    static func isAbsent(_ path: String) -> Self { Self("check-not-exists", path) }
-    static func hasVersion(_ path: String, _ version: Int64) -> Self {
+    static func checkAbsent(_ path: String) -> Self { Self("check-not-exists", path) }
+    static func checkVersion(of path: String, is version: Int64) -> Self {
         Self("check-index", path, ["Index": .int(version)])
     }
     /// Sets the value. If a session has locked the key, the lock remains.
-    static func set(_ path: String, _ value: String, at now: Moment) -> Self {
-        Self("set", path, entry(value, now))
+    static func set(_ path: String, to value: String, at now: Moment) -> Self {
+        Self("set", path, writeFields(value: value, at: now))
     }
     /// Sets a key that is deleted when the session ends. Fails if another session has locked the key.
-    static func lock(_ path: String, _ value: String, _ session: String, at now: Moment) -> Self {
-        Self("lock", path, entry(value, now, session))
+    static func setAndLock(_ path: String, to value: String, session: String, at now: Moment) -> Self {
+        Self("lock", path, writeFields(value: value, at: now, session: session))
     }
     /// Sets the key and releases its lock, so that the key outlives the session.
-    static func unlock(_ path: String, _ value: String, _ session: String, at now: Moment) -> Self {
-        Self("unlock", path, entry(value, now, session))
+    static func setAndUnlock(_ path: String, to value: String, session: String, at now: Moment) -> Self {
+        Self("unlock", path, writeFields(value: value, at: now, session: session))
     }
 
     /// Builds the fields of a write, with a unique `Flags` value that serves only to force a new key version. Consul
     /// skips a write that changes nothing, and the key then keeps its version. A rewritten `/sync` needs a new version,
     /// because otherwise replicas would take over from a live primary.
-    private static func entry(_ value: String, _ now: Moment, _ session: String? = nil) -> JSONObject {
+    private static func writeFields(value: String, at now: Moment, session: String? = nil) -> JSONObject {
         var entry: JSONObject = ["Value": .string(Base64.encode(value)), "Flags": .int(max(0, now.nanoseconds))]
         entry["Session"] = session.map(JSON.string)
         return entry
@@ -64,32 +64,32 @@ struct ConsulOperation: Sendable {
 /// The result of a Consul transaction.
 enum ConsulTransactionResult: Sendable {
     /// The transaction was committed and wrote these keys.
-    case done([ConsulKey])
+    case committed([ConsulKey])
     /// A condition did not hold.
-    case refused
+    case conditionFailed
     /// The token lacks a permission. Consul reports this in the same format as a failed condition.
-    case denied(String)
+    case permissionDenied(String)
     case sessionLost
     /// Another session has locked the key.
-    case locked
+    case lockedByOtherSession
     /// Consul's lock delay is active: for a short time after a session ends, the keys that it held cannot be locked.
-    case lockDelay
+    case blockedByLockDelay
 
     init(_ response: ConsulResponse) {
         if response.status == 200 {
-            self = .done((response.json["Results"]?.array ?? []).compactMap { $0["KV"].flatMap(ConsulKey.init) })
+            self = .committed((response.json["Results"]?.array ?? []).compactMap { $0["KV"].flatMap(ConsulKey.init) })
             return
         }
         let reasons = (response.json["Errors"]?.array ?? []).compactMap { $0["What"]?.string }
         func hasError(_ text: String) -> Bool { reasons.contains { $0.contains(text) } }
         if let reason = reasons.first(where: { $0.contains("Permission denied") || $0.contains("ACL not found") }) {
-            self = .denied(reason)
+            self = .permissionDenied(reason)
             return
         }
         self =
             hasError("invalid session")
             ? .sessionLost
-            : hasError("already held") ? .locked : hasError("lock delay") ? .lockDelay : .refused
+            : hasError("already held") ? .lockedByOtherSession : hasError("lock delay") ? .blockedByLockDelay : .conditionFailed
     }
 }
 
@@ -103,11 +103,11 @@ enum GoDuration {
             rest = rest.dropFirst(digits.count)
             let unit = rest.prefix { $0.isLetter }
             rest = rest.dropFirst(unit.count)
-            guard let number = Double(digits), let seconds = units[String(unit)] else { return nil }
+            guard let number = Double(digits), let seconds = secondsPerUnit[String(unit)] else { return nil }
             total += .seconds(number * seconds)
         }
         return text.isEmpty ? nil : total
     }
 
-    private static let units: [String: Double] = ["h": 3600, "m": 60, "s": 1, "ms": 0.001]
+    private static let secondsPerUnit: [String: Double] = ["h": 3600, "m": 60, "s": 1, "ms": 0.001]
 }

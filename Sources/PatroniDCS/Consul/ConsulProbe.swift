@@ -10,7 +10,7 @@ extension DCSProbe {
     /// Returns whether the Consul agent leaves the Consul cluster when it is stopped. Leaving deletes its sessions and
     /// the leader key immediately, while the primary still relies on the leader lock for up to half of `ttl`. Returns
     /// nil if the DCS is not Consul or the Consul agent does not report the setting.
-    package static func leavesWhenStopped(
+    package static func consulAgentLeavesClusterWhenStopped(
         _ configuration: AgentConfiguration, time: any TimeSource, by deadline: Moment
     ) async -> Bool? {
         guard case .consul(let settings) = configuration.dcs else { return nil }

@@ -16,7 +16,7 @@ final class ConsulServer: KeyServer {
     let capabilities = DCSCapabilities.transactions
     let supportsCacheValidation = false
     /// Always zero, because this backend does not track leader elections among the Consul servers.
-    let term = 0
+    let dcsLeaderTerm = 0
     let gateway: ConsulGateway
     let service: ConsulService?
     private let path: ClusterPath
@@ -61,7 +61,7 @@ final class ConsulServer: KeyServer {
 
     func createSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> SessionGrant {
         var sessionTTL = max(ttl / Self.sessionTTLMultiplier, minimumSessionTTL.withLock { $0 })
-        let checks = await gateway.settings.checks
+        let checks = await gateway.settings.sessionHealthChecks
         while true {
             let body: JSON = [
                 "Name": .string(sessionName), "Checks": .array(checks.map(JSON.string)), "LockDelay": "0.001s",
@@ -73,8 +73,8 @@ final class ConsulServer: KeyServer {
                 service?.setSessionTTL(sessionTTL)
                 return SessionGrant(id: id, validity: sessionTTL * Self.sessionTTLMultiplier, revision: nil)
             }
-            guard let minimum = Self.minimumSessionTTL(in: response.text), minimum > sessionTTL else {
-                throw DCSError(.protocolViolation, "consul: no session: \(response.text)")
+            guard let minimum = Self.minimumSessionTTL(in: response.bodyExcerpt), minimum > sessionTTL else {
+                throw DCSError(.protocolViolation, "consul: no session: \(response.bodyExcerpt)")
             }
             logger.warning(
                 "consul keeps every session for at least \(minimum): a primary that dies is replaced after up to \(minimum * 2)"
@@ -97,7 +97,7 @@ final class ConsulServer: KeyServer {
             ConsulRequest(method: .put, path: "session/renew/\(id)"), isUrgent: isUrgent, by: deadline)
         guard response.status == 200, let session = response.json.array?.first else { return nil }
         guard let sessionTTL = session["TTL"]?.string.flatMap(GoDuration.parse) else {
-            throw DCSError(.protocolViolation, "consul: a session without a ttl: \(response.text)")
+            throw DCSError(.protocolViolation, "consul: a session without a ttl: \(response.bodyExcerpt)")
         }
         service?.verifyRegistration()
         return SessionGrant(id: id, validity: sessionTTL * Self.sessionTTLMultiplier, revision: nil)
@@ -118,7 +118,7 @@ final class ConsulServer: KeyServer {
     }
 
     private func snapshot(in response: ConsulResponse) throws(DCSError) -> KeySnapshot {
-        guard let index = response.index else {
+        guard let index = response.consulIndex else {
             throw DCSError(.protocolViolation, "consul: an answer without an index")
         }
         var keys: [String: StoredKey] = [:]
@@ -144,62 +144,62 @@ final class ConsulServer: KeyServer {
             var condition = write.condition
             // Consul can compare only versions. The value is therefore compared here, and the transaction checks the
             // version.
-            if case .value(let value) = condition {
-                let found = try await readKey(write.key, isUrgent, deadline)
+            if case .valueEquals(let value) = condition {
+                let found = try await readKey(write.conditionKey, isUrgent, deadline)
                 guard let found, found.stored.value == value else {
-                    return .refused(found, wasRepeated: wasRepeated)
+                    return .conditionFailed(found, wasRepeated: wasRepeated)
                 }
-                condition = .version(found.stored.version)
+                condition = .versionEquals(found.stored.version)
             }
-            guard let check = self.condition(condition, write.key) else {
-                return .refused(try await readKey(write.key, isUrgent, deadline), wasRepeated: wasRepeated)
+            guard let check = self.checkOperations(for: condition, onKey: write.conditionKey) else {
+                return .conditionFailed(try await readKey(write.conditionKey, isUrgent, deadline), wasRepeated: wasRepeated)
             }
-            let operations = check + write.operations.flatMap { self.operations($0, takesLocks) }
-            let response = try await transaction(operations, isUrgent, deadline)
+            let operations = check + write.operations.flatMap { self.consulOperations(for: $0, breakingLocks: takesLocks) }
+            let response = try await sendTransaction(operations, isUrgent: isUrgent, by: deadline)
             wasRepeated = wasRepeated || response.wasRepeated
             switch ConsulTransactionResult(response.value) {
-            case .done(let keys):
-                let written = try await keys + unlock(keys, write, isUrgent, deadline)
+            case .committed(let keys):
+                let written = try await keys + unlockSessionlessKeys(keys, writtenBy: write, isUrgent: isUrgent, by: deadline)
                 updateService(write)
                 // The response to a deletion contains no index.
                 var revision = written.compactMap(\.entry.stored.version.number).max()
-                if revision == nil { revision = await newestIndex(deadline) }
-                return .done(revision: revision ?? 0, hasChanged: true)
+                if revision == nil { revision = await readLatestConsulIndex(by: deadline) }
+                return .applied(revision: revision ?? 0, hasChanged: true)
             case .sessionLost: return .sessionLost
-            case .denied(let reason): throw await gateway.accessDenied(reason)
+            case .permissionDenied(let reason): throw await gateway.accessDenied(reason)
             // Retry and break the Consul lock on the key, because the write's condition holds. The lock belongs to an
             // earlier session of this member or to a leader that is being replaced.
-            case .locked where !takesLocks: takesLocks = true
-            case .lockDelay where time.now < deadline: await time.sleep(until: time.now + .milliseconds(5))
+            case .lockedByOtherSession where !takesLocks: takesLocks = true
+            case .blockedByLockDelay where time.now < deadline: await time.sleep(until: time.now + .milliseconds(5))
             // The key might have changed since its value was compared, so compare it again.
-            case .refused where write.condition.isValue && time.now < deadline: continue
-            case .refused, .locked, .lockDelay:
-                return .refused(try await readKey(write.key, isUrgent, deadline), wasRepeated: wasRepeated)
+            case .conditionFailed where write.condition.comparesValue && time.now < deadline: continue
+            case .conditionFailed, .lockedByOtherSession, .blockedByLockDelay:
+                return .conditionFailed(try await readKey(write.conditionKey, isUrgent, deadline), wasRepeated: wasRepeated)
             }
         }
     }
 
-    private func transaction(
-        _ operations: [ConsulOperation], _ isUrgent: Bool, _ deadline: Moment
+    private func sendTransaction(
+        _ operations: [ConsulOperation], isUrgent: Bool, by deadline: Moment
     ) async throws(DCSError) -> RetriedResponse<ConsulResponse> {
         let call = ConsulRequest(method: .put, path: "txn", body: .array(operations.map(\.json)))
         return try await gateway.call(call, isUrgent: isUrgent, by: deadline)
     }
 
     /// Returns the operations that check the condition, or nil if the condition can never hold.
-    private func condition(_ condition: WriteCondition, _ key: String) -> [ConsulOperation]? {
+    private func checkOperations(for condition: WriteCondition, onKey key: String) -> [ConsulOperation]? {
         switch condition {
-        case .always, .value: []
-        case .absent: [.isAbsent(fullPath(key))]
-        case .version(let version): version.number.flatMap { $0 > 0 ? [.hasVersion(fullPath(key), $0)] : nil }
+        case .always, .valueEquals: []
+        case .keyAbsent: [.checkAbsent(fullPath(key))]
+        case .versionEquals(let version): version.number.flatMap { $0 > 0 ? [.checkVersion(of: fullPath(key), is: $0)] : nil }
         }
     }
 
-    private func operations(_ operation: KeyWrite.Operation, _ takesLocks: Bool) -> [ConsulOperation] {
+    private func consulOperations(for operation: KeyWrite.Operation, breakingLocks takesLocks: Bool) -> [ConsulOperation] {
         switch operation {
-        case .put(let key, let value, nil): [.set(fullPath(key), value, at: time.now)]
+        case .put(let key, let value, nil): [.set(fullPath(key), to: value, at: time.now)]
         case .put(let key, let value, let session?):
-            (takesLocks ? [.delete(fullPath(key))] : []) + [.lock(fullPath(key), value, session, at: time.now)]
+            (takesLocks ? [.delete(fullPath(key))] : []) + [.setAndLock(fullPath(key), to: value, session: session, at: time.now)]
         case .delete(let key): [.delete(fullPath(key))]
         case .deleteAll: [.deleteAll(below: fullPath(""))]
         }
@@ -207,33 +207,33 @@ final class ConsulServer: KeyServer {
 
     /// Releases the lock on keys that were written without a session. Consul's `set` keeps an existing lock, but these
     /// keys must outlive the session that locked them.
-    private func unlock(
-        _ keys: [ConsulKey], _ write: KeyWrite, _ isUrgent: Bool, _ deadline: Moment
+    private func unlockSessionlessKeys(
+        _ keys: [ConsulKey], writtenBy write: KeyWrite, isUrgent: Bool, by deadline: Moment
     ) async throws(DCSError) -> [ConsulKey] {
         var operations: [ConsulOperation] = []
         for case .put(let key, let value, nil) in write.operations {
             guard let session = keys.first(where: { $0.path == fullPath(key) })?.entry.stored.session else { continue }
-            operations.append(.unlock(fullPath(key), value, session, at: time.now))
+            operations.append(.setAndUnlock(fullPath(key), to: value, session: session, at: time.now))
         }
         if operations.isEmpty { return [] }
         guard
-            case .done(let keys) = ConsulTransactionResult(try await transaction(operations, isUrgent, deadline).value)
+            case .committed(let keys) = ConsulTransactionResult(try await sendTransaction(operations, isUrgent: isUrgent, by: deadline).value)
         else {
-            throw DCSError(.unavailable, "consul: \(write.key) still hangs on a session that has ended")
+            throw DCSError(.unavailable, "consul: \(write.conditionKey) still hangs on a session that has ended")
         }
         return keys
     }
 
-    private func newestIndex(_ deadline: Moment) async -> Int64? {
+    private func readLatestConsulIndex(by deadline: Moment) async -> Int64? {
         let call = ConsulRequest(path: "kv/" + fullPath("").urlEscaped(), query: ["keys=1", "consistent=1"])
-        return (try? await gateway.call(call, by: deadline))?.index
+        return (try? await gateway.call(call, by: deadline))?.consulIndex
     }
 
     /// Updates the Consul service if the write includes this member's key.
     private func updateService(_ write: KeyWrite) {
         guard let service else { return }
         for case .put(ClusterKey.member(member), let value, _) in write.operations {
-            service.update(value)
+            service.updateRegistration(memberKeyValue: value)
         }
     }
 
@@ -243,7 +243,7 @@ final class ConsulServer: KeyServer {
         from revision: Int64, attempt: Int, by deadline: Moment, _ take: (KeyWatchMessage) -> Bool
     ) async throws(DCSError) {
         var known = try await read(isNewest: false, isUrgent: true, by: deadline)
-        guard take(.created), take(.state(known)) else { return }
+        guard take(.established), take(.fullSnapshot(known)) else { return }
         while !Task.isCancelled {
             let call = await readRequest(gateway.settings.consistency, after: known.revision)
             let response: ConsulResponse
@@ -258,7 +258,7 @@ final class ConsulServer: KeyServer {
                 _ = take(.ended(reason: "its index went back", isCompacted: true))
                 return
             }
-            guard take(next.revision == known.revision ? .progress : .state(next)) else { return }
+            guard take(next.revision == known.revision ? .noChangesYet : .fullSnapshot(next)) else { return }
             known = next
         }
     }
@@ -274,5 +274,5 @@ final class ConsulServer: KeyServer {
 }
 
 extension WriteCondition {
-    fileprivate var isValue: Bool { if case .value = self { true } else { false } }
+    fileprivate var comparesValue: Bool { if case .valueEquals = self { true } else { false } }
 }

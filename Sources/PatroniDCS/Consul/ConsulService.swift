@@ -17,7 +17,7 @@ final class ConsulService: Sendable {
         var memberKeyValue: String?
         var sessionTTL = Duration.seconds(15)
         /// The service as registered in Consul, or nil if that is unknown.
-        var entry: ConsulServiceEntry?
+        var currentRegistration: ConsulServiceEntry?
         var isReconciling = false
         var isClosed = false
     }
@@ -39,14 +39,14 @@ final class ConsulService: Sendable {
 
     func setSessionTTL(_ validity: Duration) { state.withLock { $0.sessionTTL = validity } }
 
-    func update(_ member: String) {
+    func updateRegistration(memberKeyValue member: String) {
         state.withLock { $0.memberKeyValue = member }
         startReconciling()
     }
 
     /// Registers the service again after a change of settings, such as a new token.
     func reregister() {
-        state.withLock { if $0.entry?.isRegistered == true { $0.entry?.tags = nil } }
+        state.withLock { if $0.currentRegistration?.isRegistered == true { $0.currentRegistration?.tags = nil } }
         startReconciling()
     }
 
@@ -55,7 +55,7 @@ final class ConsulService: Sendable {
     /// time.
     func verifyRegistration() {
         let id: String? = state.withLock { state in
-            guard let entry = state.entry, entry.isRegistered, !state.isReconciling, !state.isClosed else { return nil }
+            guard let entry = state.currentRegistration, entry.isRegistered, !state.isReconciling, !state.isClosed else { return nil }
             state.isReconciling = true
             return entry.id
         }
@@ -64,9 +64,9 @@ final class ConsulService: Sendable {
             let call = ConsulRequest(path: "agent/service/\(id.urlEscaped())")
             let response = try? await gateway.call(call, isUrgent: false, by: time.now + .seconds(5))
             // Check the error text too, because a Consul agent that lacks this endpoint also returns 404.
-            if let response, response.status == 404, response.text.contains("unknown service") {
+            if let response, response.status == 404, response.bodyExcerpt.contains("unknown service") {
                 logger.info("consul: the agent has lost the service \(id), it is registered again")
-                state.withLock { $0.entry = nil }
+                state.withLock { $0.currentRegistration = nil }
             }
             await reconcile()
         }
@@ -98,19 +98,19 @@ final class ConsulService: Sendable {
             let desired: ConsulServiceEntry? = state.withLock { state in
                 let published = state.memberKeyValue.map { Member(name: member, stored: $0) }
                 let desired = published.flatMap {
-                    ConsulServiceEntry($0, scope: scope, settings, validity: state.sessionTTL, known: state.entry)
+                    ConsulServiceEntry($0, scope: scope, settings, validity: state.sessionTTL, known: state.currentRegistration)
                 }
-                if let desired, desired != state.entry, !(state.isClosed && failures > 0) { return desired }
+                if let desired, desired != state.currentRegistration, !(state.isClosed && failures > 0) { return desired }
                 state.isReconciling = false
                 return nil
             }
             guard let desired else { return }
             do throws(DCSError) {
-                let response = try await gateway.call(desired.request, isUrgent: false, by: time.now + .seconds(10))
+                let response = try await gateway.call(desired.registerOrDeregisterRequest, isUrgent: false, by: time.now + .seconds(10))
                 guard response.status == 200 || !desired.isRegistered else {
-                    throw DCSError(.protocolViolation, "status \(response.status) \(response.text)")
+                    throw DCSError(.protocolViolation, "status \(response.status) \(response.bodyExcerpt)")
                 }
-                state.withLock { $0.entry = desired }
+                state.withLock { $0.currentRegistration = desired }
                 failures = 0
             } catch {
                 if failures == 0 { logger.warning("consul: the service \(desired.id) can't be registered: \(error)") }
@@ -128,7 +128,7 @@ struct ConsulServiceEntry: Sendable, Hashable {
     var name = ""
     var endpoint: Endpoint?
     var tags: [String]?
-    var check = JSONObject()
+    var healthCheck = JSONObject()
 
     /// Builds the desired registration for the member. Returns nil if the current registration should be left
     /// unchanged.
@@ -148,38 +148,38 @@ struct ConsulServiceEntry: Sendable, Hashable {
             let root = api.firstRange(of: "://").flatMap({ api[$0.upperBound...].firstIndex(of: "/") })
         else { return nil }
         isRegistered = true
-        name = Self.name(for: scope)
+        name = Self.dnsLabel(forScope: scope)
         self.endpoint = endpoint
         let word = role.rawValue.replacing("_", with: "-")
         // Clients written for Patroni versions before 4 find the primary by the tag `master`.
         tags = settings.serviceTags + [word] + (word == "primary" ? ["master"] : [])
-        check = [
+        healthCheck = [
             "HTTP": .string("\(api[..<root])/\(word)"), "Interval": .string(settings.serviceCheckInterval),
             "DeregisterCriticalServiceAfter": .string("\((validity * 10).wholeSeconds)s"),
         ]
-        check["TLSServerName"] = settings.serviceCheckServerName.map(JSON.string)
+        healthCheck["TLSServerName"] = settings.serviceCheckServerName.map(JSON.string)
     }
 
     /// Converts the scope to a DNS label, as used in `replica.<label>.service.consul`.
-    static func name(for scope: String) -> String {
+    static func dnsLabel(forScope scope: String) -> String {
         var name = ""
         for letter in scope.lowercased().unicodeScalars {
             switch letter {
             case "a"..."z", "0"..."9", "-": name.unicodeScalars.append(letter)
             case ".", "_", " ": name += "-"
-            default: name += "u" + Int(letter.value).padded(4)
+            default: name += "u" + Int(letter.value).zeroPadded(4)
             }
         }
         return String(name.prefix(230))
     }
 
-    var request: ConsulRequest {
+    var registerOrDeregisterRequest: ConsulRequest {
         guard isRegistered else {
             return ConsulRequest(method: .put, path: "agent/service/deregister/\(id.urlEscaped())")
         }
         var body: JSONObject = [
             "ID": .string(id), "Name": .string(name), "EnableTagOverride": true,
-            "Tags": .array((tags ?? []).map(JSON.string)), "Check": .object(check),
+            "Tags": .array((tags ?? []).map(JSON.string)), "Check": .object(healthCheck),
         ]
         body["Address"] = endpoint.map { .string($0.host) }
         body["Port"] = endpoint.map { .int(Int64($0.port)) }

@@ -10,7 +10,7 @@ import PatroniSupport
 
 extension EmbeddedBackend {
     /// Returns the SQLite connection. A new one is opened if there is none or if the database file was replaced.
-    func database(_ deadline: Moment) throws(DCSError) -> SQLiteConnection {
+    func ensureConnection(by deadline: Moment) throws(DCSError) -> SQLiteConnection {
         if let connection, !connection.isStillAtPath {
             logger.warning("embedded store \(path): the file was removed or replaced, opening it again")
             self.connection = nil
@@ -33,14 +33,14 @@ extension EmbeddedBackend {
     func transaction<Value>(
         _ deadline: Moment, _ work: (SQLiteConnection) throws(SQLiteError) -> Value
     ) throws(DCSError) -> Value {
-        let database = try database(deadline)
+        let database = try ensureConnection(by: deadline)
         let session = self.session
         do throws(SQLiteError) {
             try database.execute("BEGIN IMMEDIATE")
             guard time.now < deadline else {
                 throw SQLiteError(code: SQLITE_BUSY, message: "the lock came too late")
             }
-            try removeExpired(database)
+            try removeExpiredSessionsAndKeys(from: database)
             let value = try work(database)
             try database.execute("COMMIT")
             publishChanges(database)
@@ -55,8 +55,8 @@ extension EmbeddedBackend {
         }
     }
 
-    func readAllNow(_ deadline: Moment) throws(DCSError) -> [String: StoredKey] {
-        let database = try database(deadline)
+    func readAllBlocking(by deadline: Moment) throws(DCSError) -> [String: StoredKey] {
+        let database = try ensureConnection(by: deadline)
         startWatching()
         // Take the baseline for change detection before the first read, so that no change after the read is missed.
         if previousKeys == nil { publishChanges(database) }
@@ -77,40 +77,40 @@ extension EmbeddedBackend {
             SELECT path, value, version, session FROM keys
             WHERE path >= ? AND path < ? AND (session IS NULL
                 OR session IN (SELECT id FROM sessions WHERE boot = ? AND expires > ?))
-            """, .text(cluster.prefix), .text(cluster.rangeEnd), .text(bootID), .int(time.now.nanoseconds),
+            """, .text(clusterPath.prefix), .text(clusterPath.rangeEnd), .text(bootID), .int(time.now.nanoseconds),
             read: { (path: $0.text(0), key: Self.storedKey($0)) })
         var keys: [String: StoredKey] = [:]
-        for (path, key) in rows { if let name = cluster.relative(path) { keys[name] = key } }
+        for (path, key) in rows { if let name = clusterPath.relative(path) { keys[name] = key } }
         return keys
     }
 
     func readKey(_ key: String, _ database: SQLiteConnection) throws(SQLiteError) -> StoredKey? {
         try database.query(
-            "SELECT path, value, version, session FROM keys WHERE path = ?", .text(cluster.absolute(key)),
+            "SELECT path, value, version, session FROM keys WHERE path = ?", .text(clusterPath.absolute(key)),
             read: Self.storedKey
         ).first
     }
 
-    func holds(
-        _ condition: WriteCondition, _ key: String, _ database: SQLiteConnection
+    func conditionHolds(
+        _ condition: WriteCondition, forKey key: String, in database: SQLiteConnection
     ) throws(SQLiteError) -> Bool {
         if condition == .always { return true }
         return condition.holds(for: try readKey(key, database))
     }
 
     func writeKey(
-        _ key: String, _ value: String, _ session: Int64?, _ database: SQLiteConnection
+        _ key: String, value: String, session: Int64?, in database: SQLiteConnection
     ) throws(SQLiteError) -> KeyVersion {
         try database.execute("UPDATE revision SET number = number + 1")
         let revision = try database.query("SELECT number FROM revision") { $0.int(0) }.first ?? 0
         try database.execute(
             "INSERT OR REPLACE INTO keys (path, value, version, session) VALUES (?, ?, ?, ?)",
-            .text(cluster.absolute(key)), .text(value), .int(revision), session.map(SQLiteValue.int) ?? .null)
+            .text(clusterPath.absolute(key)), .text(value), .int(revision), session.map(SQLiteValue.int) ?? .null)
         return KeyVersion(revision)
     }
 
-    func remove(_ key: String, _ database: SQLiteConnection) throws(SQLiteError) {
-        try database.execute("DELETE FROM keys WHERE path = ?", .text(cluster.absolute(key)))
+    func removeKey(_ key: String, from database: SQLiteConnection) throws(SQLiteError) {
+        try database.execute("DELETE FROM keys WHERE path = ?", .text(clusterPath.absolute(key)))
     }
 
     /// Returns this member's session. It is renewed if `isForced` is true or renewal is due, and re-created if it has
@@ -119,9 +119,9 @@ extension EmbeddedBackend {
         let (now, ttl) = (time.now, session.timings.ttl)
         let step = session.nextStep(isForced: isForced, at: now)
         switch step {
-        case .use(let id), .renew(let id):
-            guard try isAlive(id, database) else { break }
-            if case .use = step { return id }
+        case .useWithoutRenewal(let id), .renew(let id):
+            guard try isSessionAlive(id, in: database) else { break }
+            if case .useWithoutRenewal = step { return id }
             try database.execute(
                 "UPDATE sessions SET expires = ? WHERE id = ?", .int((now + ttl).nanoseconds), .int(id))
             session.recordRenewal(id, sent: now, validity: ttl)
@@ -130,14 +130,14 @@ extension EmbeddedBackend {
         }
         try database.execute(
             "INSERT INTO sessions (boot, expires, owner) VALUES (?, ?, ?)", .text(bootID),
-            .int((now + ttl).nanoseconds), .text(owner))
+            .int((now + ttl).nanoseconds), .text(sessionOwnerID))
         session.recordCreation(database.lastInsertedRow, ttl: ttl, sent: now, validity: ttl)
         return database.lastInsertedRow
     }
 
-    private func isAlive(_ session: Int64, _ database: SQLiteConnection) throws(SQLiteError) -> Bool {
+    private func isSessionAlive(_ session: Int64, in database: SQLiteConnection) throws(SQLiteError) -> Bool {
         try !database.query(
-            "SELECT 1 FROM sessions WHERE id = ? AND owner = ?", .int(session), .text(owner), read: { _ in 0 }
+            "SELECT 1 FROM sessions WHERE id = ? AND owner = ?", .int(session), .text(sessionOwnerID), read: { _ in 0 }
         ).isEmpty
     }
 
@@ -148,7 +148,7 @@ extension EmbeddedBackend {
         ).first ?? 0
     }
 
-    private func removeExpired(_ database: SQLiteConnection) throws(SQLiteError) {
+    private func removeExpiredSessionsAndKeys(from database: SQLiteConnection) throws(SQLiteError) {
         guard try expiredSessionCount(database) > 0 else { return }
         try database.execute(
             "DELETE FROM sessions WHERE boot <> ? OR expires <= ?", .text(bootID), .int(time.now.nanoseconds))

@@ -7,34 +7,34 @@ import PatroniSupport
 
 extension EmbeddedBackend {
     /// The polling interval, which bounds how long a change can go undetected. One poll takes a few microseconds.
-    private static var interval: Duration { .milliseconds(50) }
+    private static var pollInterval: Duration { .milliseconds(50) }
 
     func startWatching() {
-        if watcher != nil || isControlClient { return }
+        if pollingTask != nil || isControlClient { return }
         let time = time
-        watcher = Task { [weak self] in
+        pollingTask = Task { [weak self] in
             while !Task.isCancelled {
-                await time.sleep(until: time.now + Self.interval)
+                await time.sleep(until: time.now + Self.pollInterval)
                 guard let self else { return }
-                await self.poll()
+                await self.pollForChanges()
             }
         }
     }
 
     /// Checks for changed keys and expired sessions. SQLite's data_version changes when another connection commits.
     /// Session expiry is checked separately, because it does not change data_version until some process writes.
-    private func poll() {
+    private func pollForChanges() {
         // Without a connection there is nothing to check. The next request opens one and reports any error.
         guard !Task.isCancelled, let connection, connection.isStillAtPath else { return }
         let database = connection.connection
-        let deadline = time.now + Self.interval
-        if let nextExpiry, nextExpiry <= time.now {
-            self.nextExpiry = nil
+        let deadline = time.now + Self.pollInterval
+        if let nextSessionExpiry, nextSessionExpiry <= time.now {
+            self.nextSessionExpiry = nil
             // The first process that detects an expired key removes it, so that all other processes see a change.
             if (try? transaction(deadline, { _ throws(SQLiteError) in () })) == nil { publishChanges(database) }
             return
         }
-        database.setBusyTimeout(Self.interval)
+        database.setBusyTimeout(Self.pollInterval)
         let version = try? database.query("PRAGMA data_version", read: { $0.int(0) }).first
         if let version, version != lastDataVersion { publishChanges(database) }
     }
@@ -42,14 +42,14 @@ extension EmbeddedBackend {
     /// Reports the keys that changed since the last call. It also runs after this process's own commits, so that all
     /// change events come from one place.
     func publishChanges(_ database: SQLiteConnection) {
-        if isControlClient || watcher == nil { return }
+        if isControlClient || pollingTask == nil { return }
         guard let version = try? database.query("PRAGMA data_version", read: { $0.int(0) }).first,
             let keys = try? unexpiredKeys(database)
         else { return }
         lastDataVersion = version
         let expiry = try? database.query(
             "SELECT min(expires) FROM sessions WHERE boot = ?", .text(bootID), read: { $0.isNull(0) ? nil : $0.int(0) })
-        nextExpiry = expiry?.first.flatMap { $0 }.map(Moment.init(nanoseconds:))
+        nextSessionExpiry = expiry?.first.flatMap { $0 }.map(Moment.init(nanoseconds:))
         defer { previousKeys = keys }
         guard let previousKeys else { return }
         for change in DCSChange.between(previousKeys, keys) { changeContinuation.yield(change) }

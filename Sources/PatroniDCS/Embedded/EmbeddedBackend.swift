@@ -19,8 +19,8 @@ actor EmbeddedBackend: KeyBackend {
     nonisolated var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
 
     let path: FilePath
-    let cluster: ClusterPath
-    let owner: String
+    let clusterPath: ClusterPath
+    let sessionOwnerID: String
     let isControlClient: Bool
     let logger: Logger
     let changeContinuation: AsyncStream<DCSChange>.Continuation
@@ -31,16 +31,16 @@ actor EmbeddedBackend: KeyBackend {
     /// The keys as of the last check for changes.
     var previousKeys: [String: StoredKey]?
     var lastDataVersion: Int64 = -1
-    var nextExpiry: Moment?
-    var watcher: Task<Void, Never>?
+    var nextSessionExpiry: Moment?
+    var pollingTask: Task<Void, Never>?
 
     init(
-        path: FilePath, cluster: ClusterPath, owner: String, isControlClient: Bool, time: any TimeSource, logger: Logger
+        path: FilePath, clusterPath: ClusterPath, sessionOwnerID: String, isControlClient: Bool, time: any TimeSource, logger: Logger
     ) {
         self.path = path
-        self.cluster = cluster
+        self.clusterPath = clusterPath
         // The owner is unique per process, so that a session is never mistaken for that of another process.
-        self.owner = "\(owner)/\(getpid())/\(time.now.nanoseconds)"
+        self.sessionOwnerID = "\(sessionOwnerID)/\(getpid())/\(time.now.nanoseconds)"
         self.isControlClient = isControlClient
         self.time = time
         self.logger = logger
@@ -57,10 +57,10 @@ actor EmbeddedBackend: KeyBackend {
     nonisolated func readAll(
         isNewest: Bool, by deadline: Moment
     ) async throws(DCSError) -> [String: StoredKey] {
-        try await runWithDeadline(deadline) { me throws(DCSError) in try me.readAllNow(deadline) }
+        try await runWithDeadline(deadline) { me throws(DCSError) in try me.readAllBlocking(by: deadline) }
     }
 
-    nonisolated func session(by deadline: Moment) async throws(DCSError) -> String {
+    nonisolated func ensureSession(by deadline: Moment) async throws(DCSError) -> String {
         try await runTransaction(deadline) { me, db throws(SQLiteError) in
             String(try me.ensureSession(db, isForced: false))
         }
@@ -70,27 +70,27 @@ actor EmbeddedBackend: KeyBackend {
         _ key: String, _ value: String, underSession: Bool, if condition: WriteCondition, by deadline: Moment
     ) async -> WriteOutcome {
         await performWrite(deadline) { me, db throws(SQLiteError) in
-            guard try me.holds(condition, key, db) else { return .conflict }
+            guard try me.conditionHolds(condition, forKey: key, in: db) else { return .conflict }
             let session = underSession ? try me.ensureSession(db, isForced: false) : nil
-            return .written(try me.writeKey(key, value, session, db))
+            return .written(try me.writeKey(key, value: value, session: session, in: db))
         }
     }
 
     nonisolated func delete(_ key: String, by deadline: Moment) async -> WriteOutcome {
         await performWrite(deadline) { me, db throws(SQLiteError) in
-            try me.remove(key, db)
+            try me.removeKey(key, from: db)
             return .written(nil)
         }
     }
 
-    nonisolated func claimInitialize(by deadline: Moment) async -> WriteOutcome {
-        await put(ClusterKey.initialize, "", underSession: false, if: .absent, by: deadline)
+    nonisolated func claimInitializeKey(by deadline: Moment) async -> WriteOutcome {
+        await put(ClusterKey.initialize, "", underSession: false, if: .keyAbsent, by: deadline)
     }
 
     nonisolated func deleteAll(by deadline: Moment) async -> WriteOutcome {
         await performWrite(deadline) { me, db throws(SQLiteError) in
             try db.execute(
-                "DELETE FROM keys WHERE path >= ? AND path < ?", .text(me.cluster.prefix), .text(me.cluster.rangeEnd))
+                "DELETE FROM keys WHERE path >= ? AND path < ?", .text(me.clusterPath.prefix), .text(me.clusterPath.rangeEnd))
             return .written(nil)
         }
     }
@@ -98,7 +98,7 @@ actor EmbeddedBackend: KeyBackend {
     // MARK: Leader key
 
     nonisolated func acquireLeader(_ name: String, by deadline: Moment) async -> LeaderLockResponse {
-        await claimLeaderKey(name, .race, by: deadline)
+        await claimLeaderKey(name, .acquisitionIfFree, by: deadline)
     }
 
     nonisolated func renewLeader(_ name: String, by deadline: Moment) async -> LeaderLockResponse {
@@ -110,13 +110,13 @@ actor EmbeddedBackend: KeyBackend {
     private nonisolated func claimLeaderKey(
         _ name: String, _ claim: LeaderLockRequestKind, by deadline: Moment
     ) async -> LeaderLockResponse {
-        await performClaim(deadline) { me, db throws(SQLiteError) in
+        await performLeaderLockRequest(deadline) { me, db throws(SQLiteError) in
             let holder = try me.readKey(ClusterKey.leader, db)
             if let holder, holder.value != name, !holder.value.isEmpty { return .lostTo(MemberName(holder.value)) }
             if claim == .renewal, holder?.value.isEmpty != false { return .lostTo(nil) }
             let session = try me.ensureSession(db, isForced: true)
-            if holder?.session != String(session) { _ = try me.writeKey(ClusterKey.leader, name, session, db) }
-            return .held(for: me.session.validity)
+            if holder?.session != String(session) { _ = try me.writeKey(ClusterKey.leader, value: name, session: session, in: db) }
+            return .held(for: me.session.grantedTTL)
         }
     }
 
@@ -124,12 +124,12 @@ actor EmbeddedBackend: KeyBackend {
         _ name: String, from _: String?, writing key: String, _ value: String, ifVersion version: KeyVersion,
         by deadline: Moment
     ) async -> LeaderLockResponse {
-        await performClaim(deadline) { me, db throws(SQLiteError) in
-            guard try me.holds(.version(version), key, db) else { return .lostTo(nil) }
+        await performLeaderLockRequest(deadline) { me, db throws(SQLiteError) in
+            guard try me.conditionHolds(.versionEquals(version), forKey: key, in: db) else { return .lostTo(nil) }
             let session = try me.ensureSession(db, isForced: true)
-            _ = try me.writeKey(ClusterKey.leader, name, session, db)
-            _ = try me.writeKey(key, value, nil, db)
-            return .held(for: me.session.validity)
+            _ = try me.writeKey(ClusterKey.leader, value: name, session: session, in: db)
+            _ = try me.writeKey(key, value: value, session: nil, in: db)
+            return .held(for: me.session.grantedTTL)
         }
     }
 
@@ -139,19 +139,19 @@ actor EmbeddedBackend: KeyBackend {
         await performWrite(deadline) { me, db throws(SQLiteError) in
             guard let holder = try me.readKey(ClusterKey.leader, db) else { return .written(nil) }
             guard holder.value == name else { return .conflict }
-            for (key, value) in keys { _ = try me.writeKey(key, value, nil, db) }
-            try me.remove(ClusterKey.leader, db)
+            for (key, value) in keys { _ = try me.writeKey(key, value: value, session: nil, in: db) }
+            try me.removeKey(ClusterKey.leader, from: db)
             return .written(nil)
         }
     }
 
     // MARK: Lifecycle
 
-    func applyTimings(_ timings: DCSTimings) { session.use(timings, keepsSession: true) }
+    func applyTimings(_ timings: DCSTimings) { session.applyTimings(timings, keepsSession: true) }
 
     func close() {
-        watcher?.cancel()
-        watcher = nil
+        pollingTask?.cancel()
+        pollingTask = nil
         connection = nil
         changeContinuation.finish()
     }
@@ -162,14 +162,14 @@ actor EmbeddedBackend: KeyBackend {
     private nonisolated func runWithDeadline<Value: Sendable>(
         _ deadline: Moment, _ work: @escaping @Sendable (isolated EmbeddedBackend) throws(DCSError) -> Value
     ) async throws(DCSError) -> Value {
-        let result = await withDeadline(deadline, time: time) { await self.run(deadline, work) }
+        let result = await withDeadline(deadline, time: time) { await self.runUnlessPastDeadline(deadline, work) }
         guard let result else {
             throw DCSError(.unreachable, "embedded store \(path): no answer in time, its disk may hang")
         }
         return try result.get()
     }
 
-    private func run<Value>(
+    private func runUnlessPastDeadline<Value>(
         _ deadline: Moment, _ work: (isolated EmbeddedBackend) throws(DCSError) -> Value
     ) -> Result<Value, DCSError> {
         // Work that was queued past its deadline must not run, because its caller has already received a failure.
@@ -179,25 +179,25 @@ actor EmbeddedBackend: KeyBackend {
         do throws(DCSError) { return .success(try work(self)) } catch { return .failure(error) }
     }
 
-    private typealias Work<Value> = @Sendable (isolated EmbeddedBackend, SQLiteConnection) throws(SQLiteError) -> Value
+    private typealias TransactionBody<Value> = @Sendable (isolated EmbeddedBackend, SQLiteConnection) throws(SQLiteError) -> Value
 
     /// Runs `work` in one transaction on the dedicated thread.
     private nonisolated func runTransaction<Value: Sendable>(
-        _ deadline: Moment, _ work: @escaping Work<Value>
+        _ deadline: Moment, _ work: @escaping TransactionBody<Value>
     ) async throws(DCSError) -> Value {
         try await runWithDeadline(deadline) { me throws(DCSError) in
             try me.transaction(deadline) { db throws(SQLiteError) in try work(me, db) }
         }
     }
 
-    private nonisolated func performWrite(_ deadline: Moment, _ work: @escaping Work<WriteOutcome>) async
+    private nonisolated func performWrite(_ deadline: Moment, _ work: @escaping TransactionBody<WriteOutcome>) async
         -> WriteOutcome
     {
         do throws(DCSError) { return try await runTransaction(deadline, work) } catch { return .unknown(error) }
     }
 
-    private nonisolated func performClaim(
-        _ deadline: Moment, _ work: @escaping Work<LeaderLockResponse>
+    private nonisolated func performLeaderLockRequest(
+        _ deadline: Moment, _ work: @escaping TransactionBody<LeaderLockResponse>
     ) async -> LeaderLockResponse {
         do throws(DCSError) { return try await runTransaction(deadline, work) } catch { return .unknown(error) }
     }

@@ -29,7 +29,7 @@ struct EmbeddedFile {
     /// Opens the file. A missing file is created, readable only by its owner. `wait` limits how long to wait for other
     /// processes.
     init(path: FilePath, wait: Duration) throws(DCSError) {
-        if let problem = Self.create(path) {
+        if let problem = Self.createIfMissing(path) {
             let kind: DCSError.Kind = problem == Errno(EACCES) || problem == Errno(EROFS) ? .denied : .unreachable
             throw DCSError(
                 kind, "embedded store \(path) can't be opened: \(problem); its directory must exist and be writable")
@@ -53,7 +53,7 @@ struct EmbeddedFile {
     /// An existing file is never opened here, because Linux releases all of a process's locks on a file when the
     /// process closes any descriptor for it. Another process would then treat SQLite's WAL as abandoned and delete it
     /// while this process is still writing to it.
-    private static func create(_ path: FilePath) -> PatroniPlatform.Errno? {
+    private static func createIfMissing(_ path: FilePath) -> PatroniPlatform.Errno? {
         var descriptor = open(path.string, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         if descriptor < 0, Errno.last == Errno(EEXIST) {
             if access(path.string, R_OK | W_OK) == 0 { return nil }
@@ -98,11 +98,11 @@ struct EmbeddedFile {
             throw SQLiteError(code: SQLITE_ERROR, message: "the file was written by a newer version of this program")
         }
         try connection.execute("BEGIN IMMEDIATE")
-        for statement in tables { try connection.execute(statement) }
+        for statement in schemaStatements { try connection.execute(statement) }
         try connection.execute("COMMIT")
     }
 
-    private static let tables = [
+    private static let schemaStatements = [
         """
         CREATE TABLE IF NOT EXISTS keys (
             path TEXT PRIMARY KEY, value TEXT NOT NULL, version INTEGER NOT NULL, session INTEGER

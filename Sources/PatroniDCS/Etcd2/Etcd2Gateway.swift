@@ -10,12 +10,12 @@ import PatroniSupport
 struct Etcd2Response: Sendable {
     var json: JSON
     /// The etcd index at the time of the response.
-    var index: Int64
+    var etcdIndex: Int64
 
     /// The etcd error code: 100 for a missing key, 101 and 105 for a failed condition, and 401 if the requested history
     /// is no longer available.
     var errorCode: Int? { json["errorCode"]?.int.map { Int($0) } }
-    var isMissing: Bool { errorCode == 100 }
+    var isKeyNotFound: Bool { errorCode == 100 }
 }
 
 struct Etcd2Request: Sendable {
@@ -46,7 +46,7 @@ actor Etcd2Gateway: EtcdClient {
 
     /// Applies new credentials and certificates. Returns an error message on failure.
     func reload(_ new: Etcd3Settings) async -> String? {
-        do throws(HTTPFailure) { try await http.use(new.tls) } catch { return "\(error)" }
+        do throws(HTTPFailure) { try await http.applyTLSSettings(new.tls) } catch { return "\(error)" }
         settings.tls = new.tls
         settings.credentials = new.credentials
         return nil
@@ -62,8 +62,8 @@ actor Etcd2Gateway: EtcdClient {
         return response
     }
 
-    func members(by deadline: Moment) async -> JSON? {
-        try? await sendOnce(Etcd2Request(path: "members"), at: hosts.current, by: deadline).json["members"]
+    func fetchEtcdMemberList(by deadline: Moment) async -> JSON? {
+        try? await sendOnce(Etcd2Request(path: "members"), at: hosts.currentURL, by: deadline).json["members"]
     }
 
     /// Sends a request once, to the etcd server that is `offset` positions after the current one in the server list.
@@ -81,20 +81,20 @@ actor Etcd2Gateway: EtcdClient {
         }
         let json = response.json ?? .null
         let index = response.header("X-Etcd-Index").flatMap { Int64($0) } ?? json["index"]?.int ?? 0
-        let result = Etcd2Response(json: json, index: index)
+        let result = Etcd2Response(json: json, etcdIndex: index)
         let message =
             "etcd \(host): status \(response.status) \(response.text.prefix(100).split(separator: "\n").first ?? "")"
         switch (response.status, result.errorCode) {
         case (200...201, _), (_, 100?), (_, 101?), (_, 105?), (_, 401?): return result
         case (401, _), (_, 110?):
-            throw .refused(DCSError(.denied, "\(message): check etcd.username and etcd.password"))
+            throw .permanentlyRejected(DCSError(.denied, "\(message): check etcd.username and etcd.password"))
         case (404, nil):
-            throw .refused(
+            throw .permanentlyRejected(
                 DCSError(
                     .denied, "etcd \(host): it doesn't serve its old API v2 (--enable-v2): use the section etcd3"))
         // The etcd servers are electing a leader, or were doing so during the request.
-        case (_, 300?), (_, 301?), (500..., _): throw .unknown(DCSError(.unavailable, message))
-        default: throw .refused(DCSError(.protocolViolation, message))
+        case (_, 300?), (_, 301?), (500..., _): throw .outcomeUnknown(DCSError(.unavailable, message))
+        default: throw .permanentlyRejected(DCSError(.protocolViolation, message))
         }
     }
 
@@ -102,7 +102,7 @@ actor Etcd2Gateway: EtcdClient {
         let fields = call.fields.map { "\($0.name)=\($0.value.urlEscaped())" }.joined(separator: "&")
         var request = HTTPRequest(
             call.method, "\(host)/v2/\(call.path)", headers: [("User-Agent", DCSFactory.userAgent)])
-        if let login = settings.credentials { request.authorize(username: login.username, password: login.password) }
+        if let login = settings.credentials { request.addBasicAuthentication(username: login.username, password: login.password) }
         if call.method == .put {
             request.headers.append(("Content-Type", "application/x-www-form-urlencoded"))
             request.body = Array(fields.utf8)

@@ -18,7 +18,7 @@ final class Etcd2Server: KeyServer {
     let dcsType = "etcd"
     let supportsCacheValidation = false
     /// Always zero, because this backend does not track leader elections among the etcd servers.
-    let term = 0
+    let dcsLeaderTerm = 0
     let capabilities: DCSCapabilities = []
     let gateway: Etcd2Gateway
     private let path: ClusterPath
@@ -31,11 +31,11 @@ final class Etcd2Server: KeyServer {
         /// The keys written under the session, with their values.
         var keys: [String: String] = [:]
         /// The number of sessions created so far.
-        var createdCount = 0
+        var createdSessionCount = 0
 
         mutating func begin(_ ttl: Duration) -> String {
-            self = Session(id: "session \(createdCount + 1)", ttl: ttl, createdCount: createdCount + 1)
-            return "session \(createdCount)"
+            self = Session(id: "session \(createdSessionCount + 1)", ttl: ttl, createdSessionCount: createdSessionCount + 1)
+            return "session \(createdSessionCount)"
         }
     }
 
@@ -105,7 +105,7 @@ final class Etcd2Server: KeyServer {
         let response = try await gateway.call(
             Etcd2Request(path: requestPath(""), fields: fields), isUrgent: isUrgent, by: deadline)
         var keys: [String: StoredKey] = [:]
-        var directories = response.isMissing ? [] : [response.json["node"]].compactMap(\.self)
+        var directories = response.isKeyNotFound ? [] : [response.json["node"]].compactMap(\.self)
         while let node = directories.popLast() {
             if node["dir"]?.bool == true {
                 directories += node["nodes"]?.array ?? []
@@ -113,7 +113,7 @@ final class Etcd2Server: KeyServer {
                 keys[key] = found.stored
             }
         }
-        return KeySnapshot(keys: keys, revision: response.index)
+        return KeySnapshot(keys: keys, revision: response.etcdIndex)
     }
 
     /// Parses an etcd node into a key. A key with a TTL is treated as attached to this client's session if it has the
@@ -146,46 +146,46 @@ final class Etcd2Server: KeyServer {
     /// that see the deletion also see the other writes.
     func write(_ write: KeyWrite, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeyWriteResult {
         func isConditional(_ operation: KeyWrite.Operation) -> Bool {
-            write.condition != .always && operation.key == write.key
+            write.condition != .always && operation.key == write.conditionKey
         }
         let decisive = write.operations.filter(isConditional)
         let others = write.operations.filter { !isConditional($0) }
         let isDeletion = if case .delete? = decisive.first { true } else { false }
         var revision: Int64 = 0
         var hasChanged = false
-        let condition = try await condition(write, isUrgent, deadline)
+        let condition = try await conditionParameters(for: write, isUrgent: isUrgent, by: deadline)
         for operation in isDeletion ? others + decisive : decisive + others {
             if case .put(_, _, let desired?) = operation, desired != session.id { return .sessionLost }
             let condition = isConditional(operation) ? condition : []
-            let response = try await gateway.call(call(operation, condition), isUrgent: isUrgent, by: deadline)
+            let response = try await gateway.call(makeRequest(for: operation, conditionParameters: condition), isUrgent: isUrgent, by: deadline)
             if response.errorCode != nil {
                 // A missing key counts as deleted, unless the deletion has a condition.
-                if condition.isEmpty, response.isMissing { continue }
-                return .refused(try await readKey(write.key, isUrgent, deadline), wasRepeated: response.wasRepeated)
+                if condition.isEmpty, response.isKeyNotFound { continue }
+                return .conditionFailed(try await readKey(write.conditionKey, isUrgent, deadline), wasRepeated: response.wasRepeated)
             }
             recordInSession(operation)
             hasChanged = true
-            revision = max(revision, response.json["node"]?["modifiedIndex"]?.int ?? response.index)
+            revision = max(revision, response.json["node"]?["modifiedIndex"]?.int ?? response.etcdIndex)
         }
-        return .done(revision: revision, hasChanged: hasChanged)
+        return .applied(revision: revision, hasChanged: hasChanged)
     }
 
-    private func condition(
-        _ write: KeyWrite, _ isUrgent: Bool, _ deadline: Moment
+    private func conditionParameters(
+        for write: KeyWrite, isUrgent: Bool, by deadline: Moment
     ) async throws(DCSError) -> [(name: String, value: String)] {
         switch write.condition {
         case .always: return []
-        case .absent: return [("prevExist", "false")]
-        case .value(let value): return [("prevValue", value)]
-        case .version(let version):
+        case .keyAbsent: return [("prevExist", "false")]
+        case .valueEquals(let value): return [("prevValue", value)]
+        case .versionEquals(let version):
             // A condition that never holds. A `prevIndex` of zero would match any version, whereas no key has the
             // maximum index.
             let none = [(name: "prevIndex", value: String(Int64.max))]
             guard let number = version.number, number > 0 else { return none }
-            guard write.key == ClusterKey.leader else { return [("prevIndex", String(number))] }
+            guard write.conditionKey == ClusterKey.leader else { return [("prevIndex", String(number))] }
             // Look up the leader key's modified index. The version that this client reports is the creation index, but
             // etcd compares the index of the last renewal.
-            let node = try await node(write.key, isUrgent, deadline)
+            let node = try await readNode(write.conditionKey, isUrgent: isUrgent, by: deadline)
             guard let node, parseKey(node)?.found.stored.version == version, let last = node["modifiedIndex"]?.int
             else {
                 return none
@@ -194,7 +194,7 @@ final class Etcd2Server: KeyServer {
         }
     }
 
-    private func call(_ operation: KeyWrite.Operation, _ condition: [(name: String, value: String)]) -> Etcd2Request {
+    private func makeRequest(for operation: KeyWrite.Operation, conditionParameters condition: [(name: String, value: String)]) -> Etcd2Request {
         switch operation {
         case .put(let key, let value, let session):
             let ttl = session == nil ? [] : [("ttl", String(self.session.ttl.wholeSeconds))]
@@ -216,13 +216,13 @@ final class Etcd2Server: KeyServer {
         }
     }
 
-    private func node(_ key: String, _ isUrgent: Bool, _ deadline: Moment) async throws(DCSError) -> JSON? {
+    private func readNode(_ key: String, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> JSON? {
         let call = Etcd2Request(path: requestPath(key), fields: [("quorum", "true")])
         return try await gateway.call(call, isUrgent: isUrgent, by: deadline).json["node"]
     }
 
     private func readKey(_ key: String, _ isUrgent: Bool, _ deadline: Moment) async throws(DCSError) -> ExistingKey? {
-        try await node(key, isUrgent, deadline).flatMap(self.parseKey)?.found
+        try await readNode(key, isUrgent: isUrgent, by: deadline).flatMap(self.parseKey)?.found
     }
 
     // MARK: Watching
@@ -231,7 +231,7 @@ final class Etcd2Server: KeyServer {
         from revision: Int64, attempt: Int, by deadline: Moment, _ take: (KeyWatchMessage) -> Bool
     ) async throws(DCSError) {
         let first = try await read(isNewest: false, isUrgent: true, by: deadline)
-        guard take(.created), take(.state(first)) else { return }
+        guard take(.established), take(.fullSnapshot(first)) else { return }
         var next = first.revision + 1
         while !Task.isCancelled {
             let call = Etcd2Request(
@@ -242,7 +242,7 @@ final class Etcd2Server: KeyServer {
                 response = try await gateway.sendOnce(call, offset: attempt, by: sentAt + Self.watchTimeout)
             } catch {
                 // A full timeout means that nothing changed. A server that is down closes the connection sooner.
-                guard time.now - sentAt >= Self.watchTimeout, take(.progress) else { throw error.failure }
+                guard time.now - sentAt >= Self.watchTimeout, take(.noChangesYet) else { throw error.failure }
                 continue
             }
             // The watch has fallen behind: etcd keeps only the last 1000 events, and other clients have written more

@@ -8,34 +8,34 @@ import PatroniPlatform
 import PatroniSupport
 
 struct EtcdDiscovery: Sendable {
-    typealias Resolver = @Sendable (String) -> [ServiceRecord]
+    typealias Resolver = @Sendable (String) -> [SRVRecord]
 
-    let domain: ServiceDomain
+    let domain: SRVDiscoveryDomain
     let time: any TimeSource
     private let resolver: Resolver
     /// Whether a DNS lookup is needed. That is the case initially and whenever no etcd server has responded (DCS-077).
     var isLookupDue = true
 
     /// Returns nil if the configuration specifies no SRV domain.
-    init?(_ settings: Etcd3Settings, time: any TimeSource, resolver: @escaping Resolver = { ServiceRecord.find($0) }) {
-        guard let domain = settings.discovery else { return nil }
+    init?(_ settings: Etcd3Settings, time: any TimeSource, resolver: @escaping Resolver = { SRVRecord.find($0) }) {
+        guard let domain = settings.srvDiscoveryDomain else { return nil }
         (self.domain, self.time, self.resolver) = (domain, time, resolver)
     }
 
     /// The error to report when no server is known.
-    var failure: DCSError {
+    var noServersFoundError: DCSError {
         DCSError(.unreachable, "no SRV record of \(domain.name) names an etcd server: check srv and srv_suffix")
     }
 
     /// The SRV service names in order of preference: etcd's client services, their short forms, and the peer services,
     /// whose servers can list the client URLs. The first service that has records is used.
-    private static let services = [
+    private static let srvServiceNames = [
         "etcd-client-ssl", "etcd-client", "etcd-ssl", "etcd", "etcd-server-ssl", "etcd-server",
     ]
 
     /// Returns the base URLs of the servers, or an empty array if none was found by the deadline.
     func servers(by deadline: Moment) async -> [String] {
-        for service in Self.services where time.now < deadline {
+        for service in Self.srvServiceNames where time.now < deadline {
             let suffix = domain.suffix.map { "-\($0)" } ?? ""
             let name = "_\(service)\(suffix)._tcp.\(domain.name)"
             let records = await offPool(by: deadline, time: time) { [resolver] in resolver(name) } ?? []

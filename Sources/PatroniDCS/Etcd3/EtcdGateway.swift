@@ -29,14 +29,14 @@ actor EtcdGateway: EtcdClient {
     var hosts: EtcdHosts
     /// `/v3`, or the prefix of older servers (DCS-086).
     private var apiPrefix: String?
-    private var token: String?
+    private var authToken: String?
     /// The response header with the highest Raft term. A response with a lower term comes from an isolated server
     /// (DCS-108).
-    private var newestHeader: EtcdHeader?
+    private var headerWithHighestTerm: EtcdHeader?
     /// Whether a response with an outdated Raft term has arrived since the last valid response.
     private var hasSeenOldTerm = false
     /// Counts the etcd leader changes seen in responses, and rebuilds of the etcd cluster.
-    private(set) var term = 0
+    private(set) var leaderChangeCount = 0
     /// The path of this node's ``EtcdMembership`` file. It is nil for clients such as `patronictl` that do not act as a
     /// cluster member.
     private let membershipFile: FilePath?
@@ -61,7 +61,7 @@ actor EtcdGateway: EtcdClient {
         hosts.memberListLifetime = .seconds(300)
     }
 
-    func use(_ timings: DCSTimings) { hosts.memberListLifetime = timings.ttl * 10 }
+    func applyTimings(_ timings: DCSTimings) { hosts.memberListLifetime = timings.ttl * 10 }
     func close() async { await http.shutdown() }
 
     // MARK: Requests
@@ -73,15 +73,15 @@ actor EtcdGateway: EtcdClient {
         var mayRenewToken = true
         if path == "lease/grant" { isMembershipVerified = false }
         let response = try await withRetries(isUrgent: isUrgent, by: deadline) { host, end throws(RequestFailure) in
-            switch try await attempt(host, path, body, by: end) {
+            switch try await sendOnce(to: host, path: path, body: body, by: end) {
             case .success(let json): return EtcdResponse(json: json)
             case .failure(let refusal) where refusal.isLeaseLost: return EtcdResponse(json: .null, isLeaseLost: true)
             case .failure(let refusal):
-                guard refusal.requiresNewToken, token != nil, mayRenewToken else {
-                    throw .refused(failure(refusal, host))
+                guard refusal.requiresNewToken, authToken != nil, mayRenewToken else {
+                    throw .permanentlyRejected(makeDCSError(from: refusal, host: host))
                 }
-                (token, mayRenewToken) = (nil, false)
-                throw .notApplied(failure(refusal, host))
+                (authToken, mayRenewToken) = (nil, false)
+                throw .notApplied(makeDCSError(from: refusal, host: host))
             }
         }
         refreshMembersIfDue()
@@ -90,26 +90,26 @@ actor EtcdGateway: EtcdClient {
 
     /// Opens a streaming response from the etcd server that is `offset` positions after the current one in the server
     /// list.
-    func open(
+    func openStream(
         _ path: String, _ body: JSONObject, offset: Int, headBy deadline: Moment
     ) async throws(DCSError) -> HTTPStream {
         do throws(RequestFailure) {
             try await verifyMembership(at: hosts.host(atOffset: offset), by: deadline)
-            let request = try await request(hosts.host(atOffset: offset), path, body, by: deadline)
+            let request = try await makeAuthenticatedRequest(to: hosts.host(atOffset: offset), path: path, body: body, by: deadline)
             do throws(HTTPFailure) { return try await http.stream(request, headBy: deadline) } catch {
                 throw RequestFailure(Self.name, error)
             }
         } catch { throw error.failure }
     }
 
-    func members(by deadline: Moment) async -> JSON? {
-        try? await attempt(hosts.current, "cluster/member/list", [:], by: deadline).get()["members"]
+    func fetchEtcdMemberList(by deadline: Moment) async -> JSON? {
+        try? await sendOnce(to: hosts.currentURL, path: "cluster/member/list", body: [:], by: deadline).get()["members"]
     }
 
     /// Discards the authentication token after it has become invalid.
-    func discardToken() { token = nil }
+    func discardToken() { authToken = nil }
 
-    private func failure(_ refusal: EtcdAPIError, _ host: String) -> DCSError {
+    private func makeDCSError(from refusal: EtcdAPIError, host: String) -> DCSError {
         let advice: String? =
             if refusal.message.contains("user name is empty"), settings.credentials == nil {
                 "it wants a user: set etcd3.username and etcd3.password"
@@ -124,24 +124,24 @@ actor EtcdGateway: EtcdClient {
     // MARK: Single attempts
 
     /// Sends a request once and returns etcd's result or error.
-    private func attempt(
-        _ host: String, _ path: String, _ body: JSONObject, by deadline: Moment
+    private func sendOnce(
+        to host: String, path: String, body: JSONObject, by deadline: Moment
     ) async throws(RequestFailure) -> Result<JSON, EtcdAPIError> {
         try await verifyMembership(at: host, by: deadline)
-        let result = try await post(try await request(host, path, body, by: deadline), host, by: deadline)
+        let result = try await post(try await makeAuthenticatedRequest(to: host, path: path, body: body, by: deadline), host, by: deadline)
         guard case .success(let json) = result, let header = EtcdHeader(json["header"] ?? json["result"]?["header"])
         else { return result }
-        if let newestHeader, newestHeader.clusterID == header.clusterID, header.term < newestHeader.term {
+        if let headerWithHighestTerm, headerWithHighestTerm.clusterID == header.clusterID, header.raftTerm < headerWithHighestTerm.raftTerm {
             hasSeenOldTerm = true
-            throw .unknown(
+            throw .outcomeUnknown(
                 DCSError(
                     .unavailable,
-                    "etcd3 \(host): its raft term \(header.term) is older than \(newestHeader.term), it is cut off"))
+                    "etcd3 \(host): its raft term \(header.raftTerm) is older than \(headerWithHighestTerm.raftTerm), it is cut off"))
         }
-        if let newestHeader, newestHeader.clusterID != header.clusterID || newestHeader.term != header.term {
-            term += 1
+        if let headerWithHighestTerm, headerWithHighestTerm.clusterID != header.clusterID || headerWithHighestTerm.raftTerm != header.raftTerm {
+            leaderChangeCount += 1
         }
-        (newestHeader, hasSeenOldTerm) = (header, false)
+        (headerWithHighestTerm, hasSeenOldTerm) = (header, false)
         return result
     }
 
@@ -156,44 +156,44 @@ actor EtcdGateway: EtcdClient {
         }
         if let membership {
             let removal = DCSError(.denied, "\(EtcdMembership.removalMessage). \(EtcdMembership.removalHint)")
-            if membership.isRemoved { throw .refused(removal) }
+            if membership.isRemoved { throw .permanentlyRejected(removal) }
             var list = JSON.null
-            for (path, body) in [("kv/range", EtcdMembership.readBarrier), ("cluster/member/list", [:])] {
+            for (path, body) in [("kv/range", EtcdMembership.linearizableReadRequestBody), ("cluster/member/list", [:])] {
                 let result: Result<JSON, EtcdAPIError>
                 do throws(RequestFailure) {
-                    result = try await post(try await request(host, path, body, by: deadline), host, by: deadline)
+                    result = try await post(try await makeAuthenticatedRequest(to: host, path: path, body: body, by: deadline), host, by: deadline)
                 } catch {
                     // Report the failure as not applied, because the caller's own request has not been sent yet.
-                    if case .unknown(let failure, _) = error { throw .notApplied(failure) }
+                    if case .outcomeUnknown(let failure, _) = error { throw .notApplied(failure) }
                     throw error
                 }
                 // An expired token is handled by the caller's request, after which this check runs again.
                 guard case .success(let json) = result else { return }
                 list = json
             }
-            if membership.isAbsent(from: list) { throw .refused(removal) }
+            if membership.isAbsent(from: list) { throw .permanentlyRejected(removal) }
         }
         isMembershipVerified = true
     }
 
     /// Called when no etcd server gave a valid response. If some responded with an older Raft term, the etcd cluster is
     /// assumed to have been rebuilt, and its lower term is accepted from now on.
-    func handleFailedRound() {
+    func handleAllServersFailed() {
         isMembershipVerified = false
         hosts.scheduleRediscovery()
-        if hasSeenOldTerm { (newestHeader, hasSeenOldTerm, term) = (nil, false, term + 1) }
+        if hasSeenOldTerm { (headerWithHighestTerm, hasSeenOldTerm, leaderChangeCount) = (nil, false, leaderChangeCount + 1) }
     }
 
     /// Builds a request with the API prefix and the token, both of which are obtained on first use.
-    private func request(
-        _ host: String, _ path: String, _ body: JSONObject, by deadline: Moment
+    private func makeAuthenticatedRequest(
+        to host: String, path: String, body: JSONObject, by deadline: Moment
     ) async throws(RequestFailure) -> HTTPRequest {
-        if apiPrefix == nil { apiPrefix = try await findPrefix(host, by: deadline) }
-        if token == nil, settings.credentials != nil { token = try await authenticate(host, by: deadline) }
-        return request(host, path, body, as: token)
+        if apiPrefix == nil { apiPrefix = try await detectAPIPrefix(of: host, by: deadline) }
+        if authToken == nil, settings.credentials != nil { authToken = try await authenticate(host, by: deadline) }
+        return makeRequest(to: host, path: path, body: body, token: authToken)
     }
 
-    private func request(_ host: String, _ path: String, _ body: JSONObject, as token: String?) -> HTTPRequest {
+    private func makeRequest(to host: String, path: String, body: JSONObject, token: String?) -> HTTPRequest {
         var request = HTTPRequest(
             .post, "\(host)\(apiPrefix ?? "/v3")/\(path)",
             headers: [("Content-Type", "application/json"), ("User-Agent", DCSFactory.userAgent)],
@@ -218,12 +218,12 @@ actor EtcdGateway: EtcdClient {
         let text = response.text.prefix(100).split(separator: "\n").first ?? ""
         let failure = DCSError(.unavailable, "etcd3 \(host): status \(response.status) \(text)")
         // This is not an etcd response. It comes from a proxy, or from a server with another API prefix.
-        guard response.status == 404 else { throw .unknown(failure) }
+        guard response.status == 404 else { throw .outcomeUnknown(failure) }
         apiPrefix = nil
         throw .notApplied(failure)
     }
 
-    private func findPrefix(_ host: String, by deadline: Moment) async throws(RequestFailure) -> String {
+    private func detectAPIPrefix(of host: String, by deadline: Moment) async throws(RequestFailure) -> String {
         let response: HTTPClientResponse
         do throws(HTTPFailure) {
             response = try await http.send(HTTPRequest(.get, "\(host)/version"), by: deadline)
@@ -258,7 +258,7 @@ actor EtcdGateway: EtcdClient {
             if settings.credentials == credentials { formerCredentials = nil }
             return token
         } catch {
-            guard case .refused = error, let former = formerCredentials else { throw error }
+            guard case .permanentlyRejected = error, let former = formerCredentials else { throw error }
             return try await authenticate(host, as: former, by: deadline)
         }
     }
@@ -268,17 +268,17 @@ actor EtcdGateway: EtcdClient {
     ) async throws(RequestFailure) -> String {
         let body: JSONObject = ["name": .string(credentials.username), "password": .string(credentials.password)]
         // Omit the old token, because etcd would reject it before checking the password.
-        switch try await post(request(host, "auth/authenticate", body, as: nil), host, by: deadline) {
+        switch try await post(makeRequest(to: host, path: "auth/authenticate", body: body, token: nil), host, by: deadline) {
         case .success(let json): return json["token"]?.string ?? ""
         case .failure(let refusal) where refusal.isAuthenticationDisabled: return ""
-        case .failure(let refusal): throw .refused(failure(refusal, host))
+        case .failure(let refusal): throw .permanentlyRejected(makeDCSError(from: refusal, host: host))
         }
     }
 
     /// Applies new credentials and certificates. Running requests continue, and the old credentials are kept until the
     /// new ones work. Returns an error message on failure.
     func reload(_ new: Etcd3Settings, by deadline: Moment) async -> String? {
-        do throws(HTTPFailure) { try await http.use(new.tls) } catch { return "\(error)" }
+        do throws(HTTPFailure) { try await http.applyTLSSettings(new.tls) } catch { return "\(error)" }
         settings.tls = new.tls
         // A reload often follows a change in etcd membership, so the next request refreshes the member list.
         hosts.scheduleRediscovery()
@@ -286,11 +286,11 @@ actor EtcdGateway: EtcdClient {
         formerCredentials = formerCredentials ?? settings.credentials
         settings.credentials = new.credentials
         guard new.credentials != nil else { return nil }
-        do throws(RequestFailure) { token = try await authenticate(hosts.current, by: deadline) } catch {
-            if case .refused(let failure) = error { return "\(failure)" }
+        do throws(RequestFailure) { authToken = try await authenticate(hosts.currentURL, by: deadline) } catch {
+            if case .permanentlyRejected(let failure) = error { return "\(failure)" }
         }
         return formerCredentials == nil
-            ? nil : "etcd3 \(hosts.current) does not take the new user or password yet, the old login goes on"
+            ? nil : "etcd3 \(hosts.currentURL) does not take the new user or password yet, the old login goes on"
     }
 }
 
@@ -306,7 +306,7 @@ extension EtcdAPIError {
         case EtcdCode.unknown where message.contains("not a primary lessor"): return .notApplied(failure)
         case EtcdCode.failedPrecondition where !isAuthenticationDisabled: return .notApplied(failure)
         case EtcdCode.resourceExhausted where message.contains("too many requests"): return .notApplied(failure)
-        case EtcdCode.unavailable, EtcdCode.deadlineExceeded, EtcdCode.unknown, 1, 10, 13: return .unknown(failure)
+        case EtcdCode.unavailable, EtcdCode.deadlineExceeded, EtcdCode.unknown, 1, 10, 13: return .outcomeUnknown(failure)
         default: return nil
         }
     }

@@ -11,10 +11,10 @@ struct EtcdHosts: Sendable {
     private(set) var configuredURLs: [String]
     /// The addresses to try, in this order.
     private(set) var urls: [String]
-    private(set) var current: String
+    private(set) var currentURL: String
     /// The number of times that ``current`` has changed. Watch streams reconnect when it changes.
     private(set) var serverSwitchCount = 0
-    private let startIndex: Int
+    private let initialServerIndex: Int
     /// The DNS discovery, if the configuration specifies a domain.
     var discovery: EtcdDiscovery?
     private let usesFixedList: Bool
@@ -23,21 +23,21 @@ struct EtcdHosts: Sendable {
     /// current server responds.
     var memberListLifetime: Duration?
 
-    init(_ settings: Etcd3Settings, startingAt startIndex: Int, discovery: EtcdDiscovery? = nil) {
+    init(_ settings: Etcd3Settings, startingAt initialServerIndex: Int, discovery: EtcdDiscovery? = nil) {
         self.discovery = discovery
         usesFixedList = settings.usesOnlyConfiguredEndpoints
         let scheme = settings.usesTLS ? "https" : "http"
         configuredURLs = settings.endpoints.map { "\(scheme)://\($0)" }.unique
         urls = configuredURLs
-        self.startIndex = startIndex
-        current = ""
+        self.initialServerIndex = initialServerIndex
+        currentURL = ""
         selectInitialServer()
     }
 
     /// Selects the first etcd server to use. Members start with different servers, so that they do not all depend on
     /// the same one.
     private mutating func selectInitialServer() {
-        if !configuredURLs.isEmpty { current = configuredURLs[abs(startIndex % configuredURLs.count)] }
+        if !configuredURLs.isEmpty { currentURL = configuredURLs[abs(initialServerIndex % configuredURLs.count)] }
     }
 
     /// Replaces the configured addresses with those found in DNS. The configured addresses might belong to another etcd
@@ -47,26 +47,26 @@ struct EtcdHosts: Sendable {
         let announced = urls.filter { !configuredURLs.contains($0) }
         configuredURLs = addresses.unique
         urls = (configuredURLs + announced).unique
-        if !urls.contains(current) { selectInitialServer() }
+        if !urls.contains(currentURL) { selectInitialServer() }
     }
 
     /// All addresses in list order, rotated so that the current one comes first.
-    var inOrder: [String] {
-        guard let start = urls.firstIndex(of: current) else { return urls }
+    var urlsStartingWithCurrent: [String] {
+        guard let start = urls.firstIndex(of: currentURL) else { return urls }
         return Array(urls[start...] + urls[..<start])
     }
 
     /// Returns the address `offset` positions after the current one.
     func host(atOffset offset: Int) throws(RequestFailure) -> String {
-        let order = inOrder
+        let order = urlsStartingWithCurrent
         if order.isEmpty { throw .notApplied(DCSError(.unreachable, "etcd: no server is known yet")) }
         return order[offset % order.count]
     }
 
     /// Makes a server that has responded the first one to try.
     mutating func prefer(_ host: String) {
-        if host == current { return }
-        current = host
+        if host == currentURL { return }
+        currentURL = host
         serverSwitchCount += 1
         memberListRefreshedAt = nil
     }
@@ -88,7 +88,7 @@ struct EtcdHosts: Sendable {
         if addresses.isEmpty { return }
         urls = addresses
         // Keep the current URL, because it works, even if that server advertises a different address.
-        if !urls.contains(current) { urls.append(current) }
+        if !urls.contains(currentURL) { urls.append(currentURL) }
     }
 
     /// Adds the configured addresses again and schedules a DNS lookup, after no server has responded (DCS-077).
@@ -109,7 +109,7 @@ struct EtcdHosts: Sendable {
 protocol EtcdClient: DCSGateway where Server == String {
     var hosts: EtcdHosts { get set }
     /// Returns etcd's member list.
-    func members(by deadline: Moment) async -> JSON?
+    func fetchEtcdMemberList(by deadline: Moment) async -> JSON?
 }
 
 extension EtcdClient {
@@ -118,21 +118,21 @@ extension EtcdClient {
     static var attemptsPerServer: [Int] { [3, 2, 1] }
     var serverSwitchCount: Int { hosts.serverSwitchCount }
 
-    func candidates(isRetry: Bool, by deadline: Moment) async throws(RequestFailure) -> [String] {
+    func serversToTry(isRetry: Bool, by deadline: Moment) async throws(RequestFailure) -> [String] {
         if let discovery = hosts.discovery, discovery.isLookupDue {
             hosts.discovery?.isLookupDue = false
             hosts.useDiscovered(await discovery.servers(by: deadline))
         }
-        if hosts.urls.isEmpty, let discovery = hosts.discovery { throw .notApplied(discovery.failure) }
-        return hosts.inOrder
+        if hosts.urls.isEmpty, let discovery = hosts.discovery { throw .notApplied(discovery.noServersFoundError) }
+        return hosts.urlsStartingWithCurrent
     }
 
-    func prefer(_ host: String) { hosts.prefer(host) }
-    func handleFailedRound() { hosts.scheduleRediscovery() }
+    func makePreferredServer(_ host: String) { hosts.prefer(host) }
+    func handleAllServersFailed() { hosts.scheduleRediscovery() }
 
     /// Refreshes the server addresses in the background if a refresh is due.
     func refreshMembersIfDue() {
         guard hosts.beginRefreshIfDue(at: time.now) else { return }
-        Task { hosts.useAdvertised(EtcdHosts.clientAddresses(await members(by: time.now + .seconds(3)))) }
+        Task { hosts.useAdvertised(EtcdHosts.clientAddresses(await fetchEtcdMemberList(by: time.now + .seconds(3)))) }
     }
 }

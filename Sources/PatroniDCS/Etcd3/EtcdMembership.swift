@@ -41,7 +41,7 @@ package struct EtcdMembership: Sendable, Equatable {
 
     /// The body of a linearizable `kv/range` request that is sent before `cluster/member/list`. etcd 3.4 serves the
     /// member list from local state, which is known to be current only after such a read on the same server.
-    package static let readBarrier: JSONObject = ["key": "AA==", "count_only": true]
+    package static let linearizableReadRequestBody: JSONObject = ["key": "AA==", "count_only": true]
 
     /// Whether a response to `cluster/member/list` proves that this node is no longer an etcd member. A snapshot
     /// restore assigns new cluster and member IDs, so if the cluster ID differs, the node is identified by its peer

@@ -9,28 +9,28 @@ import PatroniSupport
 enum EtcdRequest {
     static func key(_ path: String) -> JSONObject { ["key": .string(Base64.encode(path))] }
 
-    static func prefix(_ path: ClusterPath) -> JSONObject {
+    static func keyRange(under path: ClusterPath) -> JSONObject {
         ["key": .string(Base64.encode(path.prefix)), "range_end": .string(Base64.encode(path.rangeEnd))]
     }
 
     /// Builds a request for all keys of the cluster. A serializable read is served by a single server and might be
     /// slightly stale.
-    static func range(_ path: ClusterPath, isSerializable: Bool) -> JSONObject {
-        var body = prefix(path)
+    static func readAllKeys(under path: ClusterPath, isSerializable: Bool) -> JSONObject {
+        var body = keyRange(under: path)
         if isSerializable { body["serializable"] = true }
         return body
     }
 
     /// Requests at most one key written after `revision`, and the total number of keys.
-    static func changes(_ path: ClusterPath, after revision: Int64) -> JSONObject {
-        var body = prefix(path)
+    static func checkForChanges(under path: ClusterPath, afterRevision revision: Int64) -> JSONObject {
+        var body = keyRange(under: path)
         body["min_mod_revision"] = .string(String(revision + 1))
         body["keys_only"] = true
         body["limit"] = "1"
         return body
     }
 
-    static func put(_ path: String, _ value: String, lease: String?) -> JSONObject {
+    static func put(_ path: String, value: String, lease: String?) -> JSONObject {
         var body = key(path)
         body["value"] = .string(Base64.encode(value))
         body["lease"] = lease.map(JSON.string)
@@ -53,13 +53,13 @@ enum EtcdRequest {
         var compare = key(path)
         switch condition {
         case .always: return nil
-        case .absent:
+        case .keyAbsent:
             compare["target"] = "CREATE"
             compare["create_revision"] = "0"
-        case .version(let version):
+        case .versionEquals(let version):
             compare["target"] = "MOD"
             compare["mod_revision"] = .string(version.text)
-        case .value(let value):
+        case .valueEquals(let value):
             compare["target"] = "VALUE"
             compare["value"] = .string(Base64.encode(value))
         }
@@ -67,7 +67,7 @@ enum EtcdRequest {
     }
 
     static func watch(_ path: ClusterPath, from revision: Int64) -> JSONObject {
-        var create = prefix(path)
+        var create = keyRange(under: path)
         create["start_revision"] = .string(String(revision))
         create["progress_notify"] = true
         return ["create_request": .object(create)]
@@ -88,9 +88,9 @@ struct EtcdKey: Sendable, Hashable {
         guard let path = json["key"]?.string.flatMap(Base64.decode) else { return nil }
         self.path = String(decoding: path, as: UTF8.self)
         value = String(decoding: json["value"]?.string.flatMap(Base64.decode) ?? [], as: UTF8.self)
-        creationRevision = json["create_revision"]?.number64 ?? 0
-        modificationRevision = json["mod_revision"]?.number64 ?? 0
-        lease = json["lease"]?.number64.flatMap { $0 == 0 ? nil : String($0) }
+        creationRevision = json["create_revision"]?.int64FromNumberOrString ?? 0
+        modificationRevision = json["mod_revision"]?.int64FromNumberOrString ?? 0
+        lease = json["lease"]?.int64FromNumberOrString.flatMap { $0 == 0 ? nil : String($0) }
     }
 
     var stored: StoredKey { StoredKey(value: value, version: KeyVersion(modificationRevision), session: lease) }
@@ -100,13 +100,13 @@ struct EtcdKey: Sendable, Hashable {
 struct EtcdHeader: Sendable, Hashable {
     var clusterID: String
     var revision: Int64
-    var term: Int64
+    var raftTerm: Int64
 
     init?(_ json: JSON?) {
         guard let json, let cluster = json["cluster_id"]?.string else { return nil }
         self.clusterID = cluster
-        revision = json["revision"]?.number64 ?? 0
-        term = json["raft_term"]?.number64 ?? 0
+        revision = json["revision"]?.int64FromNumberOrString ?? 0
+        raftTerm = json["raft_term"]?.int64FromNumberOrString ?? 0
     }
 }
 
@@ -135,7 +135,7 @@ struct EtcdAPIError: Error, Sendable, Hashable {
         guard json["error"] != nil || json["Error"] != nil || json["code"] != nil else { return nil }
         let inner = json["error"] ?? json["Error"]
         let source = inner?.object == nil ? json : inner ?? json
-        code = Int(clamping: (source["grpc_code"] ?? source["code"] ?? source["Code"])?.number64 ?? 2)
+        code = Int(clamping: (source["grpc_code"] ?? source["code"] ?? source["Code"])?.int64FromNumberOrString ?? 2)
         message = source["message"]?.string ?? inner?.string ?? "error \(code)"
     }
 
@@ -163,5 +163,5 @@ enum EtcdCode {
 
 extension JSON {
     /// The value as a 64-bit integer. etcd's JSON gateway encodes such integers as strings.
-    var number64: Int64? { int ?? string.flatMap { Int64($0) } }
+    var int64FromNumberOrString: Int64? { int ?? string.flatMap { Int64($0) } }
 }

@@ -16,7 +16,7 @@ struct EtcdServer: KeyServer {
     let logger: Logger
 
     var serverSwitchCount: Int { get async { await gateway.serverSwitchCount } }
-    var term: Int { get async { await gateway.term } }
+    var dcsLeaderTerm: Int { get async { await gateway.leaderChangeCount } }
     let supportsCacheValidation = true
 
     // MARK: Leases (renewals bypass the Raft log and are forwarded to the server's last known leader)
@@ -26,10 +26,10 @@ struct EtcdServer: KeyServer {
         let json = try await gateway.call(
             "lease/grant", ["TTL": .string(String(seconds))], isUrgent: isUrgent, by: deadline
         ).json
-        guard let id = json["ID"]?.number64 else {
+        guard let id = json["ID"]?.int64FromNumberOrString else {
             throw DCSError(.protocolViolation, "etcd3: the answer to a lease request has no ID")
         }
-        return SessionGrant(id: String(id), validity: .seconds(json["TTL"]?.number64 ?? Int64(seconds)), revision: nil)
+        return SessionGrant(id: String(id), validity: .seconds(json["TTL"]?.int64FromNumberOrString ?? Int64(seconds)), revision: nil)
     }
 
     func renewSession(
@@ -37,14 +37,14 @@ struct EtcdServer: KeyServer {
     ) async throws(DCSError) -> SessionGrant? {
         let response = try await gateway.call("lease/keepalive", ["ID": .string(id)], isUrgent: isUrgent, by: deadline)
         let result = response.json["result"]
-        guard let seconds = result?["TTL"]?.number64, seconds > 0 else { return nil }
+        guard let seconds = result?["TTL"]?.int64FromNumberOrString, seconds > 0 else { return nil }
         return SessionGrant(id: id, validity: .seconds(seconds), revision: EtcdHeader(result?["header"])?.revision)
     }
 
     // MARK: Reading
 
     func read(isNewest: Bool, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeySnapshot {
-        let request = EtcdRequest.range(path, isSerializable: !isNewest)
+        let request = EtcdRequest.readAllKeys(under: path, isSerializable: !isNewest)
         let json = try await gateway.call("kv/range", request, isUrgent: isUrgent, by: deadline).json
         guard let header = EtcdHeader(json["header"]) else {
             throw DCSError(.protocolViolation, "etcd3: an answer without header")
@@ -62,10 +62,10 @@ struct EtcdServer: KeyServer {
     func checkForChanges(after revision: Int64, isUrgent: Bool, by deadline: Moment) async throws(DCSError)
         -> KeyChangeCheck
     {
-        let request = EtcdRequest.changes(path, after: revision)
+        let request = EtcdRequest.checkForChanges(under: path, afterRevision: revision)
         let json = try await gateway.call("kv/range", request, isUrgent: isUrgent, by: deadline).json
         return KeyChangeCheck(
-            hasNews: json["kvs"]?.array?.isEmpty == false, count: Int(json["count"]?.number64 ?? 0),
+            hasNews: json["kvs"]?.array?.isEmpty == false, count: Int(json["count"]?.int64FromNumberOrString ?? 0),
             revision: EtcdHeader(json["header"])?.revision ?? 0)
     }
 
@@ -76,34 +76,34 @@ struct EtcdServer: KeyServer {
         if write.condition == .always, write.operations.count == 1, let only = write.operations.first {
             let isPut = if case .put = only { true } else { false }
             let response = try await gateway.call(
-                isPut ? "kv/put" : "kv/deleterange", body(only), isUrgent: isUrgent, by: deadline)
+                isPut ? "kv/put" : "kv/deleterange", requestBody(for: only), isUrgent: isUrgent, by: deadline)
             if response.isLeaseLost { return .sessionLost }
             let revision = EtcdHeader(response.json["header"])?.revision ?? 0
-            return .done(revision: revision, hasChanged: isPut || response.json["deleted"]?.number64 ?? 0 > 0)
+            return .applied(revision: revision, hasChanged: isPut || response.json["deleted"]?.int64FromNumberOrString ?? 0 > 0)
         }
-        let key = path.absolute(write.key)
+        let key = path.absolute(write.conditionKey)
         let request = EtcdRequest.transaction(
-            if: EtcdRequest.compare(key, write.condition), then: write.operations.map(request),
+            if: EtcdRequest.compare(key, write.condition), then: write.operations.map(transactionOperation),
             otherwise: ["request_range": .object(EtcdRequest.key(key))])
         let response = try await gateway.call("kv/txn", request, isUrgent: isUrgent, by: deadline)
         if response.isLeaseLost { return .sessionLost }
         let result = EtcdTransactionResult(response.json)
-        if result.succeeded { return .done(revision: result.revision, hasChanged: true) }
+        if result.succeeded { return .applied(revision: result.revision, hasChanged: true) }
         let found = result.existingKey.map { ExistingKey($0.stored, creationRevision: $0.creationRevision) }
-        return .refused(found, wasRepeated: response.wasRepeated)
+        return .conditionFailed(found, wasRepeated: response.wasRepeated)
     }
 
-    private func body(_ operation: KeyWrite.Operation) -> JSONObject {
+    private func requestBody(for operation: KeyWrite.Operation) -> JSONObject {
         switch operation {
-        case .put(let key, let value, let session): EtcdRequest.put(path.absolute(key), value, lease: session)
+        case .put(let key, let value, let session): EtcdRequest.put(path.absolute(key), value: value, lease: session)
         case .delete(let key): EtcdRequest.key(path.absolute(key))
-        case .deleteAll: EtcdRequest.prefix(path)
+        case .deleteAll: EtcdRequest.keyRange(under: path)
         }
     }
 
-    private func request(_ operation: KeyWrite.Operation) -> JSONObject {
-        if case .put = operation { return ["request_put": .object(body(operation))] }
-        return ["request_delete_range": .object(body(operation))]
+    private func transactionOperation(for operation: KeyWrite.Operation) -> JSONObject {
+        if case .put = operation { return ["request_put": .object(requestBody(for: operation))] }
+        return ["request_delete_range": .object(requestBody(for: operation))]
     }
 
     // MARK: Watching
@@ -111,7 +111,7 @@ struct EtcdServer: KeyServer {
     func watch(
         from revision: Int64, attempt: Int, by deadline: Moment, _ take: (KeyWatchMessage) -> Bool
     ) async throws(DCSError) {
-        let stream = try await gateway.open(
+        let stream = try await gateway.openStream(
             "watch", EtcdRequest.watch(path, from: revision), offset: attempt, headBy: deadline)
         var reader = EtcdWatchReader(path)
         do throws(HTTPFailure) {
@@ -130,8 +130,8 @@ struct EtcdServer: KeyServer {
         // The server is behind the last known revision, so the watch would report nothing until the server catches up.
         case .created(let reached) where reached > 0 && reached < revision - 1:
             return .ended(reason: "its revision is \(reached), and was \(revision - 1) before", isCompacted: true)
-        case .created: return .created
-        case .progress: return .progress
+        case .created: return .established
+        case .noChangesYet: return .noChangesYet
         case .events(let events): return .events(events)
         case .ended(let reason, let isCompacted):
             if reason.contains("permission denied") || reason.contains("auth token") { discardToken() }
@@ -151,6 +151,6 @@ struct EtcdServer: KeyServer {
 
     // MARK: Lifecycle
 
-    func applyTimings(_ timings: DCSTimings) async { await gateway.use(timings) }
+    func applyTimings(_ timings: DCSTimings) async { await gateway.applyTimings(timings) }
     func close() async { await gateway.close() }
 }

@@ -9,7 +9,7 @@ enum EtcdWatchMessage: Sendable {
     case created(Int64)
     case events([KeyEvent])
     /// No key has changed so far.
-    case progress
+    case noChangesYet
     /// The server ended the watch. `isCompacted` is true if its history no longer includes the requested revision.
     case ended(reason: String, isCompacted: Bool)
     case refused(EtcdAPIError)
@@ -32,12 +32,12 @@ struct EtcdWatchReader: Sendable {
             return EtcdAPIError(json).map(EtcdWatchMessage.refused) ?? .malformed("neither result nor error")
         }
         if result["canceled"]?.bool == true {
-            let compacted = (result["compact_revision"]?.number64 ?? 0) > 0
+            let compacted = (result["compact_revision"]?.int64FromNumberOrString ?? 0) > 0
             let reason = result["cancel_reason"]?.string ?? (compacted ? "its history is compacted" : "no reason given")
             return .ended(reason: reason, isCompacted: compacted)
         }
         if result["created"]?.bool == true { return .created(EtcdHeader(result["header"])?.revision ?? 0) }
-        guard let events = result["events"]?.array else { return .progress }
+        guard let events = result["events"]?.array else { return .noChangesYet }
         return .events(
             events.compactMap { event in
                 guard let key = event["kv"].flatMap(EtcdKey.init), let name = path.relative(key.path) else {

@@ -8,14 +8,14 @@ import PatroniSupport
 /// The leader's address and ports, as they should appear in the `subsets` of its Kubernetes Endpoints.
 struct EndpointSubsets: Sendable {
     var namespace: String
-    var name: String
+    var podName: String
     var ip: String
     var ports: [KubernetesSettings.Port]
     /// This member's pod, if it is known.
     var pod: KubernetesObject?
 
     /// Returns the subsets that replace `current`, or nil if `current` is already correct.
-    func patch(over current: JSON?) -> JSON? {
+    func replacementIfOutdated(_ current: JSON?) -> JSON? {
         if isUpToDate(current) { return nil }
         var address: JSONObject = ["ip": .string(ip)]
         if let pod {
@@ -33,10 +33,10 @@ struct EndpointSubsets: Sendable {
             subset["notReadyAddresses"]?.array?.isEmpty ?? true, let found = subset["ports"]?.array,
             found.count == ports.count
         else { return false }
-        return ports.allSatisfy { port in found.contains { Self.isSame($0, port) } }
+        return ports.allSatisfy { port in found.contains { Self.isSamePort($0, as: port) } }
     }
 
-    private static func isSame(_ found: JSON, _ port: KubernetesSettings.Port) -> Bool {
+    private static func isSamePort(_ found: JSON, as port: KubernetesSettings.Port) -> Bool {
         found["port"]?.int == Int64(port.port) && found["name"]?.string == port.name
             && (found["protocol"]?.string ?? "TCP") == (port.protocolName ?? "TCP")
     }
@@ -46,13 +46,13 @@ struct EndpointSubsets: Sendable {
     private func targetRef(_ pod: KubernetesObject, in current: JSON?) -> JSON {
         for subset in current?.array ?? [] {
             for address in subset["addresses"]?.array ?? []
-            where address["ip"]?.string == ip && address["targetRef"]?["name"]?.string == name {
+            where address["ip"]?.string == ip && address["targetRef"]?["name"]?.string == podName {
                 return address["targetRef"] ?? .null
             }
         }
         return [
             "kind": "Pod", "uid": JSON(pod.uid), "namespace": .string(namespace),
-            "name": .string(name), "resourceVersion": .string(pod.version.text),
+            "name": .string(podName), "resourceVersion": .string(pod.version.text),
         ]
     }
 

@@ -16,23 +16,23 @@ enum Kubeconfig {
 
     /// Returns the connection settings of `context`. If no file defines that context, the first `current-context` is
     /// used.
-    static func access(
-        _ files: [(path: FilePath, bytes: [UInt8])], context desired: String
-    ) throws(DCSError) -> KubernetesAccess {
+    static func connectionSettings(
+        from files: [(path: FilePath, bytes: [UInt8])], context desired: String
+    ) throws(DCSError) -> KubernetesConnectionSettings {
         let tree = try merged(files)
         let file = files.map(\.path.string).joined(separator: ":")
         let names = [desired, tree["current-context"]?.string].compactMap { $0 }
-        guard let context = names.lazy.compactMap({ entry($0, "context", in: tree) }).first else {
+        guard let context = names.lazy.compactMap({ entry(named: $0, ofKind: "context", in: tree) }).first else {
             throw DCSError(
                 .denied, "kubernetes: \(file) has no context '\(desired)' and no current one: set kubernetes.context")
         }
-        guard let cluster = entry(context["cluster"]?.string ?? "", "cluster", in: tree),
-            let url = cluster["server"]?.string, let user = entry(context["user"]?.string ?? "", "user", in: tree)
+        guard let cluster = entry(named: context["cluster"]?.string ?? "", ofKind: "cluster", in: tree),
+            let url = cluster["server"]?.string, let user = entry(named: context["user"]?.string ?? "", ofKind: "user", in: tree)
         else { throw DCSError(.denied, "kubernetes: the context of \(file) names no cluster or no user") }
-        var access = KubernetesAccess(server: try server(url, cluster, file))
+        var access = KubernetesConnectionSettings(server: try apiServer(url: url, cluster: cluster, fileName: file))
         access.namespace = context["namespace"]?.string
-        if let name = cluster["tls-server-name"]?.string, !name.isEmpty { access.certificateName = name }
-        try readTLS(cluster, user, file, into: &access.tls)
+        if let name = cluster["tls-server-name"]?.string, !name.isEmpty { access.expectedCertificateName = name }
+        try readTLS(cluster: cluster, user: user, fileName: file, into: &access.tls)
         if let path = user["tokenFile"]?.string, !path.isEmpty {
             // The token file takes precedence over an inline token, because the file is rotated.
             access.credentials = .tokenFile(FilePath(path))
@@ -83,14 +83,14 @@ enum Kubeconfig {
         return .object(object)
     }
 
-    private static func entry(_ name: String, _ kind: String, in tree: JSON) -> JSON? {
+    private static func entry(named name: String, ofKind kind: String, in tree: JSON) -> JSON? {
         tree["\(kind)s"]?.array?.first { $0["name"]?.string == name }?[kind]
     }
 
     /// Returns the API server to connect to. If `tls-server-name` is set, the server's certificate is checked against
     /// that name instead of its address.
-    private static func server(
-        _ text: String, _ cluster: JSON, _ file: String
+    private static func apiServer(
+        url text: String, cluster: JSON, fileName file: String
     ) throws(DCSError) -> KubernetesServer {
         let url = text.dropLast { $0 == "/" }
         guard let name = cluster["tls-server-name"]?.string, !name.isEmpty else {
@@ -100,14 +100,14 @@ enum Kubeconfig {
             throw DCSError(.denied, "kubernetes: \(file): the server '\(text)' is no URL")
         }
         let scheme = String(url[..<mark.lowerBound])
-        guard let address = Endpoint.split(String(url[mark.upperBound...]), defaultPort: scheme == "https" ? 443 : 80)
+        guard let address = Endpoint.splitHostAndPort(String(url[mark.upperBound...]), defaultPort: scheme == "https" ? 443 : 80)
         else { throw DCSError(.denied, "kubernetes: \(file): the server '\(text)' is no URL") }
         return KubernetesServer(
-            url: KubernetesServer.url(scheme, name, String(address.port)), address: address.host)
+            url: KubernetesServer.url(scheme, name, String(address.port)), addressOverride: address.host)
     }
 
     private static func readTLS(
-        _ cluster: JSON, _ user: JSON, _ file: String, into tls: inout ClientTLSSettings
+        cluster: JSON, user: JSON, fileName file: String, into tls: inout ClientTLSSettings
     ) throws(DCSError) {
         func data(_ json: JSON, _ name: String) throws(DCSError) -> [UInt8]? {
             guard let text = json["\(name)-data"]?.string else { return nil }
@@ -120,7 +120,7 @@ enum Kubeconfig {
         tls.caFile = cluster["certificate-authority"]?.string.map { FilePath($0) }
         tls.verifiesServer = cluster["insecure-skip-tls-verify"]?.bool != true
         if let certificate = try data(user, "client-certificate"), let key = try data(user, "client-key") {
-            tls.identityText = TLSIdentityText(certificate: certificate, key: key)
+            tls.inlineIdentity = InlineTLSIdentity(certificate: certificate, key: key)
         } else if let certificate = user["client-certificate"]?.string, let key = user["client-key"]?.string {
             tls.identity = TLSIdentity(certificateFile: FilePath(certificate), keyFile: FilePath(key))
         }

@@ -21,10 +21,10 @@ struct KubernetesServer: Sendable, Hashable {
     /// The URL `https://host:port`. The server certificate must match the host.
     var url: String
     /// The address to connect to instead of resolving the host name.
-    var address: String?
+    var addressOverride: String?
 
     /// The connection target, for use in messages.
-    var displayAddress: String { address ?? url }
+    var displayAddress: String { addressOverride ?? url }
 
     static func url(_ scheme: String, _ host: String, _ port: String) -> String {
         "\(scheme)://\(host.contains(":") && !host.hasPrefix("[") ? "[\(host)]" : host):\(port)"
@@ -32,14 +32,14 @@ struct KubernetesServer: Sendable, Hashable {
 }
 
 /// The settings needed to connect to the Kubernetes API.
-struct KubernetesAccess: Sendable {
+struct KubernetesConnectionSettings: Sendable {
     var server: KubernetesServer
     var tls = ClientTLSSettings()
     var credentials = KubernetesCredentials.none
     /// The namespace specified by the pod or the kubeconfig, if any.
     var namespace: String?
     /// The name to verify in the certificate when an API server is reached directly by its address.
-    var certificateName = "kubernetes.default.svc"
+    var expectedCertificateName = "kubernetes.default.svc"
 
     static let serviceAccountDirectory: FilePath = "/var/run/secrets/kubernetes.io/serviceaccount"
 
@@ -49,8 +49,8 @@ struct KubernetesAccess: Sendable {
     /// Uses the pod's environment variables and service account files if they exist, and the kubeconfig otherwise.
     static func find(
         _ settings: KubernetesSettings, environment: [String: String], directory: FilePath = serviceAccountDirectory
-    ) throws(DCSError) -> KubernetesAccess {
-        if let pod = inPod(settings, environment, directory) { return pod }
+    ) throws(DCSError) -> KubernetesConnectionSettings {
+        if let pod = fromPodServiceAccount(settings, environment: environment, directory: directory) { return pod }
         var files: [(path: FilePath, bytes: [UInt8])] = []
         var problem: FileError?
         for path in Kubeconfig.paths(environment) {
@@ -66,12 +66,12 @@ struct KubernetesAccess: Sendable {
                 "kubernetes: this is no pod (KUBERNETES_SERVICE_HOST, KUBERNETES_SERVICE_PORT and the files in"
                     + " \(directory) are needed) and there is no kubeconfig either\(problem.map { ": \($0)" } ?? "")")
         }
-        return try Kubeconfig.access(files, context: settings.context)
+        return try Kubeconfig.connectionSettings(from: files, context: settings.kubeconfigContext)
     }
 
-    private static func inPod(
-        _ settings: KubernetesSettings, _ environment: [String: String], _ directory: FilePath
-    ) -> KubernetesAccess? {
+    private static func fromPodServiceAccount(
+        _ settings: KubernetesSettings, environment: [String: String], directory: FilePath
+    ) -> KubernetesConnectionSettings? {
         let authorities = settings.caFile ?? directory.appending("ca.crt")
         let tokenFile = directory.appending("token")
         guard let host = environment["KUBERNETES_SERVICE_HOST"], !host.isEmpty,
@@ -79,7 +79,7 @@ struct KubernetesAccess: Sendable {
             let token = try? FileReading.text(tokenFile), !token.isEmpty,
             let certificate = try? FileReading.text(authorities), !certificate.isEmpty
         else { return nil }
-        var access = KubernetesAccess(server: KubernetesServer(url: KubernetesServer.url("https", host, port)))
+        var access = KubernetesConnectionSettings(server: KubernetesServer(url: KubernetesServer.url("https", host, port)))
         access.tls.caFile = authorities
         access.credentials = .tokenFile(tokenFile)
         access.namespace = (try? FileReading.text(directory.appending("namespace"))).flatMap { text in
@@ -88,7 +88,7 @@ struct KubernetesAccess: Sendable {
         }
         // If KUBERNETES_SERVICE_HOST is a host name instead of an IP address, the API server's certificate contains
         // that name.
-        if !host.contains(":"), host.contains(where: { $0.isLetter }) { access.certificateName = host }
+        if !host.contains(":"), host.contains(where: { $0.isLetter }) { access.expectedCertificateName = host }
         return access
     }
 }

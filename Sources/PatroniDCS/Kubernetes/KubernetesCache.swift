@@ -8,20 +8,20 @@ struct KubernetesCache: Sendable {
     private(set) var objects: [String: KubernetesObject] = [:]
     /// The resource version from which a watch resumes. It is nil before the first list request, and after the API
     /// server has discarded the event history for that version.
-    private(set) var version: KeyVersion?
+    private(set) var watchResumeVersion: KeyVersion?
     /// The versions at which objects were deleted, so that a late response does not restore them.
     private var deletionVersions: [String: KeyVersion] = [:]
     /// The number of changes to this cache so far. `lastChangeByName` records this count at each object's last change.
     private(set) var changeCount = 0
     private var lastChangeByName: [String: Int] = [:]
 
-    var isPopulated: Bool { version != nil }
+    var isPopulated: Bool { watchResumeVersion != nil }
 
     subscript(name: String) -> KubernetesObject? { objects[name] }
 
     /// Stores the object unless the cache has a newer version. Returns true if the cache changed.
     @discardableResult
-    mutating func set(_ object: KubernetesObject) -> Bool {
+    mutating func dcsIfNewer(_ object: KubernetesObject) -> Bool {
         if let known = objects[object.name], !known.isOlder(than: object.version) { return false }
         if let end = deletionVersions[object.name] {
             if object.isOlder(than: end) { return false }
@@ -35,8 +35,8 @@ struct KubernetesCache: Sendable {
     /// Applies the response to a read or write that was sent when ``changeCount`` was `since`. If the cached object has
     /// not changed since then, the response is accepted even with an older resource version, which means that the API
     /// server's etcd was restored from a backup. Returns true if the cache changed.
-    mutating func applyResponse(_ object: KubernetesObject, since: Int) -> Bool {
-        if lastChangeByName[object.name, default: 0] > since { return set(object) }
+    mutating func applyResponse(_ object: KubernetesObject, changeCountAtRequest: Int) -> Bool {
+        if lastChangeByName[object.name, default: 0] > changeCountAtRequest { return dcsIfNewer(object) }
         if objects[object.name]?.isSameState(as: object) == true { return false }
         deletionVersions[object.name] = nil
         recordChange(object.name)
@@ -46,8 +46,8 @@ struct KubernetesCache: Sendable {
 
     /// Returns whether `object`, from a request that was sent when ``changeCount`` was `since`, is older than the
     /// version that was already cached at that time. That indicates an etcd restore.
-    func isRollback(_ object: KubernetesObject, since: Int) -> Bool {
-        guard lastChangeByName[object.name, default: 0] <= since,
+    func indicatesEtcdRestore(_ object: KubernetesObject, changeCountAtRequest: Int) -> Bool {
+        guard lastChangeByName[object.name, default: 0] <= changeCountAtRequest,
             let known = objects[object.name]?.version ?? deletionVersions[object.name]
         else { return false }
         return object.version.precedes(known)
@@ -74,16 +74,16 @@ struct KubernetesCache: Sendable {
     /// cache since then, the newer version is kept. All other objects are taken from the list. Returns true if the list
     /// revealed a change that no watch event had reported.
     @discardableResult
-    mutating func replace(with list: KubernetesList, since: Int) -> Bool {
+    mutating func replace(with list: KubernetesList, changeCountAtRequest: Int) -> Bool {
         let fresh = Dictionary(list.objects.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
         var hasMissedChange = false
         for name in Set(objects.keys).union(fresh.keys) {
-            let isUntouched = lastChangeByName[name, default: 0] <= since
+            let isUntouched = lastChangeByName[name, default: 0] <= changeCountAtRequest
             if let object = fresh[name] {
                 // Skip an object that was evicted after the list was requested. ``evict(_:)`` records no deletion
                 // version to compare with.
                 if !isUntouched, objects[name] == nil, deletionVersions[name] == nil { continue }
-                if applyResponse(object, since: since), isUntouched { hasMissedChange = true }
+                if applyResponse(object, changeCountAtRequest: changeCountAtRequest), isUntouched { hasMissedChange = true }
             } else if isUntouched {
                 evict(name)
                 hasMissedChange = true
@@ -91,17 +91,17 @@ struct KubernetesCache: Sendable {
                 remove(name, at: list.version)
             }
         }
-        version = list.version
-        deletionVersions = deletionVersions.filter { lastChangeByName[$0.key, default: 0] > since }
+        watchResumeVersion = list.version
+        deletionVersions = deletionVersions.filter { lastChangeByName[$0.key, default: 0] > changeCountAtRequest }
         return hasMissedChange
     }
 
     /// Records that the watch has reached `version`.
-    mutating func advance(to version: KeyVersion) { self.version = version }
+    mutating func recordWatchProgress(to version: KeyVersion) { self.watchResumeVersion = version }
 
     /// Records that the API server's event history no longer includes the cached resource version, so the objects must
     /// be listed again.
-    mutating func markHistoryLost() { version = nil }
+    mutating func markWatchHistoryLost() { watchResumeVersion = nil }
 
     private mutating func recordChange(_ name: String) {
         changeCount += 1

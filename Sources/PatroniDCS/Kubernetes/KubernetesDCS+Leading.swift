@@ -12,8 +12,8 @@ extension KubernetesDCS {
     /// Tries to acquire the leader lock. On success the EndpointSlices are always rewritten, because they might still
     /// point to another member that was the leader in the meantime.
     func acquireLeader(by deadline: Moment) async -> LeaderLockResponse {
-        invalidateRoute()
-        return await claimLeaderLock(.race, by: deadline)
+        forgetLastEndpointSliceWrite()
+        return await claimLeaderLock(.acquisitionIfFree, by: deadline)
     }
 
     /// Renews the leader lock. An expired lock that still names this member can be renewed, because no other member has
@@ -24,8 +24,8 @@ extension KubernetesDCS {
     func renewLeader(reporting status: ClusterStatus?, by deadline: Moment) async -> LeaderLockResponse {
         guard let status else { return await claimLeaderLock(.renewal, by: deadline) }
         let outcome = await claimLeaderLock(
-            .renewal, reporting: KubernetesAnnotations.status(status.merged(over: cachedStatus)), by: deadline)
-        statusVersion = nil
+            .renewal, reporting: KubernetesAnnotations.status(status.fillingMissingFields(from: cachedStatus)), by: deadline)
+        lastWrittenStatusVersion = nil
         return outcome
     }
 
@@ -34,20 +34,20 @@ extension KubernetesDCS {
     func takeOver(
         _ sync: SyncState, ifVersion version: KeyVersion, by deadline: Moment
     ) async -> LeaderLockResponse {
-        await claimLeaderLock(.takeover, after: writeSync(sync, ifVersion: version, by: deadline), by: deadline)
+        await claimLeaderLock(.takeoverFromAnyHolder, after: writeSync(sync, ifVersion: version, by: deadline), by: deadline)
     }
 
     func takeOver(
         from leader: MemberName, writing successors: TakeoverList, ifVersion version: KeyVersion, by deadline: Moment
     ) async -> LeaderLockResponse {
         let written = await writeSuccessors(successors, ifVersion: version, by: deadline)
-        return await claimLeaderLock(.succession(of: leader.text), after: written, by: deadline)
+        return await claimLeaderLock(.takeoverAsSuccessor(of: leader.text), after: written, by: deadline)
     }
 
     private func claimLeaderLock(_ claim: LeaderLockRequestKind, after list: WriteOutcome, by deadline: Moment) async
         -> LeaderLockResponse
     {
-        invalidateRoute()
+        forgetLastEndpointSliceWrite()
         switch list {
         case .conflict: return .lostTo(nil)
         case .unknown(let failure): return .unknown(failure)
@@ -60,15 +60,15 @@ extension KubernetesDCS {
     private func claimLeaderLock(
         _ claim: LeaderLockRequestKind, reporting report: [KubernetesMetadataEntry] = [], by deadline: Moment
     ) async -> LeaderLockResponse {
-        if let older = names.olderLock {
+        if let older = names.legacyLock {
             let outcome = await claimLockObject(older, claim, with: report, by: deadline)
             guard outcome.isHeld else { return outcome }
         }
         // If this member has just renewed the previous lock object, it is the leader. The Lease might not exist yet, so
         // acquire it as in a leader race instead of renewing it.
         let outcome = await claimLockObject(
-            names.mainLock, names.olderLock != nil && claim == .renewal ? .race : claim, with: report, by: deadline)
-        if outcome.isHeld { updateEndpointSlicesIfNeeded() } else { invalidateRoute() }
+            names.mainLock, names.legacyLock != nil && claim == .renewal ? .acquisitionIfFree : claim, with: report, by: deadline)
+        if outcome.isHeld { updateEndpointSlicesIfNeeded() } else { forgetLastEndpointSliceWrite() }
         return outcome
     }
 
@@ -81,7 +81,7 @@ extension KubernetesDCS {
         var other: String?
         let outcome = await readModifyWrite(lock, by: deadline) { current, isOwnWrite in
             if isOwnWrite { return .finish(.written(nil)) }
-            other = claim.replaces(lockHolder) || lockHolder == member.text ? nil : lockHolder
+            other = claim.canTakeLock(from: lockHolder) || lockHolder == member.text ? nil : lockHolder
             if other != nil { return .finish(.conflict) }
             if claim == .renewal, current.flatMap({ LeaderRecord($0.annotations).leader }) != member.text {
                 return .finish(.conflict)
@@ -101,8 +101,8 @@ extension KubernetesDCS {
     private func leaderRecordWrite(_ lock: KubernetesObjectID, over current: KubernetesObject?) -> KubernetesWrite {
         KubernetesWrite(
             objectID: lock,
-            annotations: LeaderRecord.claim(
-                by: member.text, over: current.map { LeaderRecord($0.annotations) }, ttl: timings.ttl,
+            annotations: LeaderRecord.lockAnnotations(
+                holder: member.text, replacing: current.map { LeaderRecord($0.annotations) }, ttl: timings.ttl,
                 at: time.wallTime),
             subsets: subsets(lock, over: current))
     }
@@ -114,8 +114,8 @@ extension KubernetesDCS {
         let pod = cached(.pods, member.text)
         guard let ip = settings.podIP ?? pod?.podIP else { return nil }
         let desired = EndpointSubsets(
-            namespace: namespace, name: member.text, ip: ip, ports: settings.ports, pod: pod)
-        return desired.patch(over: current?.subsets)
+            namespace: namespace, podName: member.text, ip: ip, ports: settings.ports, pod: pod)
+        return desired.replacementIfOutdated(current?.subsets)
     }
 
     /// Detects that another client changed the addresses in the leader's Endpoints, for example by applying a manifest
@@ -124,11 +124,11 @@ extension KubernetesDCS {
     /// a Service with a selector overwrites the Endpoints repeatedly.
     func detectMisroutedEndpoints(_ object: KubernetesObject, _ resource: KubernetesResource) {
         let lock = KubernetesObjectID(resource: resource, name: object.name)
-        guard !isControlClient, resource == .endpoints, lock == names.mainLock || lock == names.olderLock,
+        guard !isControlClient, resource == .endpoints, lock == names.mainLock || lock == names.legacyLock,
             LeaderRecord(object.annotations).leader == member.text, subsets(lock, over: object) != nil,
-            lastMisroutedAt.map({ time.now - $0 >= .seconds(1) }) ?? true
+            endpointsLastFoundMisroutedAt.map({ time.now - $0 >= .seconds(1) }) ?? true
         else { return }
-        lastMisroutedAt = time.now
+        endpointsLastFoundMisroutedAt = time.now
         logger.warning("somebody else changed where Endpoints \(object.name) lead to; leading them back here")
         changeContinuation.yield(.leader(member))
     }
@@ -136,9 +136,9 @@ extension KubernetesDCS {
     /// Releases the leader lock. During a migration to a Lease, the previous lock object is released last, because the
     /// other members rely on it.
     func releaseLeader(position: LSN?, by deadline: Moment) async -> WriteOutcome {
-        await clearRoute(by: deadline)
+        await emptyEndpointSlices(by: deadline)
         let outcome = await releaseLockObject(names.mainLock, position, by: deadline)
-        guard let older = names.olderLock else { return outcome }
+        guard let older = names.legacyLock else { return outcome }
         let other = await releaseLockObject(older, position, by: deadline)
         return outcome.isWritten ? other : outcome
     }
@@ -166,11 +166,11 @@ extension KubernetesDCS {
     }
 
     func writeStatus(_ status: ClusterStatus, by deadline: Moment) async -> WriteOutcome {
-        if status.merged(over: cachedStatus) == cachedStatus, let version = statusVersion ?? lock?.version {
+        if status.fillingMissingFields(from: cachedStatus) == cachedStatus, let version = lastWrittenStatusVersion ?? cachedLockObject?.version {
             return .written(version)
         }
         let outcome = await annotateLeaderObjects(KubernetesAnnotations.status(status), by: deadline)
-        if case .written(let version) = outcome { statusVersion = version } else { statusVersion = nil }
+        if case .written(let version) = outcome { lastWrittenStatusVersion = version } else { lastWrittenStatusVersion = nil }
         return outcome
     }
 
@@ -181,8 +181,8 @@ extension KubernetesDCS {
 
     func writeFailsafe(_ members: [MemberName: String], by deadline: Moment) async -> WriteOutcome {
         let value = FailsafeMap.json(members)
-        if let lock, let text = lock.annotations["failsafe"], (try? JSON.parse(text)) == .object(value) {
-            return .written(lock.version)
+        if let cachedLockObject, let text = cachedLockObject.annotations["failsafe"], (try? JSON.parse(text)) == .object(value) {
+            return .written(cachedLockObject.version)
         }
         return await annotateLeaderObjects([KubernetesMetadataEntry("failsafe", value.text())], by: deadline)
     }
@@ -191,7 +191,7 @@ extension KubernetesDCS {
     /// because members might read either.
     func annotateLeaderObjects(_ annotations: [KubernetesMetadataEntry], by deadline: Moment) async -> WriteOutcome {
         let outcome = await annotateLockObject(names.mainLock, annotations, by: deadline)
-        guard outcome.isWritten, let older = names.olderLock else { return outcome }
+        guard outcome.isWritten, let older = names.legacyLock else { return outcome }
         let other = await annotateLockObject(older, annotations, by: deadline)
         return other.isWritten ? outcome : other
     }

@@ -17,7 +17,7 @@ extension KubernetesDCS {
         let isLeader = lockHolder == member.text
         let labels = podLabels.desired(for: value, isLeader: isLeader)
         if isLeader {
-            stripStaleLabels()
+            removeLeaderLabelFromOtherPods()
             updateEndpointSlicesIfNeeded()
         }
         let sign = heartbeatIfDue()
@@ -68,7 +68,7 @@ extension KubernetesDCS {
             version: version)
         let call = KubernetesRequest(
             method: .patch, path: KubernetesResource.pods.path(namespace, name), body: ["metadata": metadata.json],
-            expectedStatuses: [.conflict, .notFound])
+            errorStatusesHandledByCaller: [.conflict, .notFound])
         let since = caches[.pods]?.changeCount ?? 0
         do throws(DCSError) {
             let response = try await gateway.call(call, by: deadline)
@@ -81,7 +81,7 @@ extension KubernetesDCS {
             }
             let pod = try decodeObject(response)
             warnIfNotSelected(pod)
-            applyResponse(pod, as: .pods, since: since)
+            applyResponse(pod, as: .pods, changeCountAtRequest: since)
             return .written(pod.version)
         } catch {
             return .unknown(error)
@@ -100,9 +100,9 @@ extension KubernetesDCS {
 
     /// Removes the leader label from other pods. A dead member cannot remove its own label, and the Service would keep
     /// routing clients to it. A pod that has changed since it was cached is left alone, because its agent is alive.
-    private func stripStaleLabels() {
+    private func removeLeaderLabelFromOtherPods() {
         let stale = caches[.pods]?.objects.values.filter {
-            $0.name != member.text && names.belongsToGroup($0) && !podLabels.staleLeaderLabels(in: $0.labels).isEmpty
+            $0.name != member.text && names.belongsToCitusGroup($0) && !podLabels.staleLeaderLabels(in: $0.labels).isEmpty
         }
         guard let stale, !stale.isEmpty, !isRemovingStaleLabels else { return }
         isRemovingStaleLabels = true

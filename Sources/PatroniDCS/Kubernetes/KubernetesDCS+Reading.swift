@@ -11,11 +11,11 @@ extension KubernetesDCS {
     func readCluster(by deadline: Moment) async throws(DCSError) -> Cluster {
         if !isControlClient {
             startWatching()
-            refreshServers()
+            refreshAPIServersInBackground()
         }
-        let stale = watchedResources.filter { isControlClient || !isFresh($0) }
+        let stale = watchedResources.filter { isControlClient || !isCacheFresh(for: $0) }
         if !stale.isEmpty { try await readFromServer(stale, by: deadline) }
-        protectEndpoints()
+        protectEndpointsFromDeletion()
         return Cluster(keys: view.keys)
     }
 
@@ -28,10 +28,10 @@ extension KubernetesDCS {
     }
 
     /// Refreshes the API server addresses in the background, once per HA cycle (DCS-170).
-    private func refreshServers() {
+    private func refreshAPIServersInBackground() {
         let (gateway, age) = (gateway, max(.milliseconds(500), timings.loopWait - .milliseconds(500)))
         let deadline = time.now + .seconds(3)
-        Task { await gateway.refreshServers(age: age, by: deadline) }
+        Task { await gateway.refreshServers(ifOlderThan: age, by: deadline) }
     }
 
     /// Returns how long a watch can be idle before its cache is compared with the API server. The limit is short for
@@ -41,7 +41,7 @@ extension KubernetesDCS {
         resource == names.lockResource ? max(.seconds(3), timings.loopWait + .seconds(2)) : .seconds(90)
     }
 
-    private func isFresh(_ resource: KubernetesResource) -> Bool {
+    private func isCacheFresh(for resource: KubernetesResource) -> Bool {
         guard let stream = watches[resource], stream.isOpen, caches[resource]?.isPopulated == true,
             let heardAt = stream.lastActivity
         else { return false }
@@ -50,25 +50,25 @@ extension KubernetesDCS {
 
     func readFromServer(_ resources: [KubernetesResource], by deadline: Moment) async throws(DCSError) {
         let tasks = resources.map { resource in
-            Task { await Result.of { () async throws(DCSError) in try await self.list(resource, by: deadline) } }
+            Task { await Result.of { () async throws(DCSError) in try await self.listIntoCache(resource, by: deadline) } }
         }
         for task in tasks { try await task.value.get() }
     }
 
     /// Reads all objects of a resource and updates its cache.
-    func list(_ resource: KubernetesResource, by deadline: Moment) async throws(DCSError) {
+    func listIntoCache(_ resource: KubernetesResource, by deadline: Moment) async throws(DCSError) {
         let since = caches[resource]?.changeCount ?? 0
         let stream = watches[resource]
-        let knownVersion = caches[resource]?.version
+        let knownVersion = caches[resource]?.watchResumeVersion
         let call = KubernetesRequest(
             path: resource.path(namespace), query: KubernetesQuery(("labelSelector", names.selector)))
         guard let list = KubernetesList(try await gateway.call(call, by: deadline).json) else {
             throw DCSError(.protocolViolation, "kubernetes: the answer to a list is no list")
         }
-        let hadNews = caches[resource, default: KubernetesCache()].replace(with: list, since: since)
+        let hadNews = caches[resource, default: KubernetesCache()].replace(with: list, changeCountAtRequest: since)
         processCacheChanges()
-        if let knownVersion, list.version.precedes(knownVersion) { return resynchronize(except: resource) }
-        guard let stream, let now = watches[resource], now.number == stream.number else { return }
+        if let knownVersion, list.version.precedes(knownVersion) { return reloadCachesAfterEtcdRestore(except: resource) }
+        guard let stream, let now = watches[resource], now.streamNumber == stream.streamNumber else { return }
         // The list request shows that the API server is reachable again, so restart a watch that is still waiting to
         // reconnect.
         if now.isDisconnected { return restartWatch(resource) }
@@ -88,7 +88,7 @@ extension KubernetesDCS {
         let (resource, name) = (place.resource, place.name)
         let since = caches[resource]?.changeCount ?? 0
         let call = KubernetesRequest(
-            path: resource.path(namespace, name), expectedStatuses: [.notFound], retriesForbidden: true)
+            path: resource.path(namespace, name), errorStatusesHandledByCaller: [.notFound], retriesForbidden: true)
         let response = try await gateway.call(call, by: deadline)
         if response.errorStatus == .notFound {
             caches[resource, default: KubernetesCache()].evict(name)
@@ -96,7 +96,7 @@ extension KubernetesDCS {
             return nil
         }
         let object = try decodeObject(response)
-        applyResponse(object, as: resource, since: since)
+        applyResponse(object, as: resource, changeCountAtRequest: since)
         return cached(resource, name) ?? object
     }
 

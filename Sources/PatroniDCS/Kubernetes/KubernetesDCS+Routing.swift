@@ -11,7 +11,7 @@ import PatroniPorts
 import PatroniSupport
 
 /// The desired state of an EndpointSlice that the agent manages.
-struct LeaderSlice: Sendable {
+struct LeaderEndpointSlice: Sendable {
     var namespace: String
     var names: KubernetesNames
     var family: Family
@@ -31,7 +31,7 @@ struct LeaderSlice: Sendable {
     /// Returns the request body. The address family is included only if `isNew` is true, because it is immutable.
     func body(isNew: Bool) -> JSONObject {
         var labels = JSONObject(names.labels.map { ($0.name, .string($0.value)) })
-        labels["kubernetes.io/service-name"] = .string(names.service)
+        labels["kubernetes.io/service-name"] = .string(names.clientServiceName)
         labels["endpointslice.kubernetes.io/managed-by"] = "patroni"
         var metadata: JSONObject = [
             "namespace": .string(namespace), "name": .string(names.sliceName(family.rawValue)),
@@ -99,46 +99,46 @@ extension KubernetesDCS {
     /// the documented RBAC permissions do not include watching them. The work runs in the background, because leader
     /// lock operations must not wait for it.
     func updateEndpointSlicesIfNeeded() {
-        guard settings.leaderObject == .lease, routingTask == nil, !isClosed else { return }
+        guard settings.leaderLockObjectType == .lease, endpointSliceUpdateTask == nil, !isClosed else { return }
         let addresses = ownAddresses
         // If the pod has no address yet, the previous leader's address is still removed.
         if addresses.isEmpty, cached(.pods, member.text) == nil { return }
-        let isRecheck = lastRoute?.addresses == addresses
-        if isRecheck, let last = lastRoute?.at, time.now - last < timings.loopWait / 2 { return }
+        let isRecheck = lastEndpointSliceWrite?.addresses == addresses
+        if isRecheck, let last = lastEndpointSliceWrite?.at, time.now - last < timings.loopWait / 2 { return }
         let deadline = time.now + .seconds(3)
-        let attempt = routeGeneration
-        routingTask = Task {
-            let isDone = await self.route(addresses, isRecheck: isRecheck, by: deadline)
-            if attempt == routeGeneration { await clearFormerLockEndpoints(keeping: addresses, by: deadline) }
-            guard attempt == routeGeneration else { return }
-            if isDone { lastRoute = (addresses, time.now) }
-            routingTask = nil
+        let attempt = endpointSliceWriteGeneration
+        endpointSliceUpdateTask = Task {
+            let isDone = await self.pointEndpointSlices(at: addresses, isRecheck: isRecheck, by: deadline)
+            if attempt == endpointSliceWriteGeneration { await clearFormerLockEndpoints(keeping: addresses, by: deadline) }
+            guard attempt == endpointSliceWriteGeneration else { return }
+            if isDone { lastEndpointSliceWrite = (addresses, time.now) }
+            endpointSliceUpdateTask = nil
         }
     }
 
     /// Forgets what was last written to the EndpointSlices, including writes in progress, because another member might
     /// have changed the slices since.
-    func invalidateRoute() {
-        routeGeneration += 1
-        lastRoute = nil
-        routingTask = nil
+    func forgetLastEndpointSliceWrite() {
+        endpointSliceWriteGeneration += 1
+        lastEndpointSliceWrite = nil
+        endpointSliceUpdateTask = nil
     }
 
     /// Empties the slices before the lock is released, because the cluster then has no leader.
-    func clearRoute(by deadline: Moment) async {
-        await routingTask?.value
-        guard settings.leaderObject == .lease, lastRoute != nil else { return }
-        lastRoute = nil
-        _ = await route([], by: min(deadline, time.now + .seconds(2)))
+    func emptyEndpointSlices(by deadline: Moment) async {
+        await endpointSliceUpdateTask?.value
+        guard settings.leaderLockObjectType == .lease, lastEndpointSliceWrite != nil else { return }
+        lastEndpointSliceWrite = nil
+        _ = await pointEndpointSlices(at: [], by: min(deadline, time.now + .seconds(2)))
     }
 
-    private func route(_ addresses: [String], isRecheck: Bool = false, by deadline: Moment) async -> Bool {
+    private func pointEndpointSlices(at addresses: [String], isRecheck: Bool = false, by deadline: Moment) async -> Bool {
         var isDone = true
-        for family in LeaderSlice.Family.allCases {
-            let own = addresses.filter { LeaderSlice.Family(of: $0) == family }
-            let slice = LeaderSlice(
+        for family in LeaderEndpointSlice.Family.allCases {
+            let own = addresses.filter { LeaderEndpointSlice.Family(of: $0) == family }
+            let slice = LeaderEndpointSlice(
                 namespace: namespace, names: names, family: family, addresses: own, ports: settings.ports,
-                pod: cached(.pods, member.text), owner: lock)
+                pod: cached(.pods, member.text), owner: cachedLockObject)
             do throws(DCSError) {
                 if isRecheck { try await repair(slice, by: deadline) } else { try await write(slice, by: deadline) }
             } catch {
@@ -149,10 +149,10 @@ extension KubernetesDCS {
         return isDone
     }
 
-    private func repair(_ slice: LeaderSlice, by deadline: Moment) async throws(DCSError) {
+    private func repair(_ slice: LeaderEndpointSlice, by deadline: Moment) async throws(DCSError) {
         let name = names.sliceName(slice.family.rawValue)
         let call = KubernetesRequest(
-            path: KubernetesResource.endpointslices.path(namespace, name), expectedStatuses: [.notFound, .forbidden])
+            path: KubernetesResource.endpointslices.path(namespace, name), errorStatusesHandledByCaller: [.notFound, .forbidden])
         let stored = try await gateway.call(call, by: deadline)
         // Without permission to read the slice, it is patched blindly. A patch that changes nothing is not stored.
         if stored.errorStatus == .forbidden { return try await write(slice, by: deadline) }
@@ -169,8 +169,8 @@ extension KubernetesDCS {
     /// Removes a former leader's address from the Endpoints object that was the leader lock before a migration to a
     /// Lease. Otherwise Kubernetes mirrors that address into another EndpointSlice of the same Service.
     private func clearFormerLockEndpoints(keeping addresses: [String], by deadline: Moment) async {
-        let place = KubernetesObjectID(resource: .endpoints, name: names.service)
-        guard names.olderLock != place, let former = cached(place), LeaderRecord(former.annotations).renewTime != nil
+        let place = KubernetesObjectID(resource: .endpoints, name: names.clientServiceName)
+        guard names.legacyLock != place, let former = cached(place), LeaderRecord(former.annotations).renewTime != nil
         else { return }
         let stored = (former.subsets?.array ?? []).flatMap { $0["addresses"]?.array ?? [] }.compactMap {
             $0["ip"]?.string
@@ -179,18 +179,18 @@ extension KubernetesDCS {
         logger.warning("removing the address of a former leader from Endpoints \"\(place.name)\"")
         do throws(DCSError) {
             _ = try await send(
-                KubernetesWrite(objectID: place, annotations: [], subsets: []), if: .version(former.version),
+                KubernetesWrite(objectID: place, annotations: [], subsets: []), if: .versionEquals(former.version),
                 by: deadline)
         } catch {
             logger.warning("could not update Endpoints \"\(place.name)\": \(error)")
         }
     }
 
-    private func write(_ slice: LeaderSlice, by deadline: Moment) async throws(DCSError) {
+    private func write(_ slice: LeaderEndpointSlice, by deadline: Moment) async throws(DCSError) {
         let name = names.sliceName(slice.family.rawValue)
         var call = KubernetesRequest(
             method: .patch, path: KubernetesResource.endpointslices.path(namespace, name),
-            body: slice.body(isNew: false), expectedStatuses: [.notFound])
+            body: slice.body(isNew: false), errorStatusesHandledByCaller: [.notFound])
         // Create the slice if it does not exist, unless this address family has no addresses.
         guard try await gateway.call(call, by: deadline).errorStatus == .notFound, !slice.addresses.isEmpty else {
             return

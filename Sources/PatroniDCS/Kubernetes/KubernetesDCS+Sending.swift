@@ -22,41 +22,41 @@ struct KubernetesWrite: Sendable {
 extension KubernetesDCS {
     /// The result of one write request.
     enum SendResult: Sendable {
-        case done(KubernetesObject)
+        case written(KubernetesObject)
         /// The object already exists or has a different version. If `wasRepeated` is true, an earlier attempt of this
         /// write might be the cause.
         case conflict(wasRepeated: Bool)
-        case absent
+        case objectNotFound
     }
 
     /// Creates the object if the condition is `absent`, and patches it otherwise.
     func send(
         _ write: KubernetesWrite, if condition: WriteCondition, by deadline: Moment
     ) async throws(DCSError) -> SendResult {
-        let (resource, isNew) = (write.objectID.resource, condition == .absent)
+        let (resource, isNew) = (write.objectID.resource, condition == .keyAbsent)
         var call = KubernetesRequest(
             method: isNew ? .post : .patch, path: resource.path(namespace, isNew ? nil : write.objectID.name),
             body: body(isNew ? write : truncatingHistory(write), if: condition),
-            expectedStatuses: isNew ? [.conflict] : [.conflict, .notFound], retriesForbidden: write.retriesForbidden)
+            errorStatusesHandledByCaller: isNew ? [.conflict] : [.conflict, .notFound], retriesForbidden: write.retriesForbidden)
         if let manager = write.fieldManager { call.query.add("fieldManager", manager) }
         let since = caches[resource]?.changeCount ?? 0
         let response = try await gateway.call(call, by: deadline)
         if response.errorStatus == .conflict { return .conflict(wasRepeated: response.wasRepeated) }
-        if response.errorStatus == .notFound { return .absent }
+        if response.errorStatus == .notFound { return .objectNotFound }
         let object = try decodeObject(response)
-        applyResponse(object, as: resource, since: since)
-        return .done(object)
+        applyResponse(object, as: resource, changeCountAtRequest: since)
+        return .written(object)
     }
 
     private func body(_ write: KubernetesWrite, if condition: WriteCondition) -> JSONObject {
         var metadata = KubernetesMetadata(
             namespace: namespace, name: write.objectID.name, labels: names.labelsJSON, annotations: write.annotations)
-        if case .version(let version) = condition { metadata.version = version }
+        if case .versionEquals(let version) = condition { metadata.version = version }
         var spec = JSONObject()
         if write.objectID.resource == .leases { (spec, metadata.annotations) = LeaseSpec.split(write.annotations) }
-        if condition == .absent { metadata.annotations.removeAll { $0.value == nil } }
+        if condition == .keyAbsent { metadata.annotations.removeAll { $0.value == nil } }
         if names.endpointsWithoutTraffic.contains(write.objectID) {
-            metadata.annotations.append(Self.protectionAnnotation)
+            metadata.annotations.append(Self.deletionProtectionAnnotation)
         }
         var body: JSONObject = ["metadata": metadata.json]
         if !spec.isEmpty { body["spec"] = .object(spec) }
@@ -67,7 +67,7 @@ extension KubernetesDCS {
     /// Returns the write extended so that it also truncates an oversized timeline history on the configuration object.
     /// Patroni or an earlier version might have written such a history, and the configuration might not fit next to it.
     private func truncatingHistory(_ write: KubernetesWrite) -> KubernetesWrite {
-        guard write.objectID == names.dataObject(names.configuration),
+        guard write.objectID == names.dataObject(names.configurationObjectName),
             let text = cached(write.objectID)?.annotations["history"],
             text.utf8.count > Self.maximumHistorySize * 2, !write.annotations.contains(where: { $0.name == "history" }),
             let history = TimelineHistory(stored: text)
@@ -105,11 +105,11 @@ extension KubernetesDCS {
                 case .finish(let outcome): if isFromServer { return outcome }
                 case .write(let write):
                     tried = write
-                    let seen = found.map { anyVersion ? .always : WriteCondition.version($0.version) }
-                    switch try await send(write, if: seen ?? .absent, by: deadline) {
-                    case .done(let object): return .written(object.version)
+                    let seen = found.map { anyVersion ? .always : WriteCondition.versionEquals($0.version) }
+                    switch try await send(write, if: seen ?? .keyAbsent, by: deadline) {
+                    case .written(let object): return .written(object.version)
                     case .conflict(let isRepetition): wasRepeated = wasRepeated || isRepetition
-                    case .absent: break
+                    case .objectNotFound: break
                     }
                 }
                 found = try await fetch(place, by: deadline)

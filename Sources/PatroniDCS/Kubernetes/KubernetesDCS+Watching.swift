@@ -12,7 +12,7 @@ import PatroniSupport
 /// The state of one watch.
 struct KubernetesWatchState: Sendable {
     /// The sequence number of the stream. Messages from earlier streams are ignored.
-    var number: Int
+    var streamNumber: Int
     var task: Task<Void, Never>
     /// Whether a server has accepted the stream and it has not ended.
     var isOpen = false
@@ -21,7 +21,7 @@ struct KubernetesWatchState: Sendable {
     /// Whether the server was unreachable and the stream is waiting to reconnect.
     var isDisconnected = false
     /// The server has requested, with `Retry-After`, that no watch be opened before this time.
-    var notBefore: Moment?
+    var earliestReconnectTime: Moment?
 
     /// Returns the delay after consecutive failures. It grows because a server that rejects watches or ends them
     /// immediately is overloaded. `jitter`, from 0 to 1, keeps members from reconnecting together.
@@ -73,21 +73,21 @@ extension KubernetesDCS {
     /// Reloads all caches and restarts the watches after resource versions have decreased, as after an etcd restore.
     /// Otherwise a watch that started from a version that the API server has not reached yet would stay open but report
     /// nothing. `current` is a resource that has just been listed and needs no reload.
-    func resynchronize(except current: KubernetesResource? = nil) {
+    func reloadCachesAfterEtcdRestore(except current: KubernetesResource? = nil) {
         guard !watches.isEmpty else { return }
         logger.warning(
             "kubernetes: resource versions have decreased, probably because etcd was restored; reloading all objects")
         for resource in watchedResources {
-            if resource != current { caches[resource]?.markHistoryLost() }
+            if resource != current { caches[resource]?.markWatchHistoryLost() }
             restartWatch(resource)
         }
         changeContinuation.yield(.eventsMissed)
     }
 
     private func startWatch(_ resource: KubernetesResource) {
-        let number = (watches[resource]?.number ?? 0) + 1
+        let number = (watches[resource]?.streamNumber ?? 0) + 1
         let time = time
-        let notBefore = watches[resource]?.notBefore
+        let notBefore = watches[resource]?.earliestReconnectTime
         let task = Task { [weak self] in
             if let notBefore { await time.sleep(until: notBefore) }
             var failures = 0
@@ -96,40 +96,40 @@ extension KubernetesDCS {
                 await time.sleep(until: time.now + wait)
             }
         }
-        watches[resource] = KubernetesWatchState(number: number, task: task, notBefore: notBefore)
+        watches[resource] = KubernetesWatchState(streamNumber: number, task: task, earliestReconnectTime: notBefore)
     }
 
-    private func isCurrent(_ resource: KubernetesResource, _ number: Int) -> Bool {
-        !isClosed && watches[resource]?.number == number
+    private func isCurrentWatch(of resource: KubernetesResource, streamNumber number: Int) -> Bool {
+        !isClosed && watches[resource]?.streamNumber == number
     }
 
     /// Runs one connection. Returns the delay before the next one, or nil if the watch has been replaced or closed.
     private func runStream(
         _ resource: KubernetesResource, _ number: Int, _ failures: inout Int
     ) async -> Duration? {
-        guard isCurrent(resource, number) else { return nil }
+        guard isCurrentWatch(of: resource, streamNumber: number) else { return nil }
         let began = time.now
         let deadline = began + max(.seconds(1), timings.retryTimeout / 3)
         // List the objects again after a disconnection. The API server's etcd might have been restored during the
         // outage, and a resumed watch would not report that.
-        let needsList = watches[resource]?.isDisconnected == true || caches[resource]?.version == nil
+        let needsList = watches[resource]?.isDisconnected == true || caches[resource]?.watchResumeVersion == nil
         watches[resource]?.isDisconnected = false
         do throws(DCSError) {
-            if needsList { try await list(resource, by: deadline) }
-            guard isCurrent(resource, number) else { return nil }
-            try await consumeWatch(resource, number, from: caches[resource]?.version ?? KeyVersion(0), by: deadline)
+            if needsList { try await listIntoCache(resource, by: deadline) }
+            guard isCurrentWatch(of: resource, streamNumber: number) else { return nil }
+            try await consumeWatch(resource, number, from: caches[resource]?.watchResumeVersion ?? KeyVersion(0), by: deadline)
             // A watch that the server ends immediately counts as a failure.
             failures = time.now - began < .seconds(1) ? failures + 1 : 0
         } catch {
-            guard isCurrent(resource, number) else { return nil }
+            guard isCurrentWatch(of: resource, streamNumber: number) else { return nil }
             failures += 1
             watches[resource]?.isDisconnected = error.kind == .unreachable
             if failures == 1, !Task.isCancelled { logger.debug("watch of \(resource.rawValue): \(error)") }
         }
-        guard isCurrent(resource, number) else { return nil }
+        guard isCurrentWatch(of: resource, streamNumber: number) else { return nil }
         watches[resource]?.isOpen = false
         watches[resource]?.lastActivity = nil
-        let requested = watches[resource]?.notBefore.map { max(.zero, $0 - time.now) } ?? .zero
+        let requested = watches[resource]?.earliestReconnectTime.map { max(.zero, $0 - time.now) } ?? .zero
         return requested
             + KubernetesWatchState.backoff(failures: failures, jitter: Double(time.now.nanoseconds % 1000) / 1000)
     }
@@ -142,13 +142,13 @@ extension KubernetesDCS {
             query: KubernetesQuery(
                 ("labelSelector", names.selector), ("watch", "True"), ("resourceVersion", version.text),
                 ("allowWatchBookmarks", "True")))
-        let stream = try await gateway.open(call, headBy: deadline)
+        let stream = try await gateway.openStream(call, headBy: deadline)
         let refusal = KubernetesResponse(status: stream.status, reason: "a watch was refused")
-        guard isCurrent(resource, number) else { return }
+        guard isCurrentWatch(of: resource, streamNumber: number) else { return }
         if stream.status != 200 {
             let delay = KubernetesResponse.retryDelay(seconds: stream.header("retry-after").flatMap { Int64($0) })
-            watches[resource]?.notBefore = time.now + delay
-            if refusal.errorStatus == .gone { handleLostHistory(resource) }
+            watches[resource]?.earliestReconnectTime = time.now + delay
+            if refusal.errorStatus == .gone { handleLostWatchHistory(of: resource) }
             // Treat status 5xx as unreachable. It comes from a proxy whose API server is down, or from an API server
             // that is behind the requested version.
             throw stream.status >= 500 ? DCSError(.unreachable, refusal.failure.explanation) : refusal.failure
@@ -159,7 +159,7 @@ extension KubernetesDCS {
         do throws(HTTPFailure) {
             try await stream.forEach { bytes in
                 for line in reader.feed(bytes) {
-                    guard self.isCurrent(resource, number) else { return false }
+                    guard self.isCurrentWatch(of: resource, streamNumber: number) else { return false }
                     let event = (try? JSON.parse(line)).map(KubernetesEvent.init) ?? .malformed
                     if !self.handle(event, of: resource) { return false }
                 }
@@ -175,29 +175,29 @@ extension KubernetesDCS {
         watches[resource]?.lastActivity = time.now
         switch event {
         case .changed(let object):
-            caches[resource]?.advance(to: object.version)
+            caches[resource]?.recordWatchProgress(to: object.version)
             updateCache(object, as: resource)
             detectMisroutedEndpoints(object, resource)
         case .removed(let name, let version):
-            caches[resource]?.advance(to: version)
+            caches[resource]?.recordWatchProgress(to: version)
             if caches[resource]?.remove(name, at: version) == true { processCacheChanges() }
-        case .bookmark(let version): caches[resource]?.advance(to: version)
+        case .bookmark(let version): caches[resource]?.recordWatchProgress(to: version)
         case .failed(let reason, let retryAfter):
-            watches[resource]?.notBefore = time.now + retryAfter
+            watches[resource]?.earliestReconnectTime = time.now + retryAfter
             logger.info("kubernetes: the watch of \(resource.rawValue) ended: \(reason)")
             // Whatever the reason was, a new list brings the cache up to date.
-            handleLostHistory(resource)
+            handleLostWatchHistory(of: resource)
             return false
         case .malformed:
             logger.warning("kubernetes: the watch of \(resource.rawValue) said something strange")
-            handleLostHistory(resource)
+            handleLostWatchHistory(of: resource)
             return false
         }
         return true
     }
 
-    private func handleLostHistory(_ resource: KubernetesResource) {
-        caches[resource]?.markHistoryLost()
+    private func handleLostWatchHistory(of resource: KubernetesResource) {
+        caches[resource]?.markWatchHistoryLost()
         changeContinuation.yield(.eventsMissed)
     }
 }

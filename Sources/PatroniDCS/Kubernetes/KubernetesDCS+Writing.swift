@@ -15,14 +15,14 @@ extension KubernetesDCS {
         _ object: String, _ annotations: [KubernetesMetadataEntry], if condition: WriteCondition, by deadline: Moment
     ) async -> WriteOutcome {
         let write = KubernetesWrite(objectID: names.dataObject(object), annotations: annotations)
-        if object == names.configuration { await ensureConfigurationService(by: deadline) }
+        if object == names.configurationObjectName { await ensureConfigurationService(by: deadline) }
         if condition == .always {
             return await readModifyWrite(write.objectID, anyVersion: true, by: deadline) { _, _ in .write(write) }
         }
         do throws(DCSError) {
             switch try await send(write, if: condition, by: deadline) {
-            case .done(let object): return .written(object.version)
-            case .absent: return .conflict
+            case .written(let object): return .written(object.version)
+            case .objectNotFound: return .conflict
             case .conflict(let wasRepeated):
                 // The cache is stale, so the object is always reread. After a lost response, the conflict might be with
                 // this client's own write, in which case its annotations are present (DCS-163).
@@ -39,47 +39,47 @@ extension KubernetesDCS {
         _ request: FailoverRequest?, ifVersion version: KeyVersion?, by deadline: Moment
     ) async -> WriteOutcome {
         await write(
-            names.failover, KubernetesAnnotations.failover(request),
-            if: version.map(WriteCondition.version) ?? .always, by: deadline)
+            names.failoverObjectName, KubernetesAnnotations.failover(request),
+            if: version.map(WriteCondition.versionEquals) ?? .always, by: deadline)
     }
 
     func writeConfiguration(
         _ values: JSONObject, ifVersion version: KeyVersion?, by deadline: Moment
     ) async -> WriteOutcome {
         await write(
-            names.configuration, [KubernetesMetadataEntry("config", values.text())],
-            if: version.map(WriteCondition.version) ?? .always, by: deadline)
+            names.configurationObjectName, [KubernetesMetadataEntry("config", values.text())],
+            if: version.map(WriteCondition.versionEquals) ?? .always, by: deadline)
     }
 
     /// Writes the dynamic configuration if it is missing or unreadable. The check is on the annotation, because the
     /// object also holds other annotations and can exist without the configuration.
     func restoreConfiguration(_ values: JSONObject, by deadline: Moment) async -> WriteOutcome {
         let annotation = KubernetesMetadataEntry("config", values.text())
-        return await addAnnotation(annotation, over: { !StoredConfiguration.isReadable($0) }, by: deadline)
+        return await addAnnotation(annotation, over: { !StoredConfiguration.isJSONObject($0) }, by: deadline)
     }
 
     func writeSync(_ state: SyncState, ifVersion version: KeyVersion?, by deadline: Moment) async -> WriteOutcome {
-        await writeList(KubernetesAnnotations.sync(state), ifVersion: version, by: deadline)
+        await writeSyncObjectAnnotations(KubernetesAnnotations.sync(state), ifVersion: version, by: deadline)
     }
 
     func writeSuccessors(_ list: TakeoverList, ifVersion version: KeyVersion?, by deadline: Moment) async
         -> WriteOutcome
     {
         let annotation = KubernetesMetadataEntry("successors", list.leader == nil ? nil : list.json.text())
-        return await writeList([annotation], ifVersion: version, by: deadline)
+        return await writeSyncObjectAnnotations([annotation], ifVersion: version, by: deadline)
     }
 
-    private func writeList(_ list: [KubernetesMetadataEntry], ifVersion version: KeyVersion?, by deadline: Moment) async
+    private func writeSyncObjectAnnotations(_ list: [KubernetesMetadataEntry], ifVersion version: KeyVersion?, by deadline: Moment) async
         -> WriteOutcome
     {
         var annotations = list
         // Add a timestamp if the standby list is unchanged. The leader rewrites an unchanged list in order to get a new
         // resource version, and Kubernetes creates none for a write that changes nothing.
-        if let sync = cached(names.dataObject(names.sync)), annotations.areApplied(in: sync.annotations) {
+        if let sync = cached(names.dataObject(names.syncObjectName)), annotations.areApplied(in: sync.annotations) {
             annotations.append(KubernetesMetadataEntry("confirmed", time.wallTime.iso8601()))
         }
         return await write(
-            names.sync, annotations, if: version.map(WriteCondition.version) ?? .absent, by: deadline)
+            names.syncObjectName, annotations, if: version.map(WriteCondition.versionEquals) ?? .keyAbsent, by: deadline)
     }
 
     func writeHistory(_ history: TimelineHistory, over last: TimelineHistory?, by deadline: Moment) async
@@ -111,16 +111,16 @@ extension KubernetesDCS {
 
     func writeInitialize(_ identifier: SystemIdentifier, by deadline: Moment) async -> WriteOutcome {
         await write(
-            names.configuration, [KubernetesMetadataEntry("initialize", identifier.text)], if: .always, by: deadline)
+            names.configurationObjectName, [KubernetesMetadataEntry("initialize", identifier.text)], if: .always, by: deadline)
     }
 
     func cancelInitialize(by deadline: Moment) async -> WriteOutcome {
         let write = KubernetesWrite(
-            objectID: names.dataObject(names.configuration), annotations: [KubernetesMetadataEntry("initialize", nil)])
+            objectID: names.dataObject(names.configurationObjectName), annotations: [KubernetesMetadataEntry("initialize", nil)])
         do throws(DCSError) {
             switch try await send(write, if: .always, by: deadline) {
-            case .done(let object): return .written(object.version)
-            case .absent: return .written(nil)
+            case .written(let object): return .written(object.version)
+            case .objectNotFound: return .written(nil)
             case .conflict: return .conflict
             }
         } catch {
@@ -150,7 +150,7 @@ extension KubernetesDCS {
     ) async -> WriteOutcome {
         await ensureConfigurationService(by: deadline)
         let write = KubernetesWrite(
-            objectID: names.dataObject(names.configuration), annotations: [annotation], fieldManager: manager)
+            objectID: names.dataObject(names.configurationObjectName), annotations: [annotation], fieldManager: manager)
         return await readModifyWrite(write.objectID, by: deadline) { found, isOurs in
             if let found, let text = found.annotations[annotation.name], !isReplaceable(text) {
                 return .finish(judge(found, isOurs))
@@ -164,17 +164,17 @@ extension KubernetesDCS {
     /// The annotation that protects Endpoints from deletion. When kube-controller-manager starts, it deletes all
     /// Endpoints that have neither a Service nor this annotation. The leader's Endpoints must not have it, because
     /// Kubernetes does not mirror annotated Endpoints into EndpointSlices.
-    static let protectionAnnotation = KubernetesMetadataEntry("control-plane.alpha.kubernetes.io/leader", "{}")
+    static let deletionProtectionAnnotation = KubernetesMetadataEntry("control-plane.alpha.kubernetes.io/leader", "{}")
 
     /// Adds the annotation that protects Endpoints from deletion to objects that Patroni or an older version created.
     /// Every member does this, because the leader might be down or run one of those programs. It runs in the
     /// background, at most once per `ttl`.
-    func protectEndpoints() {
+    func protectEndpointsFromDeletion() {
         let exposed = names.endpointsWithoutTraffic.filter { place in
-            cached(place).map { $0.annotations[Self.protectionAnnotation.name] == nil } ?? false
+            cached(place).map { $0.annotations[Self.deletionProtectionAnnotation.name] == nil } ?? false
         }
-        guard !isControlClient, !exposed.isEmpty, nextProtectionAttempt.map({ time.now >= $0 }) ?? true else { return }
-        nextProtectionAttempt = time.now + timings.ttl
+        guard !isControlClient, !exposed.isEmpty, nextDeletionProtectionAttempt.map({ time.now >= $0 }) ?? true else { return }
+        nextDeletionProtectionAttempt = time.now + timings.ttl
         let deadline = time.now + timings.retryTimeout
         Task {
             for place in exposed {
@@ -191,17 +191,17 @@ extension KubernetesDCS {
     /// Creates a headless Service for the configuration object, because Kubernetes deletes Endpoints that have no
     /// Service (DCS-167).
     func ensureConfigurationService(by deadline: Moment) async {
-        guard names.resource == .endpoints, !hasConfigurationService, !isControlClient else { return }
+        guard names.dataObjectResource == .endpoints, !hasConfigurationService, !isControlClient else { return }
         let metadata = KubernetesMetadata(
-            namespace: namespace, name: names.configuration, labels: names.labelsJSON)
+            namespace: namespace, name: names.configurationObjectName, labels: names.labelsJSON)
         let call = KubernetesRequest(
             method: .post, path: KubernetesResource.services.path(namespace),
-            body: ["metadata": metadata.json, "spec": ["clusterIP": "None"]], expectedStatuses: [.conflict, .forbidden])
+            body: ["metadata": metadata.json, "spec": ["clusterIP": "None"]], errorStatusesHandledByCaller: [.conflict, .forbidden])
         do throws(DCSError) {
             _ = try await gateway.call(call, by: deadline)
             hasConfigurationService = true
         } catch {
-            logger.warning("the service \(names.configuration) could not be made: \(error)")
+            logger.warning("the service \(names.configurationObjectName) could not be made: \(error)")
         }
     }
 
@@ -214,7 +214,7 @@ extension KubernetesDCS {
                     method: .delete, path: resource.path(namespace),
                     query: KubernetesQuery(("labelSelector", names.groupSelector)))
                 _ = try await gateway.call(call, by: deadline)
-                let gone = caches[resource]?.objects.values.filter { names.belongsToGroup($0) } ?? []
+                let gone = caches[resource]?.objects.values.filter { names.belongsToCitusGroup($0) } ?? []
                 for object in gone { caches[resource]?.evict(object.name) }
             }
             processCacheChanges()

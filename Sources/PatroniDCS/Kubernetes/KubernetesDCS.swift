@@ -30,36 +30,36 @@ actor KubernetesDCS: DCSClient {
 
     var caches: [KubernetesResource: KubernetesCache] = [:]
     var watches: [KubernetesResource: KubernetesWatchState] = [:]
-    var leader = ObservedLeader()
+    var observedLeader = ObservedLeader()
     /// The holder of the previous lock object (a ConfigMap or Endpoints), which members also take during a migration to
     /// a Lease.
-    var olderLeader = ObservedLeader()
+    var observedLegacyLockLeader = ObservedLeader()
     /// The leader of each Citus group. Used only by the client that reads all groups.
     var groupLeaders: [Int: (lock: ObservedLeader, older: ObservedLeader)] = [:]
     /// The addresses in the EndpointSlices, and when they were last written or checked. It is nil if they have not been
     /// written since this member became the leader.
-    var lastRoute: (addresses: [String], at: Moment)?
-    var routingTask: Task<Void, Never>?
+    var lastEndpointSliceWrite: (addresses: [String], at: Moment)?
+    var endpointSliceUpdateTask: Task<Void, Never>?
     /// The number of calls to ``invalidateRoute()``. It identifies EndpointSlice writes that started before the latest
     /// call, whose results are discarded.
-    var routeGeneration = 0
+    var endpointSliceWriteGeneration = 0
     /// The keys as of the last change notification. It is nil until all caches are populated.
     var lastReportedKeys: [String: StoredKey]?
-    var expiryAlarm: Task<Void, Never>?
+    var lockExpiryTimer: Task<Void, Never>?
     var isClosed = false
     /// When the leader's Endpoints were last found to point to another address while this member was the leader.
-    var lastMisroutedAt: Moment?
+    var endpointsLastFoundMisroutedAt: Moment?
 
     /// The field manager name with which this process writes the `initialize` annotation. It is unique per process, so
     /// that the write is not mistaken for that of an earlier agent process with the same member name.
     let initializeFieldManager: String
     /// The version that ``writeStatus`` last returned. It is returned again if the status is unchanged.
-    var statusVersion: KeyVersion?
+    var lastWrittenStatusVersion: KeyVersion?
     /// Whether no further attempt is needed to create the headless Service that keeps the configuration Endpoints from
     /// being deleted. It either exists or this member is not permitted to create it (DCS-167).
     var hasConfigurationService = false
     /// The earliest time for the next attempt to annotate Endpoints that kube-controller-manager might delete.
-    var nextProtectionAttempt: Moment?
+    var nextDeletionProtectionAttempt: Moment?
     var isRemovingStaleLabels = false
     var hasWarnedOfMissingLabel = false
     var hasWarnedOfLongHistory = false
@@ -93,7 +93,7 @@ actor KubernetesDCS: DCSClient {
 
     func close() async {
         isClosed = true
-        expiryAlarm?.cancel()
+        lockExpiryTimer?.cancel()
         for stream in watches.values { stream.task.cancel() }
         watches = [:]
         changeContinuation.finish()
@@ -104,47 +104,47 @@ actor KubernetesDCS: DCSClient {
 
     /// The resources that an HA cycle reads.
     var watchedResources: [KubernetesResource] {
-        let resources: [KubernetesResource?] = [.pods, names.resource, names.lockResource, names.olderLock?.resource]
+        let resources: [KubernetesResource?] = [.pods, names.dataObjectResource, names.lockResource, names.legacyLock?.resource]
         return resources.compactMap { $0 }.unique
     }
 
     func cached(_ resource: KubernetesResource, _ name: String) -> KubernetesObject? { caches[resource]?[name] }
     func cached(_ place: KubernetesObjectID) -> KubernetesObject? { cached(place.resource, place.name) }
-    var lock: KubernetesObject? { cached(names.mainLock) }
-    var olderLock: KubernetesObject? { names.olderLock.flatMap(cached) }
+    var cachedLockObject: KubernetesObject? { cached(names.mainLock) }
+    var cachedLegacyLockObject: KubernetesObject? { names.legacyLock.flatMap(cached) }
 
     /// The holder of the leader lock, with the TTL measured on the local clock. During a migration to a Lease there are
     /// two lock objects, and the holder of either one counts.
     var lockHolder: String? {
-        leader.holder(at: time.now, ttl: timings.ttl) ?? olderLeader.holder(at: time.now, ttl: timings.ttl)
+        observedLeader.holder(at: time.now, ttl: timings.ttl) ?? observedLegacyLockLeader.holder(at: time.now, ttl: timings.ttl)
     }
 
     /// The latest time at which any observed lock expires.
     private var latestLockExpiry: Moment? {
-        [leader.expiry(ttl: timings.ttl), olderLeader.expiry(ttl: timings.ttl)].compactMap { $0 }.max()
+        [observedLeader.expiry(ttl: timings.ttl), observedLegacyLockLeader.expiry(ttl: timings.ttl)].compactMap { $0 }.max()
     }
 
     /// Caches an object that the server has just reported.
     func updateCache(_ object: KubernetesObject, as resource: KubernetesResource) {
-        guard caches[resource, default: KubernetesCache()].set(object) else { return }
+        guard caches[resource, default: KubernetesCache()].dcsIfNewer(object) else { return }
         processCacheChanges()
     }
 
     /// Stores the response to a read or write that was sent when the cache's `changeCount` was `since`.
-    func applyResponse(_ object: KubernetesObject, as resource: KubernetesResource, since: Int) {
-        let isRollback = caches[resource]?.isRollback(object, since: since) == true
-        if caches[resource, default: KubernetesCache()].applyResponse(object, since: since) { processCacheChanges() }
-        if isRollback { resynchronize() }
+    func applyResponse(_ object: KubernetesObject, as resource: KubernetesResource, changeCountAtRequest: Int) {
+        let isRollback = caches[resource]?.indicatesEtcdRestore(object, changeCountAtRequest: changeCountAtRequest) == true
+        if caches[resource, default: KubernetesCache()].applyResponse(object, changeCountAtRequest: changeCountAtRequest) { processCacheChanges() }
+        if isRollback { reloadCachesAfterEtcdRestore() }
     }
 
     /// Updates the observed leader and reports the changes after a cache has changed.
     func processCacheChanges() {
-        if let lock {
-            leader.observe(lock.annotations, at: time.now)
+        if let cachedLockObject {
+            observedLeader.observe(cachedLockObject.annotations, at: time.now)
         } else if caches[names.lockResource]?.isPopulated == true {
-            leader = ObservedLeader()
+            observedLeader = ObservedLeader()
         }
-        if let olderLock { olderLeader.observe(olderLock.annotations, at: time.now) }
+        if let cachedLegacyLockObject { observedLegacyLockLeader.observe(cachedLegacyLockObject.annotations, at: time.now) }
         podLiveness.observe(caches[.pods]?.objects.values.map { $0 } ?? [], at: time.now)
         scheduleExpiryAlarm()
         reportChanges()
@@ -162,21 +162,21 @@ actor KubernetesDCS: DCSClient {
         }
     }
 
-    var view: KubernetesView { view(names, leader: lockHolder) }
+    var view: KubernetesClusterSnapshot { view(names, leader: lockHolder) }
 
     /// Returns the cached objects of the cluster or Citus group with these names.
-    func view(_ names: KubernetesNames, leader: String?) -> KubernetesView {
-        KubernetesView(
-            lock: cached(names.mainLock) ?? names.olderLock.flatMap(cached), leader: leader,
-            configuration: cached(names.dataObject(names.configuration)),
-            failover: cached(names.dataObject(names.failover)),
-            sync: cached(names.dataObject(names.sync)), pods: memberPods(names))
+    func view(_ names: KubernetesNames, leader: String?) -> KubernetesClusterSnapshot {
+        KubernetesClusterSnapshot(
+            lock: cached(names.mainLock) ?? names.legacyLock.flatMap(cached), leader: leader,
+            configuration: cached(names.dataObject(names.configurationObjectName)),
+            failover: cached(names.dataObject(names.failoverObjectName)),
+            sync: cached(names.dataObject(names.syncObjectName)), pods: memberPods(names))
     }
 
     /// Returns the pods that count as members of the cluster or Citus group with these names.
     func memberPods(_ names: KubernetesNames) -> [KubernetesObject] {
         let (now, ttl) = (time.now, timings.ttl)
-        return (caches[.pods]?.objects.values.filter { names.belongsToGroup($0) } ?? []).filter { pod in
+        return (caches[.pods]?.objects.values.filter { names.belongsToCitusGroup($0) } ?? []).filter { pod in
             // patronictl reads only once and cannot tell how long a pod has gone without updates, so it judges by the
             // pod's state alone.
             if isControlClient { return pod.disruption?.isDead(at: time.wallTime, ttl: ttl) != true }
@@ -186,22 +186,22 @@ actor KubernetesDCS: DCSClient {
 
     /// Starts a timer for the expiry of the leader record, because no watch event reports it.
     private func scheduleExpiryAlarm() {
-        guard expiryAlarm == nil, !isControlClient, !isClosed, nextExpiry() != nil else { return }
+        guard lockExpiryTimer == nil, !isControlClient, !isClosed, upcomingLockExpiry() != nil else { return }
         let time = time
-        expiryAlarm = Task { [weak self] in
-            while !Task.isCancelled, let end = await self?.nextExpiry() {
+        lockExpiryTimer = Task { [weak self] in
+            while !Task.isCancelled, let end = await self?.upcomingLockExpiry() {
                 await time.sleep(until: end + .milliseconds(5))
             }
-            await self?.handleExpiry()
+            await self?.handleLockExpiry()
         }
     }
 
-    private func nextExpiry() -> Moment? {
+    private func upcomingLockExpiry() -> Moment? {
         latestLockExpiry.flatMap { $0 < time.now ? nil : $0 }
     }
 
-    private func handleExpiry() {
-        expiryAlarm = nil
+    private func handleLockExpiry() {
+        lockExpiryTimer = nil
         reportChanges()
     }
 }

@@ -16,7 +16,7 @@ struct KubernetesRequest: Sendable {
     var query = KubernetesQuery()
     var body: JSONObject?
     /// The error statuses that the caller handles. They are returned as responses, and all others are thrown.
-    var expectedStatuses: Set<KubernetesErrorStatus> = []
+    var errorStatusesHandledByCaller: Set<KubernetesErrorStatus> = []
     /// Whether status 403 is retried until the deadline, because the permission might be restored (DCS-164).
     var retriesForbidden = false
 }
@@ -28,27 +28,27 @@ actor KubernetesGateway: DCSGateway {
     static let attemptsPerServer = [2, 1]
     nonisolated let time: any TimeSource
     nonisolated let logger: Logger
-    let access: KubernetesAccess
-    let seed: Int
+    let access: KubernetesConnectionSettings
+    let serverSelectionSeed: Int
     private let retriableStatuses: Set<Int>
     /// How long a token is cached. Service account tokens are rotated while the pod runs.
-    private static let tokenLifetime: Duration = .seconds(60)
+    private static let tokenCacheDuration: Duration = .seconds(60)
 
     private(set) var servers: KubernetesServers
     private var transports: [KubernetesServer: HTTPTransport] = [:]
     /// The time of the last response from each server.
     private var lastResponseTimes: [KubernetesServer: Moment] = [:]
     private var token: (text: String, readAt: Moment)?
-    private var isRefreshing = false
+    private var isRefreshingServerList = false
     private var isClosed = false
 
     init(
-        access: KubernetesAccess, bypasses: Bool, retriableStatuses: Set<Int>, seed: Int, time: any TimeSource,
+        access: KubernetesConnectionSettings, bypasses: Bool, retriableStatuses: Set<Int>, serverSelectionSeed: Int, time: any TimeSource,
         logger: Logger
     ) throws(DCSError) {
         self.access = access
         self.retriableStatuses = retriableStatuses
-        self.seed = seed
+        self.serverSelectionSeed = serverSelectionSeed
         self.time = time
         self.logger = logger
         servers = KubernetesServers(service: access.server, bypasses: bypasses)
@@ -71,12 +71,12 @@ actor KubernetesGateway: DCSGateway {
     > {
         var mayRenewToken = true
         return try await withRetries(by: deadline) { server, end throws(RequestFailure) in
-            if isClosed { throw .refused(DCSError(.unreachable, "kubernetes: the store is closed")) }
-            let response = try await attempt(call, at: server, by: end)
-            if response.isSuccess || response.errorStatus.map(call.expectedStatuses.contains) == true {
+            if isClosed { throw .permanentlyRejected(DCSError(.unreachable, "kubernetes: the store is closed")) }
+            let response = try await sendOnce(call, at: server, by: end)
+            if response.isSuccess || response.errorStatus.map(call.errorStatusesHandledByCaller.contains) == true {
                 return response
             }
-            guard response.errorStatus == .unauthorized, mayRenewToken else { throw .refused(response.failure) }
+            guard response.errorStatus == .unauthorized, mayRenewToken else { throw .permanentlyRejected(response.failure) }
             (token, mayRenewToken) = (nil, false)
             throw .notApplied(response.failure)
         }
@@ -84,15 +84,15 @@ actor KubernetesGateway: DCSGateway {
 
     /// Returns the API servers to try, in order. If no server responded in the previous round, the server list is
     /// refreshed first.
-    func candidates(isRetry: Bool, by deadline: Moment) async -> [KubernetesServer] {
-        if isRetry { await refreshServers(age: .zero, by: deadline) }
-        return servers.inOrder
+    func serversToTry(isRetry: Bool, by deadline: Moment) async -> [KubernetesServer] {
+        if isRetry { await refreshServers(ifOlderThan: .zero, by: deadline) }
+        return servers.serversInRetryOrder
     }
 
-    func handleFailedRound() { servers.scheduleRefresh() }
+    func handleAllServersFailed() { servers.scheduleRefresh() }
 
     /// Opens a streaming response from the current server.
-    func open(_ call: KubernetesRequest, headBy deadline: Moment) async throws(DCSError) -> HTTPStream {
+    func openStream(_ call: KubernetesRequest, headBy deadline: Moment) async throws(DCSError) -> HTTPStream {
         let server = servers.current
         do throws(HTTPFailure) {
             let stream = try await transport(server).stream(request(call, at: server), headBy: deadline)
@@ -105,7 +105,7 @@ actor KubernetesGateway: DCSGateway {
 
     // MARK: Single attempts
 
-    private func attempt(
+    private func sendOnce(
         _ call: KubernetesRequest, at server: KubernetesServer, by deadline: Moment
     ) async throws(RequestFailure) -> KubernetesResponse {
         let began = time.now
@@ -123,7 +123,7 @@ actor KubernetesGateway: DCSGateway {
             if !isAlive, let used, transports[server] === used { dropConnections(to: server) }
             // Only these errors indicate a certificate problem. A handshake can also fail because the server is
             // shutting down.
-            if case .tls(let reason) = error, server != servers.service,
+            if case .tlsFailed(let reason) = error, server != servers.service,
                 reason.contains(CertificateNames.mismatchErrorCode) || reason.contains("CERTIFICATE_VERIFY_FAILED")
             {
                 handleCertificateMismatch(reason)
@@ -147,7 +147,7 @@ actor KubernetesGateway: DCSGateway {
         switch access.credentials {
         case .none: break
         case .token(let text): request.headers.append(("Authorization", "Bearer \(text)"))
-        case .password(let name, let password): request.authorize(username: name, password: password)
+        case .password(let name, let password): request.addBasicAuthentication(username: name, password: password)
         case .tokenFile(let path):
             if let text = freshToken(path) { request.headers.append(("Authorization", "Bearer \(text)")) }
         }
@@ -157,7 +157,7 @@ actor KubernetesGateway: DCSGateway {
     /// Returns the token, rereading its small in-memory file when the cached one is too old. If the file is unreadable,
     /// the previous token is used.
     private func freshToken(_ path: FilePath) -> String? {
-        if let token, time.now - token.readAt < Self.tokenLifetime { return token.text }
+        if let token, time.now - token.readAt < Self.tokenCacheDuration { return token.text }
         do throws(FileError) {
             let text = String(try FileReading.text(path).filter { !$0.isWhitespace })
             if !text.isEmpty { token = (text, time.now) }
@@ -168,15 +168,15 @@ actor KubernetesGateway: DCSGateway {
     }
 
     private static func transport(
-        _ access: KubernetesAccess, _ server: KubernetesServer, _ time: any TimeSource
+        _ access: KubernetesConnectionSettings, _ server: KubernetesServer, _ time: any TimeSource
     ) throws(HTTPFailure) -> HTTPTransport {
-        guard let address = server.address else { return try HTTPTransport(tls: access.tls, time: time) }
+        guard let address = server.addressOverride else { return try HTTPTransport(tls: access.tls, time: time) }
         let host = server.url.dropFirst(server.url.firstRange(of: "://")?.upperBound.utf16Offset(in: server.url) ?? 0)
-        let name = Endpoint.split(String(host), defaultPort: 443)?.host ?? String(host)
+        let name = Endpoint.splitHostAndPort(String(host), defaultPort: 443)?.host ?? String(host)
         // Accept a certificate for the IP address only with `bypass_api_service`, where the address is the API server's
         // published identity. With `tls-server-name`, the certificate must match the name.
         return try HTTPTransport(
-            tls: access.tls, addresses: [name: address], acceptsAddressCertificates: server != access.server, time: time
+            tls: access.tls, addressOverrides: [name: address], acceptsAddressCertificates: server != access.server, time: time
         )
     }
 
@@ -202,8 +202,8 @@ actor KubernetesGateway: DCSGateway {
             "The API servers behind the Service have no certificate for it, disabling 'bypass_api_service': \(reason)")
     }
 
-    func prefer(_ server: KubernetesServer) {
-        guard server != servers.current, servers.inOrder.contains(server) else { return }
+    func makePreferredServer(_ server: KubernetesServer) {
+        guard server != servers.current, servers.serversInRetryOrder.contains(server) else { return }
         let last = servers.current
         servers.prefer(server)
         logger.info("Selected new K8s API server endpoint \(server.displayAddress)")
@@ -212,11 +212,11 @@ actor KubernetesGateway: DCSGateway {
     }
 
     /// Refreshes the server list if it is older than `age` (DCS-170).
-    func refreshServers(age: Duration, by deadline: Moment) async {
-        guard !isRefreshing, !isClosed, servers.isRefreshDue(at: time.now, after: age) else { return }
-        isRefreshing = true
-        defer { isRefreshing = false }
-        for server in servers.inOrder {
+    func refreshServers(ifOlderThan: Duration, by deadline: Moment) async {
+        guard !isRefreshingServerList, !isClosed, servers.isRefreshDue(at: time.now, after: ifOlderThan) else { return }
+        isRefreshingServerList = true
+        defer { isRefreshingServerList = false }
+        for server in servers.serversInRetryOrder {
             guard time.now < deadline else { return }
             if await fetchServerList(from: server, by: min(deadline, time.now + .seconds(2))) { return }
         }
@@ -228,10 +228,10 @@ actor KubernetesGateway: DCSGateway {
             KubernetesRequest(path: source.path("default", "kubernetes"))
         }
         do throws(RequestFailure) {
-            var response = try await attempt(listing(servers.listingResource), at: server, by: deadline)
-            if servers.listingResource == .endpointslices, [.notFound, .forbidden].contains(response.errorStatus) {
+            var response = try await sendOnce(listing(servers.resourceListingAPIServers), at: server, by: deadline)
+            if servers.resourceListingAPIServers == .endpointslices, [.notFound, .forbidden].contains(response.errorStatus) {
                 // Older servers have no EndpointSlices, and older Roles grant access only to Endpoints.
-                response = try await attempt(listing(.endpoints), at: server, by: deadline)
+                response = try await sendOnce(listing(.endpoints), at: server, by: deadline)
                 if response.isSuccess { servers.fallBackToEndpoints() }
             }
             if response.isSuccess {
@@ -256,7 +256,7 @@ actor KubernetesGateway: DCSGateway {
 
     private func updateServers(_ addresses: [KubernetesServers.Address]) {
         let before = servers.current
-        servers.update(addresses, certificateName: access.certificateName, startingAt: seed, at: time.now)
+        servers.update(addresses, certificateName: access.expectedCertificateName, startingAt: serverSelectionSeed, at: time.now)
         if servers.current == before { return }
         logger.info("Selected new K8s API server endpoint \(servers.current.displayAddress)")
         dropConnections(to: before)

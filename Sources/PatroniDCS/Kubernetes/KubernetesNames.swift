@@ -25,7 +25,7 @@ struct KubernetesNames: Sendable, Hashable {
     private let usesEndpoints: Bool
     private let usesLease: Bool
     private let group: Int?
-    private let olderLockResource: KubernetesResource?
+    private let legacyLockResource: KubernetesResource?
     /// The labels of every object that the agent creates.
     let labels: [KubernetesLabel]
     /// The label selector for all objects and pods of the cluster, across all Citus groups.
@@ -34,11 +34,11 @@ struct KubernetesNames: Sendable, Hashable {
     static let groupLabel = "citus-group"
 
     init(_ cluster: ClusterID, settings: KubernetesSettings) {
-        baseName = cluster.scope + (cluster.group.map { "-\($0)" } ?? "")
+        baseName = cluster.scope + (cluster.citusGroup.map { "-\($0)" } ?? "")
         usesEndpoints = settings.usesEndpoints
-        usesLease = settings.leaderObject == .lease
-        group = cluster.group
-        olderLockResource = settings.legacyLockObject?.resource
+        usesLease = settings.leaderLockObjectType == .lease
+        group = cluster.citusGroup
+        legacyLockResource = settings.legacyLockObject?.resource
         var labels = settings.labels
         if let index = labels.firstIndex(where: { $0.name == settings.scopeLabel }) {
             labels[index].value = cluster.scope
@@ -46,7 +46,7 @@ struct KubernetesNames: Sendable, Hashable {
             labels.append(KubernetesLabel(settings.scopeLabel, cluster.scope))
         }
         selector = Self.selector(labels)
-        if let group = cluster.group { labels.append(KubernetesLabel(Self.groupLabel, String(group))) }
+        if let group = cluster.citusGroup { labels.append(KubernetesLabel(Self.groupLabel, String(group))) }
         self.labels = labels
     }
 
@@ -58,41 +58,41 @@ struct KubernetesNames: Sendable, Hashable {
     var groupSelector: String { Self.selector(labels) }
 
     /// The resource of the objects that hold everything except the leader lock.
-    var resource: KubernetesResource { usesEndpoints ? .endpoints : .configmaps }
+    var dataObjectResource: KubernetesResource { usesEndpoints ? .endpoints : .configmaps }
     /// The resource of the leader lock object.
-    var lockResource: KubernetesResource { usesLease ? .leases : resource }
+    var lockResource: KubernetesResource { usesLease ? .leases : dataObjectResource }
 
-    var lockName: String { Self.lock(baseName, lockResource) }
+    var lockName: String { Self.lockObjectName(base: baseName, resource: lockResource) }
     /// Returns the ID of an object that holds data other than the leader lock, such as ``sync``.
-    func dataObject(_ name: String) -> KubernetesObjectID { KubernetesObjectID(resource: resource, name: name) }
+    func dataObject(_ name: String) -> KubernetesObjectID { KubernetesObjectID(resource: dataObjectResource, name: name) }
     /// The previous leader lock object (a ConfigMap or Endpoints), which members hold in addition to the Lease during a
     /// migration to a Lease.
-    var olderLock: KubernetesObjectID? {
-        guard usesLease, let olderLockResource else { return nil }
-        return KubernetesObjectID(resource: olderLockResource, name: Self.lock(baseName, olderLockResource))
+    var legacyLock: KubernetesObjectID? {
+        guard usesLease, let legacyLockResource else { return nil }
+        return KubernetesObjectID(resource: legacyLockResource, name: Self.lockObjectName(base: baseName, resource: legacyLockResource))
     }
     /// The leader lock object that every member uses.
     var mainLock: KubernetesObjectID { KubernetesObjectID(resource: lockResource, name: lockName) }
 
-    private static func lock(_ base: String, _ resource: KubernetesResource) -> String {
+    private static func lockObjectName(base: String, resource: KubernetesResource) -> String {
         resource == .endpoints ? base : "\(base)-leader"
     }
 
     /// Returns the name of the EndpointSlice for an address family.
     func sliceName(_ family: String) -> String { "\(baseName)-leader-\(family.lowercased())" }
-    var configuration: String { "\(baseName)-config" }
-    var failover: String { "\(baseName)-failover" }
-    var sync: String { "\(baseName)-sync" }
+    var configurationObjectName: String { "\(baseName)-config" }
+    var failoverObjectName: String { "\(baseName)-failover" }
+    var syncObjectName: String { "\(baseName)-sync" }
     /// The Endpoints objects that only store annotations and route no traffic. The list is empty if ConfigMaps are
     /// used.
     var endpointsWithoutTraffic: [KubernetesObjectID] {
-        usesEndpoints ? [sync, failover, configuration].map(dataObject) : []
+        usesEndpoints ? [syncObjectName, failoverObjectName, configurationObjectName].map(dataObject) : []
     }
     /// The name of the Service that clients use. The EndpointSlices belong to it.
-    var service: String { baseName }
+    var clientServiceName: String { baseName }
 
     /// Returns whether the object belongs to this Citus group.
-    func belongsToGroup(_ object: KubernetesObject) -> Bool {
+    func belongsToCitusGroup(_ object: KubernetesObject) -> Bool {
         group.map { object.labels[Self.groupLabel] == String($0) } ?? true
     }
 

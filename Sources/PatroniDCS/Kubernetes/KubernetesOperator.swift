@@ -8,7 +8,7 @@ import PatroniPlatform
 import PatroniSupport
 
 /// An API client that uses the administrator's permissions.
-package actor KubernetesOperator {
+package actor KubernetesAdminClient {
     private let gateway: KubernetesGateway
     private let settings: KubernetesSettings
     private let names: KubernetesNames
@@ -21,20 +21,20 @@ package actor KubernetesOperator {
         environment: [String: String] = ProcessEnvironment.read()
     ) throws(DCSError) {
         guard case .kubernetes(let settings) = configuration.dcs else { return nil }
-        let access = try KubernetesAccess.find(settings, environment: environment)
+        let access = try KubernetesConnectionSettings.find(settings, environment: environment)
         gateway = try KubernetesGateway(
-            access: access, bypasses: false, retriableStatuses: settings.retriableStatuses, seed: 0, time: time,
+            access: access, bypasses: false, retriableStatuses: settings.retriableStatuses, serverSelectionSeed: 0, time: time,
             logger: logger)
         self.settings = settings
         self.time = time
-        names = KubernetesNames(configuration.cluster, settings: settings)
+        names = KubernetesNames(configuration.clusterID, settings: settings)
         namespace = access.namespace(settings)
     }
 
     package func close() async { await gateway.close() }
 
     /// Returns the plan for a label migration. If `temporaryLabel` is nil, the configured temporary label is used.
-    package nonisolated func migration(temporaryLabel: String?) -> LabelMigration? {
+    package nonisolated func labelMigration(temporaryLabel: String?) -> LabelMigration? {
         (temporaryLabel ?? settings.temporaryRoleLabel).map { LabelMigration(settings, temporaryLabel: $0) }
     }
 
@@ -44,19 +44,19 @@ package actor KubernetesOperator {
     }
 
     /// Returns the Services whose selector includes this cluster's scope label.
-    package func services() async throws(DCSError) -> [SelectingService] {
+    package func services() async throws(DCSError) -> [ServiceWithSelector] {
         let scope = names.labels.first { $0.name == settings.scopeLabel }
         return try await list(.services, selector: nil).compactMap { service in
             let selector = KubernetesObject.stringEntries(service["spec"]?["selector"])
             guard let name = service["metadata"]?["name"]?.string, let scope, selector[scope.name] == scope.value
             else { return nil }
-            return SelectingService(name: name, selector: selector)
+            return ServiceWithSelector(name: name, selector: selector)
         }
     }
 
     package func apply(_ change: LabelMigration.SelectorChange) async throws(DCSError) {
         var call = KubernetesRequest(method: .patch, path: KubernetesResource.services.path(namespace, change.service))
-        let selector: JSON = .object(JSONObject([(change.removedLabel, .null), (change.name, .string(change.value))]))
+        let selector: JSON = .object(JSONObject([(change.removedLabel, .null), (change.addedLabel, .string(change.addedLabelValue))]))
         call.body = ["spec": ["selector": selector]]
         _ = try await gateway.call(call, by: time.now + .seconds(10))
     }

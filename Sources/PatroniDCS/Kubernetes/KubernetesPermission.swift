@@ -9,31 +9,31 @@ import PatroniSupport
 package struct KubernetesPermission: Sendable, Hashable {
     package enum Necessity: Sendable, Hashable {
         /// The DCS client does not work without the permission.
-        case always
+        case alwaysRequired
         /// Only the named feature requires the permission.
-        case optional(String)
+        case onlyForFeature(String)
     }
 
-    package var group: String
+    package var apiGroup: String
     package var resource: String
     package var verb: String
     package var namespace: String
     /// The object name, or nil for objects of any name.
-    package var name: String?
+    package var objectName: String?
     package var necessity: Necessity
 
     package var displayText: String {
-        let shown = group.isEmpty ? resource : "\(resource).\(group)"
-        return "\(verb) \(shown)\(name.map { "/\($0)" } ?? "") in \(namespace)"
+        let shown = apiGroup.isEmpty ? resource : "\(resource).\(apiGroup)"
+        return "\(verb) \(shown)\(objectName.map { "/\($0)" } ?? "") in \(namespace)"
     }
 
     /// The body of a SelfSubjectAccessReview for this permission.
-    var accessReview: JSONObject {
+    var accessReviewRequestBody: JSONObject {
         var attributes: JSONObject = [
-            "namespace": .string(namespace), "verb": .string(verb), "group": .string(group),
+            "namespace": .string(namespace), "verb": .string(verb), "group": .string(apiGroup),
             "resource": .string(resource),
         ]
-        if let name { attributes["name"] = .string(name) }
+        if let objectName { attributes["name"] = .string(objectName) }
         return [
             "apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview",
             "spec": ["resourceAttributes": .object(attributes)],
@@ -46,61 +46,61 @@ package struct KubernetesPermission: Sendable, Hashable {
         let names = KubernetesNames(cluster, settings: settings)
         var rights = permissions(["list", "watch", "patch"], .pods, namespace)
         if settings.podIP == nil { rights += self.permissions(["get"], .pods, namespace) }
-        let kept = [names.resource, names.lockResource, names.olderLock?.resource].compactMap { $0 }
+        let kept = [names.dataObjectResource, names.lockResource, names.legacyLock?.resource].compactMap { $0 }
         for resource in kept.unique {
             rights += self.permissions(["get", "list", "watch", "create", "patch"], resource, namespace)
-            rights += self.permissions(["deletecollection"], resource, namespace, .optional("patronictl remove"))
+            rights += self.permissions(["deletecollection"], resource, namespace, .onlyForFeature("patronictl remove"))
         }
         if names.lockResource == .leases {
             rights += self.permissions(["get", "create", "patch"], .endpointslices, namespace)
         }
-        if names.resource == .endpoints {
+        if names.dataObjectResource == .endpoints {
             rights += self.permissions(
-                ["create"], .services, namespace, .optional("making the Service \(names.configuration)"))
+                ["create"], .services, namespace, .onlyForFeature("making the Service \(names.configurationObjectName)"))
         }
         if settings.bypassesAPIService {
-            let need = Necessity.optional("bypass_api_service, which is switched off")
+            let need = Necessity.onlyForFeature("bypass_api_service, which is switched off")
             rights += self.permissions(["get"], .endpoints, "default", need, name: "kubernetes")
         }
         return rights
     }
 
     private static func permissions(
-        _ verbs: [String], _ resource: KubernetesResource, _ namespace: String, _ need: Necessity = .always,
+        _ verbs: [String], _ resource: KubernetesResource, _ namespace: String, _ need: Necessity = .alwaysRequired,
         name: String? = nil
     ) -> [KubernetesPermission] {
         verbs.map {
             KubernetesPermission(
-                group: resource.group, resource: resource.rawValue, verb: $0, namespace: namespace, name: name,
+                apiGroup: resource.apiGroup, resource: resource.rawValue, verb: $0, namespace: namespace, objectName: name,
                 necessity: need)
         }
     }
 
     /// Returns YAML with a Role and a RoleBinding for `account` in each namespace.
-    package static func manifest(granting rights: [KubernetesPermission], to account: KubernetesAccount) -> String {
+    package static func manifest(granting rights: [KubernetesPermission], to account: KubernetesServiceAccount) -> String {
         rights.map(\.namespace).unique.map { namespace in
             let here = rights.filter { $0.namespace == namespace }
-            return role(here, namespace, account)
+            return roleAndBindingYAML(granting: here, in: namespace, to: account)
         }.joined(separator: "---\n")
     }
 
-    private static func role(_ rights: [KubernetesPermission], _ namespace: String, _ account: KubernetesAccount)
+    private static func roleAndBindingYAML(granting rights: [KubernetesPermission], in namespace: String, to account: KubernetesServiceAccount)
         -> String
     {
         var rules: [(of: KubernetesPermission, verbs: [String])] = []
         for right in rights {
             let index = rules.firstIndex {
-                $0.of.group == right.group && $0.of.resource == right.resource && $0.of.name == right.name
+                $0.of.apiGroup == right.apiGroup && $0.of.resource == right.resource && $0.of.objectName == right.objectName
             }
             if let index { rules[index].verbs.append(right.verb) } else { rules.append((right, [right.verb])) }
         }
         let name = "patroni-\(account.name)"
         let lines = rules.map { rule in
             """
-            - apiGroups: ['\(rule.of.group)']
+            - apiGroups: ['\(rule.of.apiGroup)']
               resources: ['\(rule.of.resource)']
               verbs: [\(rule.verbs.joined(separator: ", "))]
-            \(rule.of.name.map { "  resourceNames: ['\($0)']\n" } ?? "")
+            \(rule.of.objectName.map { "  resourceNames: ['\($0)']\n" } ?? "")
             """
         }.joined()
         return """
@@ -130,12 +130,12 @@ package struct KubernetesPermission: Sendable, Hashable {
 }
 
 /// The service account with which the agent authenticates.
-package struct KubernetesAccount: Sendable, Hashable {
+package struct KubernetesServiceAccount: Sendable, Hashable {
     package var namespace: String
     package var name: String
 }
 
-extension KubernetesAccount {
+extension KubernetesServiceAccount {
     /// Reads a service account's token, a JWT whose subject is `system:serviceaccount:NAMESPACE:NAME`.
     init?(token: String) {
         let parts = token.split(separator: ".")

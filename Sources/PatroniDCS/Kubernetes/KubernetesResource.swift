@@ -12,7 +12,7 @@ enum KubernetesResource: String, Sendable, Hashable {
     case endpointslices
 
     /// The API group as written in RBAC rules. It is empty for the core group.
-    var group: String {
+    var apiGroup: String {
         switch self {
         case .pods, .configmaps, .endpoints, .services: ""
         case .leases: "coordination.k8s.io"
@@ -21,7 +21,7 @@ enum KubernetesResource: String, Sendable, Hashable {
     }
 
     func path(_ namespace: String, _ name: String? = nil) -> String {
-        let prefix = group.isEmpty ? "/api/v1" : "/apis/\(group)/v1"
+        let prefix = apiGroup.isEmpty ? "/api/v1" : "/apis/\(apiGroup)/v1"
         return "\(prefix)/namespaces/\(namespace)/\(rawValue)" + (name.map { "/\($0)" } ?? "")
     }
 }

@@ -44,7 +44,7 @@ extension KubernetesResponse {
         self.init(status: response.status, json: json ?? .null)
         if isSuccess {
             if json != nil { return }
-            throw .unknown(DCSError(.protocolViolation, "kubernetes \(server.displayAddress): the answer is no JSON"))
+            throw .outcomeUnknown(DCSError(.protocolViolation, "kubernetes \(server.displayAddress): the answer is no JSON"))
         }
         let text = json?["message"]?.string ?? response.text
         reason = String(text.prefix(300).split(separator: "\n").first ?? "status \(status)")
@@ -54,6 +54,6 @@ extension KubernetesResponse {
             errorStatus == .forbidden ? .denied : .unavailable,
             "kubernetes \(server.displayAddress): status \(status): \(reason)")
         // A server that is overloaded or denies access has not started to process the request.
-        throw [403, 429].contains(status) ? .notApplied(failure, after: wait) : .unknown(failure, after: wait)
+        throw [403, 429].contains(status) ? .notApplied(failure, after: wait) : .outcomeUnknown(failure, after: wait)
     }
 }

@@ -8,19 +8,19 @@ struct KubernetesServers: Sendable, Hashable {
     /// The servers to try.
     private(set) var candidates: [KubernetesServer]
     private(set) var current: KubernetesServer
-    private(set) var bypass: Bypass
+    private(set) var serviceBypassState: ServiceBypassState
     /// The Kubernetes resource that lists the API servers. Versions before 1.21 have no EndpointSlices and use
     /// Endpoints.
-    private(set) var listingResource = KubernetesResource.endpointslices
+    private(set) var resourceListingAPIServers = KubernetesResource.endpointslices
 
-    enum Bypass: Sendable, Hashable {
+    enum ServiceBypassState: Sendable, Hashable {
         case off
         /// `bypass_api_service` is enabled. `since` is when the API server list was last read, or nil if it has yet to
         /// be read.
         case on(since: Moment?)
         /// Permission to read the API server list was denied. The request is repeated later, because permissions can be
         /// granted at run time.
-        case refused(until: Moment)
+        case suspended(until: Moment)
     }
 
     /// How long to wait after a permission denial before requesting the API server list again.
@@ -30,31 +30,31 @@ struct KubernetesServers: Sendable, Hashable {
         self.service = service
         candidates = [service]
         current = service
-        bypass = bypasses ? .on(since: nil) : .off
+        serviceBypassState = bypasses ? .on(since: nil) : .off
     }
 
     /// The servers in the order to try. The Service comes last, because it might route to a server that is not listed.
-    var inOrder: [KubernetesServer] {
+    var serversInRetryOrder: [KubernetesServer] {
         [current] + candidates.filter { $0 != current }
             + (candidates.contains(service) || current == service ? [] : [service])
     }
 
     /// Returns whether the server list is due for a refresh.
     func isRefreshDue(at now: Moment, after age: Duration) -> Bool {
-        switch bypass {
+        switch serviceBypassState {
         case .off: false
         case .on(let since): since.map { now - $0 >= age } ?? true
-        case .refused(let until): now >= until
+        case .suspended(let until): now >= until
         }
     }
 
     /// Replaces the server list. The current server stays in use if it is still listed.
     mutating func update(_ addresses: [Address], certificateName: String, startingAt seed: Int, at now: Moment) {
-        if bypass == .off || addresses.isEmpty { return }
-        bypass = .on(since: now)
+        if serviceBypassState == .off || addresses.isEmpty { return }
+        serviceBypassState = .on(since: now)
         let servers = addresses.map { address in
             KubernetesServer(
-                url: KubernetesServer.url("https", certificateName, String(address.port)), address: address.ip)
+                url: KubernetesServer.url("https", certificateName, String(address.port)), addressOverride: address.ip)
         }
         candidates = servers
         // Members start with different servers, so that they do not all depend on the first one.
@@ -69,22 +69,22 @@ struct KubernetesServers: Sendable, Hashable {
     /// Suspends `bypass_api_service` because the API server list cannot be used. Returns true if it was not already
     /// suspended.
     mutating func suspendBypass(at now: Moment) -> Bool {
-        let wasKnown = if case .refused = bypass { true } else { false }
-        bypass = .refused(until: now + Self.denialRetryInterval)
+        let wasKnown = if case .suspended = serviceBypassState { true } else { false }
+        serviceBypassState = .suspended(until: now + Self.denialRetryInterval)
         candidates = [service]
         current = service
         return !wasKnown
     }
 
     /// Switches to Endpoints, for an API server that has no EndpointSlices.
-    mutating func fallBackToEndpoints() { listingResource = .endpoints }
+    mutating func fallBackToEndpoints() { resourceListingAPIServers = .endpoints }
 
     /// Makes a server that has responded the first one to try.
     mutating func prefer(_ server: KubernetesServer) { current = server }
 
     /// Schedules a refresh of the API server list after no server has responded. The refresh goes through the Service
     /// if necessary.
-    mutating func scheduleRefresh() { if case .on = bypass { bypass = .on(since: nil) } }
+    mutating func scheduleRefresh() { if case .on = serviceBypassState { serviceBypassState = .on(since: nil) } }
 
     /// Returns the HTTPS addresses in an Endpoints or EndpointSlice object.
     static func addresses(in json: JSON) -> [Address] {

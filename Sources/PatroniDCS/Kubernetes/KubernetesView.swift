@@ -7,7 +7,7 @@ import PatroniPorts
 import PatroniSupport
 
 /// A snapshot of the cluster's objects.
-struct KubernetesView: Sendable {
+struct KubernetesClusterSnapshot: Sendable {
     var lock: KubernetesObject?
     /// The leader, with the TTL measured on the local clock. If nil, there is no leader, even if the record names one.
     var leader: String?
@@ -38,11 +38,11 @@ struct KubernetesView: Sendable {
             }
         }
         if let failover {
-            let request = Self.texts(failover, ["leader", "member", "scheduled_at"])
+            let request = Self.annotationsAsJSON(of: failover, named: ["leader", "member", "scheduled_at"])
             keys[ClusterKey.failover] = StoredKey(value: request.text(), version: failover.version)
         }
         if let sync {
-            let state = Self.texts(sync, ["leader", "quorum", "sync_standby"])
+            let state = Self.annotationsAsJSON(of: sync, named: ["leader", "quorum", "sync_standby"])
             keys[ClusterKey.sync] = StoredKey(value: state.text(), version: sync.version)
             // The `/sync` state and the successor list share one object, so that RBAC Roles need no permission for
             // another object name.
@@ -65,7 +65,7 @@ struct KubernetesView: Sendable {
         return status.isEmpty ? nil : status
     }
 
-    private static func texts(_ object: KubernetesObject, _ names: [String]) -> JSONObject {
+    private static func annotationsAsJSON(of object: KubernetesObject, named names: [String]) -> JSONObject {
         JSONObject(names.compactMap { name in object.annotations[name].map { (name, .string($0)) } })
     }
 }
@@ -76,14 +76,14 @@ enum KubernetesAnnotations {
     /// deleted.
     static func status(_ status: ClusterStatus) -> [KubernetesMetadataEntry] {
         var out: [KubernetesMetadataEntry] = []
-        if let position = status.position { out.append(KubernetesMetadataEntry("optime", String(position.number))) }
+        if let position = status.leaderLSN { out.append(KubernetesMetadataEntry("optime", String(position.number))) }
         let json = status.json
         if let slots = status.slots {
             out.append(KubernetesMetadataEntry("slots", slots.isEmpty ? nil : json["slots"]?.text(.compact)))
         }
         if let retained = status.retainedSlots {
             out.append(
-                KubernetesMetadataEntry("retain_slots", retained.isEmpty ? nil : json["retain_slots"]?.text(.spaced)))
+                KubernetesMetadataEntry("retain_slots", retained.isEmpty ? nil : json["retain_slots"]?.text(.spaceAfterSeparators)))
         }
         return out
     }
@@ -92,7 +92,7 @@ enum KubernetesAnnotations {
         [
             KubernetesMetadataEntry("leader", request?.leader?.text),
             KubernetesMetadataEntry("member", request?.candidate?.text),
-            KubernetesMetadataEntry("scheduled_at", request?.scheduledAt?.iso),
+            KubernetesMetadataEntry("scheduled_at", request?.scheduledAt?.iso8601Text),
         ]
     }
 

@@ -4,7 +4,7 @@
 import PatroniConfiguration
 
 /// A Service with its selector.
-package struct SelectingService: Sendable, Hashable {
+package struct ServiceWithSelector: Sendable, Hashable {
     package var name: String
     package var selector: [String: String]
 }
@@ -15,17 +15,17 @@ package struct SelectingService: Sendable, Hashable {
 package struct LabelMigration: Sendable {
     package enum Step: String, Sendable, CaseIterable {
         /// Switches the Services to the temporary label.
-        case toTemporary = "to-temporary"
+        case switchToTemporaryLabel = "to-temporary"
         /// Switches the Services back to the role label, with its new values.
-        case toRole = "to-role"
+        case switchToRoleLabel = "to-role"
     }
 
     /// A change to one Service's selector.
     package struct SelectorChange: Sendable, Hashable {
         package var service: String
         package var removedLabel: String
-        package var name: String
-        package var value: String
+        package var addedLabel: String
+        package var addedLabelValue: String
     }
 
     let roleLabel: String
@@ -49,35 +49,35 @@ package struct LabelMigration: Sendable {
     }
 
     /// Returns the selector changes that the step makes to these Services.
-    package func selectorChanges(_ step: Step, _ services: [SelectingService]) -> [SelectorChange] {
+    package func selectorChanges(_ step: Step, _ services: [ServiceWithSelector]) -> [SelectorChange] {
         services.sorted { $0.name < $1.name }.compactMap { service in
             switch step {
-            case .toTemporary:
+            case .switchToTemporaryLabel:
                 guard let value = service.selector[roleLabel], let role = role(of: value) else { return nil }
-                return SelectorChange(service: service.name, removedLabel: roleLabel, name: temporaryLabel, value: role)
-            case .toRole:
+                return SelectorChange(service: service.name, removedLabel: roleLabel, addedLabel: temporaryLabel, addedLabelValue: role)
+            case .switchToRoleLabel:
                 guard let value = service.selector[temporaryLabel], let role = role(of: value) else { return nil }
                 return SelectorChange(
-                    service: service.name, removedLabel: temporaryLabel, name: roleLabel,
-                    value: role == "primary" ? leaderValue : followerValue)
+                    service: service.name, removedLabel: temporaryLabel, addedLabel: roleLabel,
+                    addedLabelValue: role == "primary" ? leaderValue : followerValue)
             }
         }
     }
 
     /// Returns the reasons why the step would interrupt traffic, one per pod. The result is empty if the step is safe.
-    package func obstacles(_ step: Step, pods: [(name: String, labels: [String: String])]) -> [String] {
+    package func reasonsStepIsUnsafe(_ step: Step, pods: [(name: String, labels: [String: String])]) -> [String] {
         var lines: [String] = []
         let ordered = pods.sorted { $0.name < $1.name }
         for pod in ordered {
             let (role, temporary) = (pod.labels[roleLabel], pod.labels[temporaryLabel])
             switch step {
-            case .toTemporary:
+            case .switchToTemporaryLabel:
                 if let role, temporary == nil {
                     lines.append(
                         "\(pod.name) has \(roleLabel)=\(role) and no label \(temporaryLabel): restart it with"
                             + " kubernetes.tmp_role_label: \(temporaryLabel)")
                 }
-            case .toRole:
+            case .switchToRoleLabel:
                 let desired = temporary == "primary" ? leaderValue : followerValue
                 if let temporary, ["primary", "replica"].contains(temporary), role != desired {
                     lines.append(
@@ -86,7 +86,7 @@ package struct LabelMigration: Sendable {
                 }
             }
         }
-        let label = step == .toTemporary ? temporaryLabel : roleLabel
+        let label = step == .switchToTemporaryLabel ? temporaryLabel : roleLabel
         if !ordered.contains(where: { $0.labels[label].flatMap(role) == "primary" }) {
             lines.append("no pod is labelled as the leader: a Service would lead nowhere")
         }

@@ -20,8 +20,8 @@ struct LeaderRecord: Sendable, Hashable {
 
     /// Returns the annotations that `name` writes to acquire or renew the lock. A new holder increments the transition
     /// count, and a renewal preserves the acquisition time (DCS-163).
-    static func claim(
-        by name: String, over last: LeaderRecord?, ttl: Duration, at time: WallTime
+    static func lockAnnotations(
+        holder name: String, replacing last: LeaderRecord?, ttl: Duration, at time: WallTime
     ) -> [KubernetesMetadataEntry] {
         let now = time.iso8601()
         let isSame = last?.leader == name

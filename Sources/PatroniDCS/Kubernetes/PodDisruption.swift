@@ -20,7 +20,7 @@ enum PodDisruption: Sendable, Hashable {
             let grace = pod["metadata"]?["deletionGracePeriodSeconds"]?.int ?? 30
             self = .deleted(grace: .seconds(min(max(0, grace), 86400)), end: time.wallTime)
         } else if status?["reason"]?.string == "NodeLost" || status?["phase"]?.string == "Unknown"
-            || Self.isUnready(status)
+            || Self.isMarkedUnreadyByNodeController(status)
         {
             self = .lostNode
         } else {
@@ -30,7 +30,7 @@ enum PodDisruption: Sendable, Hashable {
 
     /// Returns whether the node controller marked the pod as not ready because its kubelet is unresponsive. A kubelet
     /// reports a container-related reason, whereas the node controller does not.
-    private static func isUnready(_ status: JSON?) -> Bool {
+    private static func isMarkedUnreadyByNodeController(_ status: JSON?) -> Bool {
         guard let ready = status?["conditions"]?.array?.first(where: { $0["type"]?.string == "Ready" }) else {
             return false
         }
@@ -55,7 +55,7 @@ struct PodLivenessTracker: Sendable {
         var disruption: PodDisruption
         /// The annotation values that the agent last wrote.
         var annotationValues: [String?]
-        var since: Moment
+        var unchangedSince: Moment
     }
 
     private var lastUpdates: [String: LastUpdate] = [:]
@@ -69,8 +69,8 @@ struct PodLivenessTracker: Sendable {
             guard let doubt = pod.disruption else { continue }
             let words = [pod.annotations["status"], pod.annotations[Self.heartbeatAnnotation]]
             let last = lastUpdates[pod.name]
-            let since = last?.annotationValues == words && last?.disruption == doubt ? last?.since : nil
-            seen[pod.name] = LastUpdate(disruption: doubt, annotationValues: words, since: since ?? now)
+            let since = last?.annotationValues == words && last?.disruption == doubt ? last?.unchangedSince : nil
+            seen[pod.name] = LastUpdate(disruption: doubt, annotationValues: words, unchangedSince: since ?? now)
         }
         lastUpdates = seen
     }
@@ -81,8 +81,8 @@ struct PodLivenessTracker: Sendable {
         guard let sighting = lastUpdates[name] else { return false }
         return switch sighting.disruption {
         case .terminated: true
-        case .lostNode: now - sighting.since > ttl
-        case .deleted(let grace, _): now - sighting.since > grace + ttl
+        case .lostNode: now - sighting.unchangedSince > ttl
+        case .deleted(let grace, _): now - sighting.unchangedSince > grace + ttl
         }
     }
 }

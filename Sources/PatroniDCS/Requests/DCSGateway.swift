@@ -18,11 +18,11 @@ protocol DCSGateway: Actor {
 
     /// Returns the servers to try, the current one first. `isRetry` is true if no server responded in the previous
     /// round.
-    func candidates(isRetry: Bool, by deadline: Moment) async throws(RequestFailure) -> [Server]
+    func serversToTry(isRetry: Bool, by deadline: Moment) async throws(RequestFailure) -> [Server]
     /// Makes `server` the first one to try, after it responded and others did not.
-    func prefer(_ server: Server)
+    func makePreferredServer(_ server: Server)
     /// Called after a round in which no server responded.
-    func handleFailedRound()
+    func handleAllServersFailed()
 }
 
 extension DCSGateway {
@@ -40,17 +40,17 @@ extension DCSGateway {
             do throws(RequestFailure) {
                 switch step {
                 case .findServers(let end):
-                    let servers = try await candidates(isRetry: attempts.failedRounds > 0, by: end)
+                    let servers = try await serversToTry(isRetry: attempts.failedRounds > 0, by: end)
                     attempts.beginRound(servers, at: time.now)
                     isFirst = true
                 case .send(let server, let end):
                     let response = try await send(server, end)
                     // Change the preferred server only if the first one failed. Preferring the first server again could
                     // undo a switch that a concurrent request has made in the meantime.
-                    if !isFirst { prefer(server) }
+                    if !isFirst { makePreferredServer(server) }
                     return RetriedResponse(value: response, wasRepeated: attempts.mightHaveBeenApplied)
-                case .wait(let pause, let least):
-                    handleFailedRound()
+                case .waitBeforeNextRound(let pause, let least):
+                    handleAllServersFailed()
                     await time.sleep(until: min(deadline, time.now + max(time.jittered(pause), least)))
                 case .giveUp: break
                 }

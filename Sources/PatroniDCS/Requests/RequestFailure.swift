@@ -19,22 +19,22 @@ struct RetriedResponse<Response: Sendable>: Sendable {
 enum RequestFailure: Error, Sendable {
     /// The request was not applied and retrying is useless, as with a wrong password, a missing permission or an
     /// invalid request.
-    case refused(DCSError)
+    case permanentlyRejected(DCSError)
     /// The request was not applied. Another server or a later attempt might succeed. `after` is the delay that the
     /// server requested.
     case notApplied(DCSError, after: Duration? = nil)
     /// The request might have been applied. The response was lost or inconclusive.
-    case unknown(DCSError, after: Duration? = nil)
+    case outcomeUnknown(DCSError, after: Duration? = nil)
 
     /// Converts a network failure. `prefix` names the DCS, and the server if the failure does not.
     init(_ prefix: String, _ failure: HTTPFailure) {
         let converted = DCSError(.unreachable, "\(prefix) \(failure)")
-        self = failure.wasNotSent ? .notApplied(converted) : .unknown(converted)
+        self = failure.wasNotSent ? .notApplied(converted) : .outcomeUnknown(converted)
     }
 
     var failure: DCSError {
         switch self {
-        case .refused(let failure), .notApplied(let failure, _), .unknown(let failure, _): failure
+        case .permanentlyRejected(let failure), .notApplied(let failure, _), .outcomeUnknown(let failure, _): failure
         }
     }
 }

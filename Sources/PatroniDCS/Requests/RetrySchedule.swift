@@ -13,7 +13,7 @@ struct RetrySchedule<Server: Sendable>: Sendable {
         case findServers(by: Moment)
         case send(Server, until: Moment)
         /// No server responded in this round. Members add jitter to the delay, so that they do not all retry at once.
-        case wait(Duration, atLeast: Duration)
+        case waitBeforeNextRound(Duration, atLeast: Duration)
         /// Stop retrying. The failure is nil if there was no time for even one attempt.
         case giveUp(DCSError?)
     }
@@ -29,10 +29,10 @@ struct RetrySchedule<Server: Sendable>: Sendable {
     /// Whether an attempt that received no response might have been applied.
     private(set) var mightHaveBeenApplied = false
     private var permanentFailure: DCSError?
-    private var failure: DCSError?
+    private var mostInformativeFailure: DCSError?
     /// Whether the last attempt had so little time that its failure says nothing about the server's health.
     private var wasLastAttemptTooShort = false
-    private var requestedDelay: Duration = .zero
+    private var serverRequestedDelay: Duration = .zero
 
     /// `attemptsPerServer` gives the number of attempts per server that must fit before the deadline, for one server,
     /// two servers, and so on. The last entry applies to all larger clusters. A hanging server therefore never uses up
@@ -46,13 +46,13 @@ struct RetrySchedule<Server: Sendable>: Sendable {
         if remainingServers?.isEmpty == true {
             remainingServers = nil
             failedRounds += 1
-            defer { requestedDelay = .zero }
+            defer { serverRequestedDelay = .zero }
             // Wait at most half of the remaining time, even if a busy server requests a longer delay. The other half is
             // reserved for more attempts, because the leader's lease might expire at the deadline.
-            return .wait(
-                .backoff(after: failedRounds, isUrgent: isUrgent), atLeast: min(requestedDelay, (deadline - now) / 2))
+            return .waitBeforeNextRound(
+                .backoff(after: failedRounds, isUrgent: isUrgent), atLeast: min(serverRequestedDelay, (deadline - now) / 2))
         }
-        if now >= deadline || isCancelled { return .giveUp(failure) }
+        if now >= deadline || isCancelled { return .giveUp(mostInformativeFailure) }
         guard let server = remainingServers?.popFirst() else {
             wasLastAttemptTooShort = false
             return .findServers(by: now + (deadline - now) / 2)
@@ -74,9 +74,9 @@ struct RetrySchedule<Server: Sendable>: Sendable {
         // If no server was found, the round is over.
         remainingServers = remainingServers ?? []
         switch problem {
-        case .refused(let failure): permanentFailure = failure
+        case .permanentlyRejected(let failure): permanentFailure = failure
         case .notApplied(let failure, let wait): record(failure, wait)
-        case .unknown(let failure, let wait):
+        case .outcomeUnknown(let failure, let wait):
             mightHaveBeenApplied = true
             record(failure, wait)
         }
@@ -84,7 +84,7 @@ struct RetrySchedule<Server: Sendable>: Sendable {
 
     private mutating func record(_ failure: DCSError, _ wait: Duration?) {
         // An attempt that had too little time must not replace an earlier, more informative failure.
-        if !wasLastAttemptTooShort || self.failure == nil { self.failure = failure }
-        requestedDelay = wait ?? .zero
+        if !wasLastAttemptTooShort || self.mostInformativeFailure == nil { self.mostInformativeFailure = failure }
+        serverRequestedDelay = wait ?? .zero
     }
 }

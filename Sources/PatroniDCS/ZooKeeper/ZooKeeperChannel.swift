@@ -22,7 +22,7 @@ final class ZooKeeperChannel: Sendable {
         /// The batches that await responses, in the order in which they were sent.
         var pendingBatches: [PendingBatch] = []
         /// The sequence numbers of the requests that are still waiting.
-        var waiting: Set<Int> = []
+        var waitingRequestNumbers: Set<Int> = []
         var lastRequestNumber = 0
     }
 
@@ -54,25 +54,25 @@ final class ZooKeeperChannel: Sendable {
         return line
     }
 
-    var hasEnded: Bool { state.withLock { $0.closeReason != nil } }
-    var isIdle: Bool { state.withLock { $0.waiting.isEmpty } }
-    func close() { finish(.broken("\(server): closed")) }
+    var isClosed: Bool { state.withLock { $0.closeReason != nil } }
+    var isIdle: Bool { state.withLock { $0.waitingRequestNumbers.isEmpty } }
+    func close() { closeAndFailPendingRequests(with: .connectionBroken("\(server): closed")) }
 
-    var malformedResponse: RequestFailure {
-        .unknown(DCSError(.protocolViolation, "zookeeper \(server): its answer makes no sense: is it ZooKeeper?"))
+    var malformedResponseError: RequestFailure {
+        .outcomeUnknown(DCSError(.protocolViolation, "zookeeper \(server): its answer makes no sense: is it ZooKeeper?"))
     }
 
     /// Sends all messages and waits for one response to each.
     func exchange(_ messages: [[UInt8]], by deadline: Moment) async throws(RequestFailure) -> [[UInt8]] {
         let number = state.withLock { state in
             state.lastRequestNumber += 1
-            state.waiting.insert(state.lastRequestNumber)
+            state.waitingRequestNumbers.insert(state.lastRequestNumber)
             return state.lastRequestNumber
         }
         let alarm = time.alarm(at: deadline) { [weak self] in self?.handleTimeout(number) }
         defer {
             // A cancelled alarm might still fire, so the request must no longer count as waiting.
-            state.withLock { _ = $0.waiting.remove(number) }
+            state.withLock { _ = $0.waitingRequestNumbers.remove(number) }
             alarm.cancel()
         }
         let result = await withCheckedContinuation { continuation in send(messages, continuation) }
@@ -92,13 +92,13 @@ final class ZooKeeperChannel: Sendable {
     }
 
     private func handleTimeout(_ number: Int) {
-        guard state.withLock({ $0.waiting.contains(number) }) else { return }
-        finish(.timedOut("\(server): no answer in time"))
+        guard state.withLock({ $0.waitingRequestNumbers.contains(number) }) else { return }
+        closeAndFailPendingRequests(with: .timedOut("\(server): no answer in time"))
     }
 
     private func receive(_ message: Result<[UInt8], HTTPFailure>) {
         switch message {
-        case .failure(let failure): finish(failure)
+        case .failure(let failure): closeAndFailPendingRequests(with: failure)
         // A message with request ID -1 is a watch event.
         case .success(let bytes) where bytes.starts(with: [255, 255, 255, 255]): eventContinuation.yield()
         case .success(let bytes):
@@ -112,7 +112,7 @@ final class ZooKeeperChannel: Sendable {
         }
     }
 
-    private func finish(_ failure: HTTPFailure) {
+    private func closeAndFailPendingRequests(with failure: HTTPFailure) {
         let (connection, questions) = state.withLock { state in
             defer { (state.connection, state.pendingBatches) = (nil, []) }
             state.closeReason = state.closeReason ?? failure

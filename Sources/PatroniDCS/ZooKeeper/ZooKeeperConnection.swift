@@ -10,7 +10,7 @@ import PatroniSupport
 struct ZooKeeperSession: Sendable, Hashable {
     var number: Int64
     var password: [UInt8]
-    var validity: Duration
+    var grantedTTL: Duration
 
     /// The session ID as used in `StoredKey`.
     var id: String { Self.id(number) }
@@ -36,25 +36,25 @@ final class ZooKeeperConnection: Sendable {
         _ line: ZooKeeperChannel, _ session: ZooKeeperSession?, ttl: Duration, _ settings: ZooKeeperSettings,
         by deadline: Moment
     ) async throws(RequestFailure) -> ZooKeeperConnection? {
-        var hello = RecordWriter()
+        var hello = ZooKeeperWireWriter()
         // The protocol version and the last seen transaction ID. The latter is always zero, because stale responses are
         // detected elsewhere.
-        hello.int(0)
-        hello.long(0)
-        hello.int(Int32(clamping: ttl.inNanoseconds / 1_000_000))
-        hello.long(session?.number ?? 0)
-        hello.data(session?.password ?? [UInt8](repeating: 0, count: 16))
+        hello.writeInt32(0)
+        hello.writeInt64(0)
+        hello.writeInt32(Int32(clamping: ttl.inNanoseconds / 1_000_000))
+        hello.writeInt64(session?.number ?? 0)
+        hello.writeBytes(session?.password ?? [UInt8](repeating: 0, count: 16))
         // Disable read-only mode, because a server that has lost quorum is of no use.
-        hello.flag(false)
+        hello.writeBool(false)
         let message = try await line.exchange([hello.bytes], by: deadline)[0]
         let granted: ZooKeeperSession
-        do throws(RecordError) {
-            var response = RecordReader(message)
-            _ = try response.int()
-            let validity = Duration.milliseconds(Int64(try response.int()))
-            granted = ZooKeeperSession(number: try response.long(), password: try response.data(), validity: validity)
-        } catch { throw line.malformedResponse }
-        if granted.validity <= .zero {
+        do throws(ZooKeeperDecodingError) {
+            var response = ZooKeeperWireReader(message)
+            _ = try response.readInt32()
+            let validity = Duration.milliseconds(Int64(try response.readInt32()))
+            granted = ZooKeeperSession(number: try response.readInt64(), password: try response.readBytes(), grantedTTL: validity)
+        } catch { throw line.malformedResponseError }
+        if granted.grantedTTL <= .zero {
             line.close()
             return nil
         }
@@ -65,51 +65,51 @@ final class ZooKeeperConnection: Sendable {
 
     private func authenticate(by deadline: Moment) async throws(RequestFailure) {
         for login in settings.authData {
-            var request = RecordWriter()
+            var request = ZooKeeperWireWriter()
             // The fixed request ID and the opcode of an authentication request.
-            request.int(-4)
-            request.int(100)
-            request.int(0)
-            request.text(login.scheme)
-            request.text(login.secret)
+            request.writeInt32(-4)
+            request.writeInt32(100)
+            request.writeInt32(0)
+            request.writeString(login.scheme)
+            request.writeString(login.secret)
             let message = try await channel.exchange([request.bytes], by: deadline)[0]
             let error: Int32
-            do throws(RecordError) {
-                error = try ZooKeeperRequest.closeSession.read(message).error
-            } catch { throw channel.malformedResponse }
+            do throws(ZooKeeperDecodingError) {
+                error = try ZooKeeperRequest.closeSession.decodeResponse(message).errorCode
+            } catch { throw channel.malformedResponseError }
             if error != 0 {
-                throw .refused(
+                throw .permanentlyRejected(
                     DCSError(.denied, "zookeeper \(channel.server): it refuses auth_data of '\(login.scheme)'"))
             }
         }
     }
 
-    var hasEnded: Bool { channel.hasEnded }
+    var isClosed: Bool { channel.isClosed }
     var isIdle: Bool { channel.isIdle }
     /// Yields when a watched node changes. The stream ends with the connection.
-    var events: AsyncStream<Void> { channel.events }
+    var watchEvents: AsyncStream<Void> { channel.events }
 
     /// Sends the requests and returns their responses, including errors about a node's existence or version. Throws for
     /// all other errors.
     func send(_ requests: [ZooKeeperRequest], by deadline: Moment) async throws(RequestFailure) -> [ZooKeeperResponse] {
-        let messages = requests.enumerated().map { $1.message(Int32($0 + 1), settings.aclEntries) }
+        let messages = requests.enumerated().map { $1.encoded(requestID: Int32($0 + 1), acl: settings.aclEntries) }
         var responses: [ZooKeeperResponse] = []
         for (request, message) in zip(requests, try await channel.exchange(messages, by: deadline)) {
-            do throws(RecordError) { responses.append(try request.read(message)) } catch {
-                throw channel.malformedResponse
+            do throws(ZooKeeperDecodingError) { responses.append(try request.decodeResponse(message)) } catch {
+                throw channel.malformedResponseError
             }
         }
-        for response in responses where response.error != 0 {
-            switch ZooKeeperError(rawValue: response.error) {
+        for response in responses where response.errorCode != 0 {
+            switch ZooKeeperError(rawValue: response.errorCode) {
             case .noNode, .wrongVersion, .exists, .notEmpty: break
             case .denied, .unknownLogin:
-                throw .refused(
+                throw .permanentlyRejected(
                     DCSError(
                         .denied, "zookeeper \(channel.server): it refuses us: check auth_data, cert and set_acls"))
             // Close the connection. The next connection attempt shows whether the session is still valid.
             case .sessionExpired, .sessionMoved, .loginFailed, nil:
                 channel.close()
-                throw .notApplied(DCSError(.unavailable, "zookeeper \(channel.server): error \(response.error)"))
+                throw .notApplied(DCSError(.unavailable, "zookeeper \(channel.server): error \(response.errorCode)"))
             }
         }
         return responses

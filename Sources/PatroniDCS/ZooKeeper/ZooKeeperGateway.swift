@@ -23,7 +23,7 @@ actor ZooKeeperGateway: DCSGateway {
     /// The index of the ZooKeeper server to connect to, modulo the number of servers. It is incremented when that
     /// server fails.
     private var serverIndex: Int
-    private var current: Endpoint?
+    private var currentServer: Endpoint?
     private(set) var serverSwitchCount = 0
 
     private var connection: ZooKeeperConnection?
@@ -31,8 +31,8 @@ actor ZooKeeperGateway: DCSGateway {
     private var ttl = DCSTimings().ttl
     /// Whether keys might be attached to the session. If so, the session is not closed on exit, so that the keys
     /// survive an agent restart.
-    private var mustKeepSession = false
-    private var isOpening = false
+    private var mustKeepSessionOnExit = false
+    private var isConnectionLockHeld = false
 
     init(_ settings: ZooKeeperSettings, seed: Int, time: any TimeSource, logger: Logger) throws(HTTPFailure) {
         self.settings = settings
@@ -53,11 +53,11 @@ actor ZooKeeperGateway: DCSGateway {
     func createSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> SessionGrant {
         try await withRetries(isUrgent: isUrgent, by: deadline) { _, end throws(RequestFailure) in
             try await acquireConnectionLock(by: end)
-            defer { isOpening = false }
-            if !mustKeepSession { await connection?.closeSession(by: end) }
-            (session, self.ttl, mustKeepSession) = (nil, ttl, true)
-            let granted = try await open(by: end).session
-            return SessionGrant(id: granted.id, validity: granted.validity, revision: nil)
+            defer { isConnectionLockHeld = false }
+            if !mustKeepSessionOnExit { await connection?.closeSession(by: end) }
+            (session, self.ttl, mustKeepSessionOnExit) = (nil, ttl, true)
+            let granted = try await connectWithSession(by: end).session
+            return SessionGrant(id: granted.id, validity: granted.grantedTTL, revision: nil)
         }.value
     }
 
@@ -69,7 +69,7 @@ actor ZooKeeperGateway: DCSGateway {
     ) async throws(DCSError) -> SessionGrant? {
         try await withRetries(isUrgent: isUrgent, by: deadline) { _, end throws(RequestFailure) in
             try await acquireConnectionLock(by: end)
-            defer { isOpening = false }
+            defer { isConnectionLockHeld = false }
             // Wait briefly for pending requests, because they would receive no response once the old connection is
             // closed.
             let drainDeadline = time.now + (end - time.now) / 4
@@ -77,8 +77,8 @@ actor ZooKeeperGateway: DCSGateway {
                 await time.sleep(until: time.now + .milliseconds(1))
             }
             guard session?.id == id else { return nil }
-            let granted = try await open(by: end).session
-            return granted.id == id ? SessionGrant(id: id, validity: granted.validity, revision: nil) : nil
+            let granted = try await connectWithSession(by: end).session
+            return granted.id == id ? SessionGrant(id: id, validity: granted.grantedTTL, revision: nil) : nil
         }.value
     }
 
@@ -93,11 +93,11 @@ actor ZooKeeperGateway: DCSGateway {
             try await acquireConnectionLock(by: end)
             let connection: ZooKeeperConnection
             do {
-                defer { isOpening = false }
-                if let known = self.connection, !known.hasEnded {
+                defer { isConnectionLockHeld = false }
+                if let known = self.connection, !known.isClosed {
                     connection = known
                 } else {
-                    connection = try await open(by: end)
+                    connection = try await connectWithSession(by: end)
                 }
             }
             if let session, connection.session.id != session { return nil }
@@ -108,17 +108,17 @@ actor ZooKeeperGateway: DCSGateway {
     /// Opens a connection with a separate session, to which no key is attached. `attempt` selects the server.
     func openSeparateConnection(attempt: Int, by deadline: Moment) async throws(DCSError) -> ZooKeeperConnection {
         do throws(RequestFailure) {
-            let servers = try await candidates(isRetry: false, by: deadline)
+            let servers = try await serversToTry(isRetry: false, by: deadline)
             let server = servers[(serverIndex + attempt) % servers.count]
             let line = try await ZooKeeperChannel.open(to: server, connector, by: deadline, time: time)
             let made = try await ZooKeeperConnection.open(line, nil, ttl: ttl, settings, by: deadline)
             if let made { return made }
-            throw line.malformedResponse
+            throw line.malformedResponseError
         } catch { throw error.failure }
     }
 
     func close() async {
-        if mustKeepSession { connection?.close() } else { await connection?.closeSession(by: time.now + .seconds(1)) }
+        if mustKeepSessionOnExit { connection?.close() } else { await connection?.closeSession(by: time.now + .seconds(1)) }
         connection = nil
     }
 
@@ -127,32 +127,32 @@ actor ZooKeeperGateway: DCSGateway {
     /// Waits for the exclusive right to open a connection. Two concurrent attempts would each create a session, or take
     /// the session from each other.
     private func acquireConnectionLock(by deadline: Moment) async throws(RequestFailure) {
-        while isOpening {
+        while isConnectionLockHeld {
             guard time.now < deadline else {
                 throw .notApplied(DCSError(.unreachable, "zookeeper: no connection in time"))
             }
             await time.sleep(until: time.now + .milliseconds(2))
         }
-        isOpening = true
+        isConnectionLockHeld = true
     }
 
     /// Connects and resumes the session, or creates a new one if it has expired.
-    private func open(by deadline: Moment) async throws(RequestFailure) -> ZooKeeperConnection {
+    private func connectWithSession(by deadline: Moment) async throws(RequestFailure) -> ZooKeeperConnection {
         // A server that closed the connection is tried last.
-        if connection?.hasEnded == true { serverIndex += 1 }
+        if connection?.isClosed == true { serverIndex += 1 }
         connection?.close()
         connection = nil
         let server = servers[serverIndex % servers.count]
         do throws(RequestFailure) {
             var found = try await connect(server, session, by: deadline)
             if found == nil {
-                (session, mustKeepSession) = (nil, false)
+                (session, mustKeepSessionOnExit) = (nil, false)
                 found = try await connect(server, nil, by: deadline)
             }
             guard let found else {
                 throw .notApplied(DCSError(.unavailable, "zookeeper \(server): it makes no session"))
             }
-            if server != current { (current, serverSwitchCount) = (server, serverSwitchCount + 1) }
+            if server != currentServer { (currentServer, serverSwitchCount) = (server, serverSwitchCount + 1) }
             (connection, session) = (found, found.session)
             return found
         } catch {
@@ -169,15 +169,15 @@ actor ZooKeeperGateway: DCSGateway {
     }
 
     // The outcome of a request does not change the order of the ZooKeeper servers.
-    func prefer(_ server: Endpoint) {}
-    func handleFailedRound() {}
+    func makePreferredServer(_ server: Endpoint) {}
+    func handleAllServersFailed() {}
 
     /// Returns the servers that Exhibitor currently reports, or the configured ones.
-    func candidates(isRetry: Bool, by deadline: Moment) async throws(RequestFailure) -> [Endpoint] {
+    func serversToTry(isRetry: Bool, by deadline: Moment) async throws(RequestFailure) -> [Endpoint] {
         if let exhibitor, let found = await exhibitor.servers(by: deadline), found != servers {
             logger.info("exhibitor: ZooKeeper's servers are \(found.map(\.description).joined(separator: ", "))")
             servers = found
-            if let current, !found.contains(current) { connection?.close() }
+            if let currentServer, !found.contains(currentServer) { connection?.close() }
         }
         guard servers.isEmpty else { return servers }
         throw .notApplied(

@@ -1,89 +1,89 @@
 // ZooKeeper's wire encoding: big-endian integers, and length-prefixed strings and lists.
 
-struct RecordWriter {
+struct ZooKeeperWireWriter {
     private(set) var bytes: [UInt8] = []
 
-    mutating func int(_ value: Int32) { number(value) }
-    mutating func long(_ value: Int64) { number(value) }
-    mutating func flag(_ value: Bool) { bytes.append(value ? 1 : 0) }
+    mutating func writeInt32(_ value: Int32) { writeBigEndian(value) }
+    mutating func writeInt64(_ value: Int64) { writeBigEndian(value) }
+    mutating func writeBool(_ value: Bool) { bytes.append(value ? 1 : 0) }
 
-    mutating func data(_ value: [UInt8]) {
-        int(Int32(value.count))
+    mutating func writeBytes(_ value: [UInt8]) {
+        writeInt32(Int32(value.count))
         bytes += value
     }
 
-    mutating func text(_ value: String) { data(Array(value.utf8)) }
+    mutating func writeString(_ value: String) { writeBytes(Array(value.utf8)) }
 
-    private mutating func number(_ value: some FixedWidthInteger) {
+    private mutating func writeBigEndian(_ value: some FixedWidthInteger) {
         withUnsafeBytes(of: value.bigEndian) { bytes += $0 }
     }
 }
 
 /// The response is truncated or contains invalid values.
-struct RecordError: Error {}
+struct ZooKeeperDecodingError: Error {}
 
-struct RecordReader: Sendable {
+struct ZooKeeperWireReader: Sendable {
     private var remaining: ArraySlice<UInt8>
 
     init(_ bytes: [UInt8]) { remaining = bytes[...] }
 
-    mutating func int() throws(RecordError) -> Int32 { try number() }
-    mutating func long() throws(RecordError) -> Int64 { try number() }
-    mutating func flag() throws(RecordError) -> Bool { try take(1).first != 0 }
+    mutating func readInt32() throws(ZooKeeperDecodingError) -> Int32 { try readBigEndian() }
+    mutating func readInt64() throws(ZooKeeperDecodingError) -> Int64 { try readBigEndian() }
+    mutating func readBool() throws(ZooKeeperDecodingError) -> Bool { try consume(byteCount: 1).first != 0 }
 
-    mutating func data() throws(RecordError) -> [UInt8] {
-        let length = try int()
+    mutating func readBytes() throws(ZooKeeperDecodingError) -> [UInt8] {
+        let length = try readInt32()
         // A length of -1 encodes a null value.
-        return length < 0 ? [] : Array(try take(Int(length)))
+        return length < 0 ? [] : Array(try consume(byteCount: Int(length)))
     }
 
-    mutating func text() throws(RecordError) -> String { String(decoding: try data(), as: UTF8.self) }
+    mutating func readString() throws(ZooKeeperDecodingError) -> String { String(decoding: try readBytes(), as: UTF8.self) }
 
-    mutating func texts() throws(RecordError) -> [String] {
+    mutating func readStringList() throws(ZooKeeperDecodingError) -> [String] {
         var all: [String] = []
-        for _ in 0..<max(0, try int()) { all.append(try text()) }
+        for _ in 0..<max(0, try readInt32()) { all.append(try readString()) }
         return all
     }
 
-    private mutating func take(_ count: Int) throws(RecordError) -> ArraySlice<UInt8> {
-        guard count <= remaining.count else { throw RecordError() }
+    private mutating func consume(byteCount count: Int) throws(ZooKeeperDecodingError) -> ArraySlice<UInt8> {
+        guard count <= remaining.count else { throw ZooKeeperDecodingError() }
         defer { remaining = remaining.dropFirst(count) }
         return remaining.prefix(count)
     }
 
-    private mutating func number<Value: FixedWidthInteger>() throws(RecordError) -> Value {
-        try take(Value.bitWidth / 8).reduce(0) { $0 << 8 | Value(truncatingIfNeeded: $1) }
+    private mutating func readBigEndian<Value: FixedWidthInteger>() throws(ZooKeeperDecodingError) -> Value {
+        try consume(byteCount: Value.bitWidth / 8).reduce(0) { $0 << 8 | Value(truncatingIfNeeded: $1) }
     }
 }
 
 /// The metadata of a ZooKeeper node (its `Stat` structure).
-struct NodeState: Sendable, Hashable {
+struct ZNodeMetadata: Sendable, Hashable {
     /// The IDs of the transactions that created the node and that last modified it.
     var creationZxid: Int64
     var modificationZxid: Int64
     /// The number of writes since the node was created.
     var version: Int32
     /// The total number of child nodes ever created.
-    var childCreations: Int64
+    var childCreationCount: Int64
     /// The session that owns an ephemeral node, or zero for a persistent node.
     var ephemeralOwner: Int64
     /// The last transaction that created or deleted a child node.
     var childrenChangeZxid: Int64
 
-    init(_ reader: inout RecordReader) throws(RecordError) {
-        creationZxid = try reader.long()
-        modificationZxid = try reader.long()
+    init(_ reader: inout ZooKeeperWireReader) throws(ZooKeeperDecodingError) {
+        creationZxid = try reader.readInt64()
+        modificationZxid = try reader.readInt64()
         // Skip two timestamps.
-        _ = (try reader.long(), try reader.long())
-        version = try reader.int()
-        let childChanges = Int64(try reader.int())
-        _ = try reader.int()
-        ephemeralOwner = try reader.long()
-        _ = try reader.int()
-        let children = Int64(try reader.int())
+        _ = (try reader.readInt64(), try reader.readInt64())
+        version = try reader.readInt32()
+        let childChanges = Int64(try reader.readInt32())
+        _ = try reader.readInt32()
+        ephemeralOwner = try reader.readInt64()
+        _ = try reader.readInt32()
+        let children = Int64(try reader.readInt32())
         // Derive the number of creations: `childChanges` is creations plus deletions, and `children` is creations minus
         // deletions.
-        childCreations = (childChanges + children) / 2
-        childrenChangeZxid = try reader.long()
+        childCreationCount = (childChanges + children) / 2
+        childrenChangeZxid = try reader.readInt64()
     }
 }

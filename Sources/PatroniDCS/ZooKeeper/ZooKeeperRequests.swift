@@ -4,11 +4,11 @@ import PatroniConfiguration
 
 enum ZooKeeperRequest: Sendable {
     /// If `watch` is true, this connection is notified once, of the next change.
-    case state(String, watch: Bool = false)
-    case value(String, watch: Bool = false)
-    case children(String, watch: Bool = false)
+    case getMetadata(String, watch: Bool = false)
+    case getValue(String, watch: Bool = false)
+    case getChildren(String, watch: Bool = false)
     /// A transaction that applies all changes or none.
-    case change([ZooKeeperChange])
+    case transaction([ZooKeeperChange])
     /// Ends the session and deletes its ephemeral nodes.
     case closeSession
 }
@@ -20,7 +20,7 @@ enum ZooKeeperChange: Sendable, Hashable {
     case createSequential(String)
     case set(String, String, version: Int32)
     case delete(String, version: Int32)
-    case check(String, version: Int32)
+    case checkVersion(String, version: Int32)
 
     static let anyVersion: Int32 = -1
 }
@@ -42,23 +42,23 @@ struct ZooKeeperResponse: Sendable {
     /// The last transaction that the server has seen.
     var revision: Int64
     /// The error code, or zero on success.
-    var error: Int32
+    var errorCode: Int32
     /// The state of the requested node, or nil if it does not exist.
-    var state: NodeState?
+    var nodeMetadata: ZNodeMetadata?
     var value = ""
     var children: [String] = []
 }
 
 extension ZooKeeperRequest {
-    func message(_ number: Int32, _ grants: [ZooKeeperSettings.ACLEntry]) -> [UInt8] {
-        var writer = RecordWriter()
-        writer.int(number)
-        writer.int(opcode)
+    func encoded(requestID number: Int32, acl grants: [ZooKeeperSettings.ACLEntry]) -> [UInt8] {
+        var writer = ZooKeeperWireWriter()
+        writer.writeInt32(number)
+        writer.writeInt32(opcode)
         switch self {
-        case .state(let path, let watch), .value(let path, let watch), .children(let path, let watch):
-            writer.text(path)
-            writer.flag(watch)
-        case .change(let changes):
+        case .getMetadata(let path, let watch), .getValue(let path, let watch), .getChildren(let path, let watch):
+            writer.writeString(path)
+            writer.writeBool(watch)
+        case .transaction(let changes):
             for change in changes {
                 change.writeHead(&writer)
                 change.write(&writer, grants)
@@ -71,34 +71,34 @@ extension ZooKeeperRequest {
 
     private var opcode: Int32 {
         switch self {
-        case .state: 3
-        case .value: 4
-        case .children: 12
-        case .change: 14
+        case .getMetadata: 3
+        case .getValue: 4
+        case .getChildren: 12
+        case .transaction: 14
         case .closeSession: -11
         }
     }
 
-    fileprivate static func writeHead(_ writer: inout RecordWriter, _ kind: Int32, isLast: Bool) {
-        writer.int(kind)
-        writer.flag(isLast)
-        writer.int(-1)
+    fileprivate static func writeHead(_ writer: inout ZooKeeperWireWriter, _ kind: Int32, isLast: Bool) {
+        writer.writeInt32(kind)
+        writer.writeBool(isLast)
+        writer.writeInt32(-1)
     }
 
-    func read(_ message: [UInt8]) throws(RecordError) -> ZooKeeperResponse {
-        var body = RecordReader(message)
-        _ = try body.int()
-        var response = ZooKeeperResponse(revision: try body.long(), error: try body.int())
-        if response.error != 0 { return response }
+    func decodeResponse(_ message: [UInt8]) throws(ZooKeeperDecodingError) -> ZooKeeperResponse {
+        var body = ZooKeeperWireReader(message)
+        _ = try body.readInt32()
+        var response = ZooKeeperResponse(revision: try body.readInt64(), errorCode: try body.readInt32())
+        if response.errorCode != 0 { return response }
         switch self {
-        case .state: response.state = try NodeState(&body)
-        case .value:
-            response.value = try body.text()
-            response.state = try NodeState(&body)
-        case .children:
-            response.children = try body.texts()
-            response.state = try NodeState(&body)
-        case .change: response.error = try Self.error(in: &body)
+        case .getMetadata: response.nodeMetadata = try ZNodeMetadata(&body)
+        case .getValue:
+            response.value = try body.readString()
+            response.nodeMetadata = try ZNodeMetadata(&body)
+        case .getChildren:
+            response.children = try body.readStringList()
+            response.nodeMetadata = try ZNodeMetadata(&body)
+        case .transaction: response.errorCode = try Self.transactionErrorCode(in: &body)
         case .closeSession: break
         }
         return response
@@ -106,56 +106,56 @@ extension ZooKeeperRequest {
 
     /// Returns the error of a transaction. The response has one result per change. If one change failed, all results
     /// are errors, and those of the other changes only indicate that they were not applied.
-    private static func error(in body: inout RecordReader) throws(RecordError) -> Int32 {
+    private static func transactionErrorCode(in body: inout ZooKeeperWireReader) throws(ZooKeeperDecodingError) -> Int32 {
         while true {
-            let (kind, isLast) = (try body.int(), try body.flag())
-            _ = try body.int()
+            let (kind, isLast) = (try body.readInt32(), try body.readBool())
+            _ = try body.readInt32()
             guard kind == -1, !isLast else { return 0 }
-            let error = try body.int()
+            let error = try body.readInt32()
             if error != 0, error != -2 { return error }
         }
     }
 }
 
 extension ZooKeeperChange {
-    fileprivate func writeHead(_ writer: inout RecordWriter) {
+    fileprivate func writeHead(_ writer: inout ZooKeeperWireWriter) {
         let kind: Int32 =
             switch self {
             case .create, .createSequential: 1
             case .delete: 2
             case .set: 5
-            case .check: 13
+            case .checkVersion: 13
             }
         ZooKeeperRequest.writeHead(&writer, kind, isLast: false)
     }
 
-    fileprivate func write(_ writer: inout RecordWriter, _ grants: [ZooKeeperSettings.ACLEntry]) {
+    fileprivate func write(_ writer: inout ZooKeeperWireWriter, _ grants: [ZooKeeperSettings.ACLEntry]) {
         switch self {
         case .create(let path, let value, let isEphemeral):
-            Self.write(&writer, path, value, grants, flags: isEphemeral ? 1 : 0)
-        case .createSequential(let path): Self.write(&writer, path, "", grants, flags: 2)
+            Self.writeCreateOperation(to: &writer, path: path, value: value, acl: grants, flags: isEphemeral ? 1 : 0)
+        case .createSequential(let path): Self.writeCreateOperation(to: &writer, path: path, value: "", acl: grants, flags: 2)
         case .set(let path, let value, let version):
-            writer.text(path)
-            writer.text(value)
-            writer.int(version)
-        case .delete(let path, let version), .check(let path, let version):
-            writer.text(path)
-            writer.int(version)
+            writer.writeString(path)
+            writer.writeString(value)
+            writer.writeInt32(version)
+        case .delete(let path, let version), .checkVersion(let path, let version):
+            writer.writeString(path)
+            writer.writeInt32(version)
         }
     }
 
-    private static func write(
-        _ writer: inout RecordWriter, _ path: String, _ value: String, _ grants: [ZooKeeperSettings.ACLEntry],
+    private static func writeCreateOperation(
+        to writer: inout ZooKeeperWireWriter, path: String, value: String, acl grants: [ZooKeeperSettings.ACLEntry],
         flags: Int32
     ) {
-        writer.text(path)
-        writer.text(value)
-        writer.int(Int32(grants.count))
+        writer.writeString(path)
+        writer.writeString(value)
+        writer.writeInt32(Int32(grants.count))
         for grant in grants {
-            writer.int(grant.permissions)
-            writer.text(grant.scheme)
-            writer.text(grant.name)
+            writer.writeInt32(grant.permissions)
+            writer.writeString(grant.scheme)
+            writer.writeString(grant.name)
         }
-        writer.int(flags)
+        writer.writeInt32(flags)
     }
 }

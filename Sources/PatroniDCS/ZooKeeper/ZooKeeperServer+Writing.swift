@@ -17,40 +17,40 @@ extension ZooKeeperServer {
         while true {
             let seen =
                 write.operations == [.deleteAll]
-                ? try await readSubtree(directory, isUrgent, deadline)
+                ? try await readSubtree(clusterNodePath, isUrgent, deadline)
                 : try await readNodes(for: write, isUrgent, deadline)
-            let found = seen.nodes[path(write.key)].flatMap(ExistingKey.init)
-            guard write.condition.holds(for: found?.stored) else { return .refused(found, wasRepeated: wasRepeated) }
-            let changes = changes(write, seen)
-            if changes.isEmpty { return .done(revision: seen.revision, hasChanged: false) }
-            if seen.nodes[directory] == nil {
+            let found = seen.nodes[path(write.conditionKey)].flatMap(ExistingKey.init)
+            guard write.condition.holds(for: found?.stored) else { return .conditionFailed(found, wasRepeated: wasRepeated) }
+            let changes = transactionChanges(for: write, given: seen)
+            if changes.isEmpty { return .applied(revision: seen.revision, hasChanged: false) }
+            if seen.nodes[clusterNodePath] == nil {
                 try await makeDirectory(isUrgent, deadline)
                 continue
             }
             let response = try await gateway.send(
-                [.change(changes)], in: write.session, isUrgent: isUrgent, by: deadline)
+                [.transaction(changes)], in: write.session, isUrgent: isUrgent, by: deadline)
             guard let result = response.value?.first else { return .sessionLost }
             wasRepeated = wasRepeated || response.wasRepeated
-            if result.error == 0 { return .done(revision: result.revision, hasChanged: true) }
+            if result.errorCode == 0 { return .applied(revision: result.revision, hasChanged: true) }
             // Another client wrote first, so read the nodes again and retry.
         }
     }
 
-    private func path(_ key: String) -> String { key.isEmpty ? directory : "\(directory)/\(key)" }
+    private func path(_ key: String) -> String { key.isEmpty ? clusterNodePath : "\(clusterNodePath)/\(key)" }
 
     // MARK: Reading
 
     private func readNodes(for write: KeyWrite, _ isUrgent: Bool, _ deadline: Moment) async throws(DCSError)
         -> ZooKeeperNodeSnapshot
     {
-        let keys = Set(write.operations.compactMap(\.key) + [write.key]).map(path)
+        let keys = Set(write.operations.compactMap(\.key) + [write.conditionKey]).map(path)
         // Read the directories before the keys. A key that is created in between then makes the transaction fail (see
         // `preconditions`).
-        let directories = Set([directory] + keys.flatMap(directoriesAbove)).sorted()
+        let directories = Set([clusterNodePath] + keys.flatMap(directoriesAbove)).sorted()
         let paths = directories + keys
         let responses = try await send(
-            directories.map { .state($0) } + keys.map { .value($0) }, isUrgent: isUrgent, by: deadline)
-        return ZooKeeperNodeSnapshot(revision: responses[0].revision, nodes: Self.existing(paths, responses))
+            directories.map { .getMetadata($0) } + keys.map { .getValue($0) }, isUrgent: isUrgent, by: deadline)
+        return ZooKeeperNodeSnapshot(revision: responses[0].revision, nodes: Self.existingNodesByPath(paths: paths, responses: responses))
     }
 
     private func readSubtree(_ top: String, _ isUrgent: Bool, _ deadline: Moment) async throws(DCSError)
@@ -59,32 +59,32 @@ extension ZooKeeperServer {
         var seen = ZooKeeperNodeSnapshot(revision: 0, nodes: [:])
         var next = [top]
         while !next.isEmpty {
-            let responses = try await send(next.map { .children($0) }, isUrgent: isUrgent, by: deadline)
+            let responses = try await send(next.map { .getChildren($0) }, isUrgent: isUrgent, by: deadline)
             seen.revision = responses[0].revision
-            seen.nodes.merge(Self.existing(next, responses)) { $1 }
+            seen.nodes.merge(Self.existingNodesByPath(paths: next, responses: responses)) { $1 }
             next = zip(next, responses).flatMap { path, response in response.children.map { "\(path)/\($0)" } }
         }
         return seen
     }
 
-    private static func existing(_ paths: [String], _ responses: [ZooKeeperResponse]) -> [String: ZooKeeperResponse] {
-        Dictionary(zip(paths, responses).filter { $1.state != nil }, uniquingKeysWith: { $1 })
+    private static func existingNodesByPath(paths: [String], responses: [ZooKeeperResponse]) -> [String: ZooKeeperResponse] {
+        Dictionary(zip(paths, responses).filter { $1.nodeMetadata != nil }, uniquingKeysWith: { $1 })
     }
 
     /// Returns the directories between the cluster directory and `path`, such as `/service/demo/members`. The client
     /// might have no permissions above the cluster directory.
     private func directoriesAbove(_ path: String) -> [String] {
-        path.indices.dropFirst(directory.count + 1).filter { path[$0] == "/" }.map { String(path[..<$0]) }
+        path.indices.dropFirst(clusterNodePath.count + 1).filter { path[$0] == "/" }.map { String(path[..<$0]) }
     }
 
     /// Creates the cluster directory. A parent directory is created only if it is missing.
     private func makeDirectory(_ isUrgent: Bool, _ deadline: Moment) async throws(DCSError) {
-        var missing = [directory]
+        var missing = [clusterNodePath]
         while let path = missing.last {
-            let change = ZooKeeperRequest.change([.create(path, "", isEphemeral: false)])
+            let change = ZooKeeperRequest.transaction([.create(path, "", isEphemeral: false)])
             let response = try await send([change], isUrgent: isUrgent, by: deadline)[0]
             // The directory was created or already exists.
-            guard response.error == ZooKeeperError.noNode.rawValue else {
+            guard response.errorCode == ZooKeeperError.noNode.rawValue else {
                 missing.removeLast()
                 continue
             }
@@ -97,14 +97,14 @@ extension ZooKeeperServer {
 
     // MARK: Transactions
 
-    private func changes(_ write: KeyWrite, _ seen: ZooKeeperNodeSnapshot) -> [ZooKeeperChange] {
+    private func transactionChanges(for write: KeyWrite, given seen: ZooKeeperNodeSnapshot) -> [ZooKeeperChange] {
         if write.operations == [.deleteAll] {
             // ZooKeeper deletes a node only after its children.
             return seen.nodes.keys.sorted(by: >).map { .delete($0, version: ZooKeeperChange.anyVersion) }
         }
         let isConditional = write.condition != .always
         func version(_ node: ZooKeeperResponse) -> Int32 {
-            isConditional ? node.state?.version ?? 0 : ZooKeeperChange.anyVersion
+            isConditional ? node.nodeMetadata?.version ?? 0 : ZooKeeperChange.anyVersion
         }
         var changes = isConditional ? preconditions(write, seen) : []
         let written = write.operations.compactMap { if case .put(let key, _, _) = $0 { path(key) } else { nil } }
@@ -119,7 +119,7 @@ extension ZooKeeperServer {
                     changes.append(create)
                     continue
                 }
-                if ExistingKey(node)?.stored.session == session, !MemberKeyChange.isSignificant(key, node.value, value)
+                if ExistingKey(node)?.stored.session == session, !MemberKeyChange.requiresRecreation(key: key, oldValue: node.value, newValue: value)
                 {
                     changes.append(.set(path(key), value, version: version(node)))
                 } else {
@@ -144,15 +144,15 @@ extension ZooKeeperServer {
     /// by that count. The transaction therefore creates a sequential node and deletes it by the expected number, which
     /// fails if the count has changed.
     private func preconditions(_ write: KeyWrite, _ seen: ZooKeeperNodeSnapshot) -> [ZooKeeperChange] {
-        guard let state = seen.nodes[path(write.key)]?.state else { return [] }
-        let check = ZooKeeperChange.check(path(write.key), version: state.version)
-        guard state.ephemeralOwner != 0, let creations = seen.nodes[directory]?.state?.childCreations else {
+        guard let state = seen.nodes[path(write.conditionKey)]?.nodeMetadata else { return [] }
+        let check = ZooKeeperChange.checkVersion(path(write.conditionKey), version: state.version)
+        guard state.ephemeralOwner != 0, let creations = seen.nodes[clusterNodePath]?.nodeMetadata?.childCreationCount else {
             return [check]
         }
-        let markerPrefix = "\(directory)/turn-"
+        let markerPrefix = "\(clusterNodePath)/turn-"
         return [
             .createSequential(markerPrefix),
-            .delete(markerPrefix + Int(creations).padded(10), version: ZooKeeperChange.anyVersion),
+            .delete(markerPrefix + Int(creations).zeroPadded(10), version: ZooKeeperChange.anyVersion),
             check,
         ]
     }
@@ -163,7 +163,7 @@ extension ZooKeeperServer {
 enum MemberKeyChange {
     private static let significantFields = ["state", "tags", "version", "checkpoint_after_promote"]
 
-    static func isSignificant(_ key: String, _ before: String, _ after: String) -> Bool {
+    static func requiresRecreation(key: String, oldValue before: String, newValue after: String) -> Bool {
         guard key.hasPrefix(ClusterKey.members), let before = try? JSON.parse(before),
             let after = try? JSON.parse(after)
         else { return false }

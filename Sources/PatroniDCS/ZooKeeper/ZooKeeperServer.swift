@@ -12,21 +12,21 @@ final class ZooKeeperServer: KeyServer {
     let capabilities = DCSCapabilities.transactions
     let supportsCacheValidation = false
     /// Always zero, because this backend does not track leader elections among the ZooKeeper servers.
-    let term = 0
+    let dcsLeaderTerm = 0
     let gateway: ZooKeeperGateway
     private let time: any TimeSource
     /// The path of the cluster's node, without a trailing slash.
-    let directory: String
+    let clusterNodePath: String
 
     /// The nodes that have children instead of a value.
-    private static let directories = [ClusterKey.members, ClusterKey.leaderOptime].map {
+    private static let subdirectoryNames = [ClusterKey.members, ClusterKey.leaderOptime].map {
         String($0.prefix { $0 != "/" })
     }
 
     init(_ gateway: ZooKeeperGateway, root: String, path: ClusterPath, time: any TimeSource) {
         self.gateway = gateway
         self.time = time
-        directory = root + path.prefix.dropLast()
+        clusterNodePath = root + path.prefix.dropLast()
     }
 
     var serverSwitchCount: Int { get async { await gateway.serverSwitchCount } }
@@ -48,7 +48,7 @@ final class ZooKeeperServer: KeyServer {
         // transaction goes through a quorum, and the responding server has caught up with it. The check uses the
         // cluster directory, because access to other nodes might be denied.
         let first: ZooKeeperRequest =
-            isNewest ? .change([.check(directory, version: ZooKeeperChange.anyVersion)]) : .state(directory)
+            isNewest ? .transaction([.checkVersion(clusterNodePath, version: ZooKeeperChange.anyVersion)]) : .getMetadata(clusterNodePath)
         return try await read(first, watch: false) { requests throws(DCSError) in
             try await send(requests, isUrgent: isUrgent, by: deadline)
         }
@@ -68,29 +68,29 @@ final class ZooKeeperServer: KeyServer {
         _ first: ZooKeeperRequest, watch: Bool,
         _ ask: ([ZooKeeperRequest]) async throws(DCSError) -> [ZooKeeperResponse]
     ) async throws(DCSError) -> KeySnapshot {
-        let ownLists = ["", "/" + Self.directories[0], "/" + Self.directories[1]]
+        let ownLists = ["", "/" + Self.subdirectoryNames[0], "/" + Self.subdirectoryNames[1]]
         while true {
             var lists = ownLists
-            var responses = try await ask([first] + lists.map { .children(directory + $0, watch: watch) })
+            var responses = try await ask([first] + lists.map { .getChildren(clusterNodePath + $0, watch: watch) })
             let revision = responses[0].revision
             // If all groups of a Citus cluster are read, each group is a directory with the same keys.
-            let groups = responses[1].children.filter { CitusGroup.number($0) != nil }
+            let groups = responses[1].children.filter { CitusGroup.parseGroupNumber($0) != nil }
             if !groups.isEmpty {
                 let more = groups.flatMap { group in ownLists.map { "/\(group)\($0)" } }
-                responses += try await ask(more.map { .children(directory + $0, watch: watch) })
+                responses += try await ask(more.map { .getChildren(clusterNodePath + $0, watch: watch) })
                 lists += more
             }
             var names: [String] = []
             for (list, response) in zip(lists, responses.dropFirst()) {
                 let keys = response.children.filter {
-                    !Self.directories.contains($0) && !(list.isEmpty && groups.contains($0))
+                    !Self.subdirectoryNames.contains($0) && !(list.isEmpty && groups.contains($0))
                 }
                 names += keys.map { "\(list)/\($0)" }
             }
-            let values = names.isEmpty ? [] : try await ask(names.map { .value(directory + $0, watch: watch) })
+            let values = names.isEmpty ? [] : try await ask(names.map { .getValue(clusterNodePath + $0, watch: watch) })
             let isConsistent =
-                responses.dropFirst().allSatisfy { $0.state?.childrenChangeZxid ?? 0 <= revision }
-                && values.allSatisfy { $0.state?.modificationZxid ?? .max <= revision }
+                responses.dropFirst().allSatisfy { $0.nodeMetadata?.childrenChangeZxid ?? 0 <= revision }
+                && values.allSatisfy { $0.nodeMetadata?.modificationZxid ?? .max <= revision }
             guard isConsistent else { continue }
             var keys: [String: StoredKey] = [:]
             for (name, response) in zip(names, values) {
@@ -108,14 +108,14 @@ final class ZooKeeperServer: KeyServer {
         from revision: Int64, attempt: Int, by deadline: Moment, _ take: (KeyWatchMessage) -> Bool
     ) async throws(DCSError) {
         let connection = try await gateway.openSeparateConnection(attempt: attempt, by: deadline)
-        let timeout = connection.session.validity / 3
+        let timeout = connection.session.grantedTTL / 3
         // Send periodic requests, because a host that is down does not close its connections, and an idle session
         // expires.
-        let keepAlive = Task { [time, directory] in
-            while !Task.isCancelled, !connection.hasEnded {
+        let keepAlive = Task { [time, clusterNodePath] in
+            while !Task.isCancelled, !connection.isClosed {
                 await time.sleep(until: time.now + timeout)
                 if Task.isCancelled { return }
-                _ = try? await connection.send([.state(directory)], by: time.now + timeout)
+                _ = try? await connection.send([.getMetadata(clusterNodePath)], by: time.now + timeout)
             }
         }
         defer {
@@ -123,17 +123,17 @@ final class ZooKeeperServer: KeyServer {
             Task { [time] in await connection.closeSession(by: time.now + .seconds(1)) }
         }
         func readAndWatch() async throws(DCSError) -> KeySnapshot {
-            try await read(.state(directory, watch: true), watch: true) { requests throws(DCSError) in
+            try await read(.getMetadata(clusterNodePath, watch: true), watch: true) { requests throws(DCSError) in
                 do throws(RequestFailure) { return try await connection.send(requests, by: time.now + timeout) } catch {
                     throw error.failure
                 }
             }
         }
         let first = try await readAndWatch()
-        guard take(.created), take(.state(first)) else { return }
+        guard take(.established), take(.fullSnapshot(first)) else { return }
         // One event can represent many changes, so all keys are read again.
-        for await _ in connection.events {
-            guard take(.state(try await readAndWatch())) else { return }
+        for await _ in connection.watchEvents {
+            guard take(.fullSnapshot(try await readAndWatch())) else { return }
         }
         throw DCSError(.unreachable, "zookeeper: the watch's connection has ended")
     }
@@ -146,7 +146,7 @@ final class ZooKeeperServer: KeyServer {
 
 extension ExistingKey {
     init?(_ response: ZooKeeperResponse) {
-        guard let state = response.state else { return nil }
+        guard let state = response.nodeMetadata else { return nil }
         let session = state.ephemeralOwner == 0 ? nil : ZooKeeperSession.id(state.ephemeralOwner)
         self.init(
             StoredKey(value: response.value, version: KeyVersion(state.modificationZxid), session: session),

@@ -12,25 +12,25 @@ package struct KeyCache: Sendable {
     /// ``keys`` includes all changes up to this revision. It is nil before the first read.
     package private(set) var revision: Int64?
     /// The highest revision seen in this client's own writes and reads. A cache older than this is not used.
-    package private(set) var minimumRevision: Int64 = 0
+    package private(set) var minimumUsableRevision: Int64 = 0
     /// The last time at which the cache was known to be complete. It is nil if no watch is running or if nothing has
     /// been read since the watch started. Watch events do not advance it, because a host that was frozen receives old
     /// events when it resumes.
-    package private(set) var confirmedAt: Moment?
+    package private(set) var confirmedCompleteAt: Moment?
 
     package init() {}
 
     /// Returns whether the cache can be used instead of a read. That requires an open watch, a confirmation by a DCS
     /// server within `age`, and that no known write is missing.
     package func isFresh(_ now: Moment, within age: Duration) -> Bool {
-        guard let confirmedAt, let revision else { return false }
-        return now - confirmedAt <= age && revision >= minimumRevision
+        guard let confirmedCompleteAt, let revision else { return false }
+        return now - confirmedCompleteAt <= age && revision >= minimumUsableRevision
     }
 
-    package var lacksOwnWrites: Bool { (revision ?? 0) < minimumRevision }
+    package var lacksOwnWrites: Bool { (revision ?? 0) < minimumUsableRevision }
 
     /// Records that this client wrote a key at `revision`.
-    package mutating func recordWrite(_ revision: Int64) { minimumRevision = max(minimumRevision, revision) }
+    package mutating func recordWrite(_ revision: Int64) { minimumUsableRevision = max(minimumUsableRevision, revision) }
 
     /// Replaces the keys with the result of a read and returns the changes. If `isNewest` is true, the result comes
     /// from a quorum and is accepted even if the cache has a higher revision, which means that the DCS cluster was
@@ -40,12 +40,12 @@ package struct KeyCache: Sendable {
         let changes = self.revision == nil ? [] : DCSChange.between(keys, read)
         keys = read
         self.revision = revision
-        minimumRevision = isNewest ? revision : max(minimumRevision, revision)
+        minimumUsableRevision = isNewest ? revision : max(minimumUsableRevision, revision)
         return changes
     }
 
     /// Records that a server queried at `moment` had no changes that are missing from the cache.
-    package mutating func confirm(_ moment: Moment) { confirmedAt = max(confirmedAt ?? moment, moment) }
+    package mutating func markConfirmedComplete(at moment: Moment) { confirmedCompleteAt = max(confirmedCompleteAt ?? moment, moment) }
 
     /// Records that no key of this cluster changed up to `revision`. The revisions in between affected other keys.
     package mutating func advance(to revision: Int64) {
@@ -55,15 +55,15 @@ package struct KeyCache: Sendable {
 
     /// Records that a new watch continues exactly where the previous one stopped. No event is missing, but the cache is
     /// not fresh until a DCS server confirms it.
-    package mutating func resume() { if revision != nil { confirmedAt = confirmedAt ?? Moment(nanoseconds: 0) } }
+    package mutating func recordWatchResumed() { if revision != nil { confirmedCompleteAt = confirmedCompleteAt ?? Moment(nanoseconds: 0) } }
 
     /// Marks the cache as unconfirmed because the stream has ended or might have ended.
-    package mutating func markUnconfirmed() { confirmedAt = nil }
+    package mutating func markUnconfirmed() { confirmedCompleteAt = nil }
 
     /// Invalidates the cache because the DCS servers no longer have the events that the watch needs in order to resume.
     package mutating func invalidate() {
         revision = nil
-        confirmedAt = nil
+        confirmedCompleteAt = nil
     }
 
     /// Applies the events of one message. An event has a key's new state, or nil when the key was deleted.
@@ -73,9 +73,9 @@ package struct KeyCache: Sendable {
         var latest = base
         for event in events where event.revision > base {
             let before = keys[event.key]?.value
-            keys[event.key] = event.stored
+            keys[event.key] = event.newState
             latest = max(latest, event.revision)
-            if let change = DCSChange(key: event.key, before: before, after: event.stored?.value) {
+            if let change = DCSChange(key: event.key, before: before, after: event.newState?.value) {
                 changes.append(change)
             }
         }

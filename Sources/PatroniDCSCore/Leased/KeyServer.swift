@@ -16,7 +16,7 @@ package protocol KeyServer: Sendable {
     var serverSwitchCount: Int { get async }
     /// Increases when the DCS servers elect a new leader or are replaced by another DCS cluster. After such a change,
     /// earlier responses from a single server no longer prove that the key cache is current.
-    var term: Int { get async }
+    var dcsLeaderTerm: Int { get async }
     /// Whether the cache can be validated without reading all keys. This requires that a renewal response includes the
     /// DCS revision and that ``checkForChanges(after:isUrgent:by:)`` is cheap.
     var supportsCacheValidation: Bool { get }
@@ -71,7 +71,7 @@ package typealias KeyChangeCheck = (hasNews: Bool, count: Int, revision: Int64)
 /// Operations that are applied atomically if one key meets a condition.
 package struct KeyWrite: Sendable, Hashable {
     /// The key that must meet the condition. If the write is rejected, the result includes this key's current state.
-    package var key: String
+    package var conditionKey: String
     package var condition: WriteCondition
     package var operations: [Operation]
 
@@ -89,8 +89,8 @@ package struct KeyWrite: Sendable, Hashable {
         }
     }
 
-    package init(_ key: String, if condition: WriteCondition = .always, _ operations: [Operation]) {
-        self.key = key
+    package init(_ conditionKey: String, if condition: WriteCondition = .always, _ operations: [Operation]) {
+        self.conditionKey = conditionKey
         self.condition = condition
         self.operations = operations
     }
@@ -98,10 +98,10 @@ package struct KeyWrite: Sendable, Hashable {
 
 package enum KeyWriteResult: Sendable {
     /// `hasChanged` is false if there was nothing to delete. No watch event follows in that case.
-    case done(revision: Int64, hasChanged: Bool)
+    case applied(revision: Int64, hasChanged: Bool)
     /// The condition failed. The first value is the current state of the key. If `wasRepeated` is true, an earlier
     /// attempt of the same write might have been applied.
-    case refused(ExistingKey?, wasRepeated: Bool)
+    case conditionFailed(ExistingKey?, wasRepeated: Bool)
     /// The session to which a key was to be attached has expired.
     case sessionLost
 }
@@ -119,12 +119,12 @@ package struct ExistingKey: Sendable, Hashable {
 
 /// A message from a watch stream.
 package enum KeyWatchMessage: Sendable {
-    case created
+    case established
     case events([KeyEvent])
     /// The current state of all keys, from a DCS that does not report individual changes.
-    case state(KeySnapshot)
+    case fullSnapshot(KeySnapshot)
     /// No key has changed so far.
-    case progress
+    case noChangesYet
     /// The watch ended. `isCompacted` is true if the server's history no longer includes the requested revision.
     case ended(reason: String, isCompacted: Bool)
 }
@@ -133,11 +133,11 @@ package enum KeyWatchMessage: Sendable {
 package struct KeyEvent: Sendable, Hashable {
     package var key: String
     package var revision: Int64
-    package var stored: StoredKey?
+    package var newState: StoredKey?
 
-    package init(_ key: String, _ revision: Int64, _ stored: StoredKey?) {
+    package init(_ key: String, _ revision: Int64, _ newState: StoredKey?) {
         self.key = key
         self.revision = revision
-        self.stored = stored
+        self.newState = newState
     }
 }

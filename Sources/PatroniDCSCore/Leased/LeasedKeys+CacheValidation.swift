@@ -16,14 +16,14 @@ struct ObservedRevision: Sendable, Hashable {
 
 /// Records when a quorum read last confirmed that the key cache was complete.
 struct QuorumConfirmation: Sendable, Hashable {
-    var moment: Moment
+    var readSentAt: Moment
     /// The term of the DCS servers, which changes with each of their elections, at the time of the quorum read.
     var term: Int
 }
 
-extension LeasedKeys {
+extension SessionKeyBackend {
     /// How long to wait for an expected watch event before querying a server.
-    private static var eventGracePeriod: Duration { .milliseconds(5) }
+    private static var watchEventGracePeriod: Duration { .milliseconds(5) }
 
     /// Whether this member is the leader according to the cache, that is, the leader key is attached to its session.
     private var isLeader: Bool { session.id != nil && cache.keys[ClusterKey.leader]?.session == session.id }
@@ -32,50 +32,50 @@ extension LeasedKeys {
     /// lock to acquire, so its requests are not urgent.
     var isFollower: Bool {
         guard let leader = cache.keys[ClusterKey.leader] else { return false }
-        return leader.session != session.id && leader.version != acquiredLeaderVersion
+        return leader.session != session.id && leader.version != acquiredLeaderKeyVersion
     }
 
     /// Before a read, renews the session of a non-leader if renewal is due, because the revision in the response shows
     /// whether the key cache is current. The leader skips this, because it renews immediately after reading.
-    func confirmWithSession(by deadline: Moment) async {
-        guard cache.confirmedAt != nil, session.id != nil, !isLeader else { return }
+    func validateCacheBySessionRenewal(by deadline: Moment) async {
+        guard cache.confirmedCompleteAt != nil, session.id != nil, !isLeader else { return }
         // Use at most half of the remaining time, because a server might be able to serve reads but not renewals.
-        _ = try? await session(by: time.now + (deadline - time.now) / 2)
+        _ = try? await ensureSession(by: time.now + (deadline - time.now) / 2)
     }
 
     /// Compares the key cache with the DCS revision from the last session renewal. If other clusters write to the same
     /// DCS, the revision advances anyway, and a small request verifies that this cluster's keys are unchanged.
     func validateCache(by deadline: Moment) async throws(DCSError) {
-        guard let seen = observedRevision.take(), isStreaming, cache.confirmedAt != nil else { return }
+        guard let seen = revisionAtLastRenewal.take(), isWatchOpen, cache.confirmedCompleteAt != nil else { return }
         // The DCS server reported an older revision than the cache had. Either that server is lagging or the DCS
         // cluster was rebuilt, and the next read determines which.
         if seen.revision < seen.cachedRevision { return cache.markUnconfirmed() }
         if await hasRecentQuorumConfirmation() {
-            if (cache.revision ?? 0) < seen.revision { await time.sleep(until: time.now + Self.eventGracePeriod) }
-            if (cache.revision ?? 0) >= seen.revision { return cache.confirm(seen.sentAt) }
+            if (cache.revision ?? 0) < seen.revision { await time.sleep(until: time.now + Self.watchEventGracePeriod) }
+            if (cache.revision ?? 0) >= seen.revision { return cache.markConfirmedComplete(at: seen.sentAt) }
         }
-        _ = try await newestKeys(by: deadline)
+        _ = try await quorumConfirmedKeys(by: deadline)
     }
 
     /// Returns whether the key cache was confirmed by a quorum read recently enough. A DCS server whose disk hangs
     /// keeps reporting an old revision, so a stale cache would appear current. Non-leaders therefore perform a quorum
     /// read periodically, and whenever the DCS servers elect a new leader.
     private func hasRecentQuorumConfirmation() async -> Bool {
-        guard let quorumConfirmation, time.now - quorumConfirmation.moment < session.timings.ttl * 10 else {
+        guard let quorumConfirmation, time.now - quorumConfirmation.readSentAt < session.timings.ttl * 10 else {
             return false
         }
-        return await server.term == quorumConfirmation.term
+        return await server.dcsLeaderTerm == quorumConfirmation.term
     }
 
     /// Returns the keys according to a quorum. Usually a small request is enough to show that the cache is complete.
-    func newestKeys(by deadline: Moment) async throws(DCSError) -> [String: StoredKey] {
+    func quorumConfirmedKeys(by deadline: Moment) async throws(DCSError) -> [String: StoredKey] {
         // If the cache is behind the last observed revision, wait briefly, because the watch event might still be in
         // transit.
-        if let seen = observedRevision.take(), (cache.revision ?? 0) < seen.revision {
-            await time.sleep(until: time.now + Self.eventGracePeriod)
+        if let seen = revisionAtLastRenewal.take(), (cache.revision ?? 0) < seen.revision {
+            await time.sleep(until: time.now + Self.watchEventGracePeriod)
         }
-        if server.supportsCacheValidation, isStreaming, cache.confirmedAt != nil,
-            let keys = try await unchangedKeys(by: deadline)
+        if server.supportsCacheValidation, isWatchOpen, cache.confirmedCompleteAt != nil,
+            let keys = try await cachedKeysIfUnchanged(by: deadline)
         {
             return keys
         }
@@ -84,13 +84,13 @@ extension LeasedKeys {
 
     /// Returns the cached keys if a quorum confirms that they are unchanged, or nil if they might have changed. If no
     /// key was written and the number of keys is the same, no key was deleted either.
-    private func unchangedKeys(by deadline: Moment) async throws(DCSError) -> [String: StoredKey]? {
-        let term = await server.term
+    private func cachedKeysIfUnchanged(by deadline: Moment) async throws(DCSError) -> [String: StoredKey]? {
+        let term = await server.dcsLeaderTerm
         // After the DCS servers' term has changed, the same revision can contain different keys, so a full read is
         // required.
         guard term == quorumConfirmation?.term else { return nil }
         let (keys, base) = (cache.keys, cache.revision ?? 0)
-        let (sent, number) = (time.now, streamNumber)
+        let (sent, number) = (time.now, watchStreamNumber)
         let check: KeyChangeCheck
         do throws(DCSError) {
             check = try await server.checkForChanges(after: base, isUrgent: !isFollower, by: deadline)
@@ -99,13 +99,13 @@ extension LeasedKeys {
             throw error
         }
         await restartWatchIfServerChanged()
-        guard !check.hasNews, check.count == keys.count, check.revision >= base, await server.term == term else {
+        guard !check.hasNews, check.count == keys.count, check.revision >= base, await server.dcsLeaderTerm == term else {
             return nil
         }
-        quorumConfirmation = QuorumConfirmation(moment: sent, term: term)
-        if number == streamNumber {
+        quorumConfirmation = QuorumConfirmation(readSentAt: sent, term: term)
+        if number == watchStreamNumber {
             cache.advance(to: check.revision)
-            cache.confirm(sent)
+            cache.markConfirmedComplete(at: sent)
         }
         return keys
     }

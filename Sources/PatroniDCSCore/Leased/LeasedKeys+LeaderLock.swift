@@ -6,8 +6,8 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-extension LeasedKeys {
-    package func session(by deadline: Moment) async throws(DCSError) -> String {
+extension SessionKeyBackend {
+    package func ensureSession(by deadline: Moment) async throws(DCSError) -> String {
         let session = try await keepSessionAlive(isForced: false, by: deadline)
         // Ignore a failed cache validation. A write does not depend on the cache, and the next read will query a DCS
         // server.
@@ -18,24 +18,24 @@ extension LeasedKeys {
     /// Renews the session if `loop_wait` has elapsed since the last renewal, or immediately if `isForced` is true.
     private func keepSessionAlive(isForced: Bool, by deadline: Moment) async throws(DCSError) -> String {
         // Calls are serialized, because two concurrent calls would each create a session.
-        while isSessionBusy {
+        while isSessionRequestInProgress {
             guard time.now < deadline else {
                 throw DCSError(.unreachable, "\(dcsType): no answer about the session in time")
             }
             await time.sleep(until: time.now + .milliseconds(5))
         }
-        isSessionBusy = true
-        defer { isSessionBusy = false }
+        isSessionRequestInProgress = true
+        defer { isSessionRequestInProgress = false }
         let sent = time.now
         var ttl = session.timings.ttl
         switch session.nextStep(isForced: isForced, follows: isFollower, at: sent) {
-        case .use(let id): return id
+        case .useWithoutRenewal(let id): return id
         case .renew(let id):
             let known = cache.revision ?? 0
             if let grant = try await server.renewSession(id, isUrgent: !isFollower, by: deadline) {
                 await restartWatchIfServerChanged()
                 session.recordRenewal(id, sent: sent, validity: grant.validity)
-                observedRevision = grant.revision.map {
+                revisionAtLastRenewal = grant.revision.map {
                     ObservedRevision(revision: $0, sentAt: sent, cachedRevision: known)
                 }
                 return id
@@ -51,7 +51,7 @@ extension LeasedKeys {
     }
 
     package func acquireLeader(_ name: String, by deadline: Moment) async -> LeaderLockResponse {
-        await claimLeaderKey(name, .race, by: deadline)
+        await claimLeaderKey(name, .acquisitionIfFree, by: deadline)
     }
 
     /// Renews the leader lock. Normally only the session is renewed, because a change to the key would wake the other
@@ -64,14 +64,14 @@ extension LeasedKeys {
     package func renewLeader(_ name: String, by deadline: Moment) async -> LeaderLockResponse {
         do throws(DCSError) {
             for _ in 0..<Self.maximumRenewalAttempts {
-                let term = await server.term
+                let term = await server.dcsLeaderTerm
                 let session = try await keepSessionAlive(isForced: true, by: deadline)
-                let validity = self.session.validity
-                let keys = try await newestKeys(by: deadline)
+                let validity = self.session.grantedTTL
+                let keys = try await quorumConfirmedKeys(by: deadline)
                 guard let key = keys[ClusterKey.leader], key.value == name, key.session == session else {
                     return await claimLeaderKey(name, .renewal, by: deadline)
                 }
-                if await server.term == term { return .held(for: validity) }
+                if await server.dcsLeaderTerm == term { return .held(for: validity) }
             }
         } catch {
             return .unknown(error)
@@ -87,7 +87,7 @@ extension LeasedKeys {
     private func confirmAcquisition(_ name: String, for validity: Duration, since term: Int, by deadline: Moment) async
         -> LeaderLockResponse
     {
-        await server.term == term ? .held(for: validity) : await renewLeader(name, by: deadline)
+        await server.dcsLeaderTerm == term ? .held(for: validity) : await renewLeader(name, by: deadline)
     }
 
     /// Writes the leader key under this client's session. A key that this member wrote under an earlier session is
@@ -100,22 +100,22 @@ extension LeasedKeys {
         do throws(DCSError) {
             var takesOver = claim == .renewal
             while failedAttempts < 3 {
-                let term = await server.term
+                let term = await server.dcsLeaderTerm
                 let session = try await keepSessionAlive(isForced: true, by: deadline)
-                let validity = self.session.validity
-                let write = KeyWrite(key, if: takesOver ? .value(name) : .absent, [.put(key, name, session: session)])
+                let validity = self.session.grantedTTL
+                let write = KeyWrite(key, if: takesOver ? .valueEquals(name) : .keyAbsent, [.put(key, name, session: session)])
                 switch try await send(write, by: deadline) {
-                case .done(let revision, _):
-                    acquiredLeaderVersion = KeyVersion(revision)
+                case .applied(let revision, _):
+                    acquiredLeaderKeyVersion = KeyVersion(revision)
                     return await confirmAcquisition(name, for: validity, since: term, by: deadline)
-                case .refused(let found?, _):
+                case .conditionFailed(let found?, _):
                     if found.stored.value != name { return .lostTo(MemberName(found.stored.value)) }
                     if found.stored.session == session {
-                        acquiredLeaderVersion = found.stored.version
+                        acquiredLeaderKeyVersion = found.stored.version
                         return await confirmAcquisition(name, for: validity, since: term, by: deadline)
                     }
                     takesOver = true
-                case .refused(nil, _):
+                case .conditionFailed(nil, _):
                     if claim == .renewal { return .lostTo(nil) }
                     // The key disappeared during the attempt to move it to this session, so any member can acquire it.
                     takesOver = false
@@ -134,11 +134,11 @@ extension LeasedKeys {
         by deadline: Moment
     ) async -> LeaderLockResponse {
         guard let holder, !capabilities.contains(.transactions) else {
-            return await takeLeaderKey(name, ifKey: key, is: .version(version), writing: value, by: deadline)
+            return await takeLeaderKey(name, ifKey: key, is: .versionEquals(version), writing: value, by: deadline)
         }
-        return switch await put(key, value, underSession: false, if: .version(version), by: deadline) {
+        return switch await put(key, value, underSession: false, if: .versionEquals(version), by: deadline) {
         case .written:
-            await takeLeaderKey(name, ifKey: ClusterKey.leader, is: .value(holder), writing: name, by: deadline)
+            await takeLeaderKey(name, ifKey: ClusterKey.leader, is: .valueEquals(holder), writing: name, by: deadline)
         case .conflict: .lostTo(nil)
         case .unknown(let failure): .unknown(failure)
         }
@@ -152,18 +152,18 @@ extension LeasedKeys {
         let others: [KeyWrite.Operation] = key == ClusterKey.leader ? [] : [.put(key, value, session: nil)]
         do throws(DCSError) {
             for _ in 0..<3 {
-                let term = await server.term
+                let term = await server.dcsLeaderTerm
                 let session = try await keepSessionAlive(isForced: true, by: deadline)
-                let validity = self.session.validity
+                let validity = self.session.grantedTTL
                 let write = KeyWrite(key, if: condition, [.put(ClusterKey.leader, name, session: session)] + others)
                 switch try await send(write, by: deadline) {
-                case .done(let revision, _):
-                    acquiredLeaderVersion = KeyVersion(revision)
+                case .applied(let revision, _):
+                    acquiredLeaderKeyVersion = KeyVersion(revision)
                     return await confirmAcquisition(name, for: validity, since: term, by: deadline)
                 // Only this member writes this value, so an earlier attempt succeeded and its response was lost.
-                case .refused(let found?, wasRepeated: true) where found.stored.value == value:
+                case .conditionFailed(let found?, wasRepeated: true) where found.stored.value == value:
                     return await renewLeader(name, by: deadline)
-                case .refused: return .lostTo(nil)
+                case .conditionFailed: return .lostTo(nil)
                 case .sessionLost: self.session.markLost()
                 }
             }
@@ -183,14 +183,14 @@ extension LeasedKeys {
             keys.map { KeyWrite.Operation.put($0.key, $0.value, session: nil) } + [.delete(ClusterKey.leader)]
         // If the leader key's version is unknown, use -1. No key has that version, so the write is rejected and the
         // rejection includes the actual version.
-        var version = acquiredLeaderVersion ?? KeyVersion(-1)
+        var version = acquiredLeaderKeyVersion ?? KeyVersion(-1)
         do throws(DCSError) {
             for _ in 0..<4 {
-                switch try await send(KeyWrite(ClusterKey.leader, if: .version(version), operations), by: deadline) {
-                case .done(let revision, _): return .written(KeyVersion(revision))
-                case .refused(nil, _): return .written(nil)
+                switch try await send(KeyWrite(ClusterKey.leader, if: .versionEquals(version), operations), by: deadline) {
+                case .applied(let revision, _): return .written(KeyVersion(revision))
+                case .conditionFailed(nil, _): return .written(nil)
                 case .sessionLost: continue
-                case .refused(let found?, _):
+                case .conditionFailed(let found?, _):
                     if found.stored.value != name { return .conflict }
                     version = found.stored.version
                 }

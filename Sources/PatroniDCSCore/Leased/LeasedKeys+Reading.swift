@@ -6,19 +6,19 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-extension LeasedKeys {
+extension SessionKeyBackend {
     /// The longest expected delay between a write and its watch event.
-    private static var eventDelay: Duration { .milliseconds(100) }
+    private static var maximumWatchEventDelay: Duration { .milliseconds(100) }
 
     package func readAll(isNewest: Bool, by deadline: Moment) async throws(DCSError) -> [String: StoredKey] {
         if isControlClient { return try await read(isNewest: true, by: deadline).keys }
         startWatch()
         if isNewest { return try await readFromServer(isNewest: true, by: deadline) }
-        let waitDeadline = min(deadline, time.now + Self.eventDelay)
-        while cache.confirmedAt != nil, cache.lacksOwnWrites, time.now < waitDeadline {
+        let waitDeadline = min(deadline, time.now + Self.maximumWatchEventDelay)
+        while cache.confirmedCompleteAt != nil, cache.lacksOwnWrites, time.now < waitDeadline {
             await time.sleep(until: time.now + .milliseconds(2))
         }
-        await confirmWithSession(by: deadline)
+        await validateCacheBySessionRenewal(by: deadline)
         // Use a fresh cache. This is safe for the leader too, because it renews its lock immediately after this read,
         // which either confirms the cache or shows that it is stale.
         if cache.isFresh(time.now, within: session.renewalInterval + .seconds(2)) { return cache.keys }
@@ -30,19 +30,19 @@ extension LeasedKeys {
     func readFromServer(
         isNewest: Bool = false, by deadline: Moment
     ) async throws(DCSError) -> [String: StoredKey] {
-        let (wasConfirmed, generation) = (cache.confirmedAt != nil, streamNumber)
-        let (least, known) = (cache.minimumRevision, cache.revision ?? 0)
+        let (wasConfirmed, generation) = (cache.confirmedCompleteAt != nil, watchStreamNumber)
+        let (least, known) = (cache.minimumUsableRevision, cache.revision ?? 0)
         var (sent, isNewest) = (time.now, isNewest)
-        var term = await server.term
+        var term = await server.dcsLeaderTerm
         var read = try await read(isNewest: isNewest, by: deadline)
         if read.revision < max(least, known), !isNewest {
             // This DCS server is behind a revision that this client has already seen, or its cluster was rebuilt.
             // Repeat the read as a quorum read.
             (sent, isNewest) = (time.now, true)
-            term = await server.term
+            term = await server.dcsLeaderTerm
             read = try await self.read(isNewest: true, by: deadline)
         }
-        if isNewest { quorumConfirmation = QuorumConfirmation(moment: sent, term: term) }
+        if isNewest { quorumConfirmation = QuorumConfirmation(readSentAt: sent, term: term) }
         let isOvertaken = (cache.revision ?? 0) > read.revision
         // A quorum read returns an older revision than one already seen only if the DCS cluster was rebuilt.
         let wasRebuilt = isNewest && read.revision < max(least, known)
@@ -52,8 +52,8 @@ extension LeasedKeys {
         for change in cache.replace(read.keys, at: read.revision, isNewest: wasRebuilt) {
             changeContinuation.yield(change)
         }
-        if isStreaming, streamNumber == generation {
-            cache.confirm(sent)
+        if isWatchOpen, watchStreamNumber == generation {
+            cache.markConfirmedComplete(at: sent)
             if isMissingSome { restartWatchIfStalled() }
         }
         // If events arrived while the response was in transit, the cache is newer than the response.
@@ -69,10 +69,10 @@ extension LeasedKeys {
     /// Restarts the watch unless it soon reports the changes that a direct read has revealed. A watch that stays silent
     /// about them has failed without being closed.
     private func restartWatchIfStalled() {
-        let (number, heard) = (streamNumber, receivedMessageCount)
+        let (number, heard) = (watchStreamNumber, receivedWatchMessageCount)
         Task {
-            await time.sleep(until: time.now + Self.eventDelay * 5)
-            guard number == streamNumber, heard == receivedMessageCount, !isClosed else { return }
+            await time.sleep(until: time.now + Self.maximumWatchEventDelay * 5)
+            guard number == watchStreamNumber, heard == receivedWatchMessageCount, !isClosed else { return }
             logger.info("\(dcsType): the watch has missed something, starting it anew")
             restartWatch()
         }
@@ -82,13 +82,13 @@ extension LeasedKeys {
 
     func startWatch() {
         guard watchTask == nil, !isClosed else { return }
-        streamNumber += 1
-        let number = streamNumber
+        watchStreamNumber += 1
+        let number = watchStreamNumber
         watchTask = Task { [weak self] in
             var failures = 0
             while !Task.isCancelled {
                 guard let self else { return }
-                failures = await self.runStream(number, failures)
+                failures = await self.runWatchStream(number: number, previousFailures: failures)
                 if failures > 0 { await self.backOff(failures) }
             }
         }
@@ -102,8 +102,8 @@ extension LeasedKeys {
     func stopWatching() {
         watchTask?.cancel()
         watchTask = nil
-        streamNumber += 1
-        isStreaming = false
+        watchStreamNumber += 1
+        isWatchOpen = false
         cache.markUnconfirmed()
     }
 
@@ -113,27 +113,27 @@ extension LeasedKeys {
     }
 
     /// Runs one watch connection and returns the number of consecutive failures.
-    private func runStream(_ number: Int, _ failures: Int) async -> Int {
+    private func runWatchStream(number: Int, previousFailures failures: Int) async -> Int {
         let deadline = time.now + max(.seconds(1), session.timings.retryTimeout / 3)
-        guard number == streamNumber, !isClosed else { return 0 }
+        guard number == watchStreamNumber, !isClosed else { return 0 }
         var receivedMessage = false
         do throws(DCSError) {
             if cache.revision == nil {
                 // Fill the cache before watching. After watch events have been lost, only a quorum read is reliable.
                 _ = try await readFromServer(isNewest: quorumConfirmation != nil, by: deadline)
-                guard number == streamNumber else { return 0 }
+                guard number == watchStreamNumber else { return 0 }
             }
             serverSwitchCountAtWatchStart = await server.serverSwitchCount
             try await server.watch(from: (cache.revision ?? 0) + 1, attempt: failures, by: deadline) { message in
-                guard number == streamNumber, handle(message) else { return false }
+                guard number == watchStreamNumber, handle(message) else { return false }
                 receivedMessage = true
                 return true
             }
         } catch {
             if failures == 0, !Task.isCancelled { logger.debug("watch: \(error)") }
         }
-        if number == streamNumber {
-            isStreaming = false
+        if number == watchStreamNumber {
+            isWatchOpen = false
             cache.markUnconfirmed()
         }
         return receivedMessage ? 1 : failures + 1
@@ -142,15 +142,15 @@ extension LeasedKeys {
     /// Processes a watch message. Returns false if the stream is no longer usable.
     private func handle(_ message: KeyWatchMessage) -> Bool {
         switch message {
-        case .created:
-            isStreaming = true
-            cache.resume()
-        case .progress: break
+        case .established:
+            isWatchOpen = true
+            cache.recordWatchResumed()
+        case .noChangesYet: break
         case .events(let events):
-            receivedMessageCount += 1
+            receivedWatchMessageCount += 1
             for change in cache.apply(events) { changeContinuation.yield(change) }
-        case .state(let reading):
-            receivedMessageCount += 1
+        case .fullSnapshot(let reading):
+            receivedWatchMessageCount += 1
             for change in cache.replace(reading.keys, at: reading.revision, isNewest: false) {
                 changeContinuation.yield(change)
             }

@@ -3,7 +3,7 @@
 import PatroniClusterModel
 import PatroniSupport
 
-extension LeasedKeys {
+extension SessionKeyBackend {
     /// Sends a write. If it is rejected but an earlier attempt might have been applied, the `found` closure determines
     /// the outcome from the current state of the key.
     func performWrite(
@@ -13,10 +13,10 @@ extension LeasedKeys {
         var hasRenewedSession = false
         while true {
             do throws(DCSError) {
-                let session = underSession ? try await self.session(by: deadline) : nil
+                let session = underSession ? try await self.ensureSession(by: deadline) : nil
                 switch try await send(make(session), by: deadline) {
-                case .done(let revision, _): return .written(KeyVersion(revision))
-                case .refused(let key, let wasRepeated):
+                case .applied(let revision, _): return .written(KeyVersion(revision))
+                case .conditionFailed(let key, let wasRepeated):
                     // Only this process writes under its session, so the key might be the result of an earlier attempt.
                     return key == nil || wasRepeated || session != nil ? judge(key, session) : .conflict
                 case .sessionLost:
@@ -37,9 +37,9 @@ extension LeasedKeys {
         let written = try await server.write(write, isUrgent: isUrgent, by: deadline)
         await restartWatchIfServerChanged()
         switch written {
-        case .done(let revision, let hasChanged): if hasChanged { cache.recordWrite(revision) }
+        case .applied(let revision, let hasChanged): if hasChanged { cache.recordWrite(revision) }
         // Another client wrote the key first, so the cache is stale (DCS-103).
-        case .refused: cache.markUnconfirmed()
+        case .conditionFailed: cache.markUnconfirmed()
         case .sessionLost: break
         }
         return written

@@ -8,7 +8,7 @@ import PatroniSupport
 
 /// The key backend for a DCS with sessions, revisions and watches, such as etcd, Consul or ZooKeeper. The simulator
 /// runs the same client against a model of the DCS servers.
-package actor LeasedKeys: KeyBackend {
+package actor SessionKeyBackend: KeyBackend {
     package nonisolated let dcsType: String
     package nonisolated var capabilities: DCSCapabilities { server.capabilities }
     package nonisolated let changes: AsyncStream<DCSChange>
@@ -19,21 +19,21 @@ package actor LeasedKeys: KeyBackend {
     let logger: Logger
     let changeContinuation: AsyncStream<DCSChange>.Continuation
     var session: KeySession<String>
-    var isSessionBusy = false
+    var isSessionRequestInProgress = false
     /// The version of the leader key when this process last acquired it.
-    var acquiredLeaderVersion: KeyVersion?
+    var acquiredLeaderKeyVersion: KeyVersion?
     var cache = KeyCache()
     /// The DCS revision from the last session renewal. It is cleared once the cache has been compared with it.
-    var observedRevision: ObservedRevision?
+    var revisionAtLastRenewal: ObservedRevision?
     /// The last comparison of the cache with a quorum read.
     var quorumConfirmation: QuorumConfirmation?
     var watchTask: Task<Void, Never>?
     /// The sequence number of the current watch stream. Messages from earlier streams are ignored.
-    var streamNumber = 0
+    var watchStreamNumber = 0
     /// Whether a server has accepted the current stream and the stream has not ended.
-    var isStreaming = false
+    var isWatchOpen = false
     /// The number of watch messages that contained events, across all watch streams.
-    var receivedMessageCount = 0
+    var receivedWatchMessageCount = 0
     /// The client's count of DCS server switches when the watch was opened. The watch is restarted when the count
     /// changes.
     var serverSwitchCountAtWatchStart = 0
@@ -45,7 +45,7 @@ package actor LeasedKeys: KeyBackend {
     ) {
         self.server = server
         dcsType = server.dcsType
-        session = KeySession(timings, reducesRenewals: server.supportsCacheValidation)
+        session = KeySession(timings, followersRenewEverySecondCycle: server.supportsCacheValidation)
         self.isControlClient = isControlClient
         self.time = time
         self.logger = logger
@@ -80,12 +80,12 @@ package actor LeasedKeys: KeyBackend {
     /// Claims the right to bootstrap the cluster by creating the `/initialize` key. The key is first attached to this
     /// client's session, so that after a lost response this client can tell whether it created the key. It is then
     /// rewritten without a session, as in Patroni.
-    package func claimInitialize(by deadline: Moment) async -> WriteOutcome {
+    package func claimInitializeKey(by deadline: Moment) async -> WriteOutcome {
         let key = ClusterKey.initialize
-        let claim = await put(key, "", underSession: true, if: .absent, by: deadline)
+        let claim = await put(key, "", underSession: true, if: .keyAbsent, by: deadline)
         guard case .written(let version?) = claim else { return claim }
         return await performWrite(by: deadline) { _ in
-            KeyWrite(key, if: .version(version), [.put(key, "", session: nil)])
+            KeyWrite(key, if: .versionEquals(version), [.put(key, "", session: nil)])
         } found: { found, _ in
             found?.creationRevision == version.number && found?.stored.session == nil
                 ? .written(found?.stored.version) : .conflict
@@ -95,7 +95,7 @@ package actor LeasedKeys: KeyBackend {
     // MARK: Lifecycle
 
     package func applyTimings(_ timings: DCSTimings) async {
-        session.use(timings)
+        session.applyTimings(timings)
         await server.applyTimings(timings)
     }
 

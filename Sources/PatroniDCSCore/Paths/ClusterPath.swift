@@ -8,7 +8,7 @@ package struct ClusterPath: Sendable, Hashable {
 
     package init(_ cluster: ClusterID) {
         let space = cluster.namespace.split(separator: "/").joined(separator: "/")
-        let group = cluster.group.map { "\($0)/" } ?? ""
+        let group = cluster.citusGroup.map { "\($0)/" } ?? ""
         prefix = (space.isEmpty ? "/" : "/\(space)/") + cluster.scope + "/" + group
     }
 

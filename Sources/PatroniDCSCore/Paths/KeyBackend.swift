@@ -8,19 +8,19 @@ import PatroniSupport
 package enum WriteCondition: Sendable, Hashable {
     case always
     /// Only if the key does not exist.
-    case absent
+    case keyAbsent
     /// Only if the key still has this version.
-    case version(KeyVersion)
-    case value(String)
+    case versionEquals(KeyVersion)
+    case valueEquals(String)
 
     /// Evaluates the condition, for backends that compare on the client side. `stored` is nil if the key does not
     /// exist.
     package func holds(for stored: StoredKey?) -> Bool {
         switch self {
         case .always: true
-        case .absent: stored == nil
-        case .version(let version): stored?.version == version
-        case .value(let value): stored?.value == value
+        case .keyAbsent: stored == nil
+        case .versionEquals(let version): stored?.version == version
+        case .valueEquals(let value): stored?.value == value
         }
     }
 }
@@ -39,7 +39,7 @@ package protocol KeyBackend: Sendable {
     func readAll(isNewest: Bool, by deadline: Moment) async throws(DCSError) -> [String: StoredKey]
 
     /// Returns the ID of a valid session. The session is renewed if that is due, and re-created if it was lost.
-    func session(by deadline: Moment) async throws(DCSError) -> String
+    func ensureSession(by deadline: Moment) async throws(DCSError) -> String
 
     func put(
         _ key: String, _ value: String, underSession: Bool, if condition: WriteCondition, by deadline: Moment
@@ -59,7 +59,7 @@ package protocol KeyBackend: Sendable {
         by deadline: Moment
     ) async -> LeaderLockResponse
     /// Creates the empty initialize key. Exactly one of several concurrent claims returns `written`.
-    func claimInitialize(by deadline: Moment) async -> WriteOutcome
+    func claimInitializeKey(by deadline: Moment) async -> WriteOutcome
     func deleteAll(by deadline: Moment) async -> WriteOutcome
 
     func applyTimings(_ timings: DCSTimings) async

@@ -12,12 +12,12 @@ extension DCSChange {
         case ClusterKey.configuration:
             // The initial creation of the configuration is not reported (DCS-208).
             if before == nil { return nil }
-            self = .configuration
-        case ClusterKey.failover: self = .failover
-        case ClusterKey.sync, ClusterKey.successors: self = .sync
-        case ClusterKey.status, ClusterKey.leaderOptime: self = .status
-        case ClusterKey.initialize: self = .initialize
-        case ClusterKey.upgrade: self = .upgrade
+            self = .configurationKey
+        case ClusterKey.failover: self = .failoverKey
+        case ClusterKey.sync, ClusterKey.successors: self = .syncOrSuccessorsKey
+        case ClusterKey.status, ClusterKey.leaderOptime: self = .statusKey
+        case ClusterKey.initialize: self = .initializeKey
+        case ClusterKey.upgrade: self = .upgradePlan
         default:
             guard key.hasPrefix(ClusterKey.members) else { return nil }
             self = .member(MemberName(String(key.dropFirst(ClusterKey.members.count))))

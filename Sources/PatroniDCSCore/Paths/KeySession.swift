@@ -10,31 +10,31 @@ package struct KeySession<ID: Sendable & Hashable>: Sendable, Hashable {
     /// When the last successful renewal was sent.
     package private(set) var renewedAt: Moment?
     /// How long the DCS keeps the session without a renewal. This is the granted TTL, not the requested one.
-    package private(set) var validity: Duration
+    package private(set) var grantedTTL: Duration
     package private(set) var timings: DCSTimings
     /// If true, non-leaders renew their session only every second HA cycle and use a session TTL that is one cycle
     /// longer. They therefore still tolerate the same number of failed renewals before their keys are deleted.
-    private let reducesRenewals: Bool
+    private let followersRenewEverySecondCycle: Bool
     /// Whether the current session lasts one HA cycle longer than `ttl`.
-    private var isExtended = false
+    private var hasExtendedTTL = false
 
-    package init(_ timings: DCSTimings, reducesRenewals: Bool = false) {
+    package init(_ timings: DCSTimings, followersRenewEverySecondCycle: Bool = false) {
         self.timings = timings
-        self.reducesRenewals = reducesRenewals
-        validity = timings.ttl
+        self.followersRenewEverySecondCycle = followersRenewEverySecondCycle
+        grantedTTL = timings.ttl
     }
 
     /// The time between two renewals.
-    package var renewalInterval: Duration { isExtended ? timings.loopWait * 2 : timings.loopWait }
+    package var renewalInterval: Duration { hasExtendedTTL ? timings.loopWait * 2 : timings.loopWait }
 
     /// The session age at which renewal is due. HA cycles are not exactly `loop_wait` apart, and renewing slightly
     /// early is better than renewing one cycle late.
-    private var renewalAge: Duration { renewalInterval * 9 / 10 }
+    private var ageWhenRenewalIsDue: Duration { renewalInterval * 9 / 10 }
 
-    private var extendedTTL: Duration { reducesRenewals ? timings.ttl + timings.loopWait : timings.ttl }
+    private var extendedTTL: Duration { followersRenewEverySecondCycle ? timings.ttl + timings.loopWait : timings.ttl }
 
     package enum Step: Sendable, Hashable {
-        case use(ID)
+        case useWithoutRenewal(ID)
         case renew(ID)
         case create(ttl: Duration)
     }
@@ -45,32 +45,32 @@ package struct KeySession<ID: Sendable & Hashable>: Sendable, Hashable {
     package func nextStep(isForced: Bool, follows: Bool = false, at now: Moment) -> Step {
         let desired = follows && !isForced ? extendedTTL : timings.ttl
         guard let id else { return .create(ttl: desired) }
-        if isForced { return isExtended ? .create(ttl: desired) : .renew(id) }
-        guard renewedAt.map({ now - $0 >= renewalAge }) ?? true else { return .use(id) }
-        return desired > timings.ttl && !isExtended ? .create(ttl: desired) : .renew(id)
+        if isForced { return hasExtendedTTL ? .create(ttl: desired) : .renew(id) }
+        guard renewedAt.map({ now - $0 >= ageWhenRenewalIsDue }) ?? true else { return .useWithoutRenewal(id) }
+        return desired > timings.ttl && !hasExtendedTTL ? .create(ttl: desired) : .renew(id)
     }
 
     /// Records a renewal. `sent` is the time just before the request, because the DCS cannot start its own timer any
     /// earlier.
     package mutating func recordRenewal(_ id: ID, sent: Moment, validity: Duration) {
         guard self.id == id else { return }
-        (renewedAt, self.validity) = (sent, validity)
+        (renewedAt, self.grantedTTL) = (sent, validity)
     }
 
     /// Records a new session. `ttl` is the requested TTL. If the settings have changed in the meantime, the session is
     /// used for one call only and the next call creates another.
     package mutating func recordCreation(_ id: ID, ttl: Duration, sent: Moment, validity: Duration) {
         guard ttl == timings.ttl || ttl == extendedTTL else { return markLost() }
-        (self.id, renewedAt, self.validity) = (id, sent, validity)
-        isExtended = ttl != timings.ttl
+        (self.id, renewedAt, self.grantedTTL) = (id, sent, validity)
+        hasExtendedTTL = ttl != timings.ttl
     }
 
-    package mutating func markLost() { (id, renewedAt, isExtended) = (nil, nil, false) }
+    package mutating func markLost() { (id, renewedAt, hasExtendedTTL) = (nil, nil, false) }
 
     /// Applies new timings. Most DCS types cannot change the TTL of an existing session, so the keys move to a new
     /// session and the old one expires (DCS-096).
-    package mutating func use(_ timings: DCSTimings, keepsSession: Bool = false) {
-        let ttlChanged = timings.ttl != self.timings.ttl || isExtended && timings.loopWait != self.timings.loopWait
+    package mutating func applyTimings(_ timings: DCSTimings, keepsSession: Bool = false) {
+        let ttlChanged = timings.ttl != self.timings.ttl || hasExtendedTTL && timings.loopWait != self.timings.loopWait
         if ttlChanged { if keepsSession { renewedAt = nil } else { markLost() } }
         self.timings = timings
     }

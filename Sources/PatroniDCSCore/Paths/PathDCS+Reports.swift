@@ -3,19 +3,19 @@
 import PatroniClusterModel
 import PatroniSupport
 
-extension PathDCS {
+extension PathBasedDCSClient {
     package func publishMember(_ value: JSONObject, by deadline: Moment) async -> WriteOutcome {
         let key = ClusterKey.member(member)
         do throws(DCSError) {
-            let session = try await backend.session(by: deadline)
-            if let publishedMember, publishedMember.value == value, let stored = cachedKeys[key],
+            let session = try await backend.ensureSession(by: deadline)
+            if let lastPublishedMemberValue, lastPublishedMemberValue.value == value, let stored = cachedKeys[key],
                 stored.session == session,
-                stored.value == publishedMember.text
+                stored.value == lastPublishedMemberValue.text
             {
                 return .written(stored.version)
             }
             let text = value.text()
-            publishedMember = (value, text)
+            lastPublishedMemberValue = (value, text)
             let outcome = await backend.put(key, text, underSession: true, if: .always, by: deadline)
             recordWrite(key, text, outcome, session: session)
             return outcome
@@ -29,9 +29,9 @@ extension PathDCS {
     }
 
     package func writeStatus(_ status: ClusterStatus, by deadline: Moment) async -> WriteOutcome {
-        let merged = status.merged(over: cluster.status)
+        let merged = status.fillingMissingFields(from: cluster.status)
         if let stored = cachedKeys[ClusterKey.status], cluster.status == merged { return .written(stored.version) }
-        if needsLegacyOptime, let position = merged.position {
+        if needsLegacyOptime, let position = merged.leaderLSN {
             let legacy = await put(ClusterKey.leaderOptime, String(position.number), if: .always, deadline)
             if !legacy.isWritten { return legacy }
         }
@@ -41,29 +41,29 @@ extension PathDCS {
     package func writeHistory(
         _ history: TimelineHistory, over last: TimelineHistory?, by deadline: Moment
     ) async -> WriteOutcome {
-        await replace(ClusterKey.history, history.json.text(), over: last, deadline) { TimelineHistory(stored: $0) }
+        await compareAndSwap(ClusterKey.history, to: history.json.text(), expecting: last, by: deadline) { TimelineHistory(stored: $0) }
     }
 
     package func claimTimeline(
         _ timeline: Timeline, after last: Timeline?, by deadline: Moment
     ) async -> WriteOutcome {
-        await replace(ClusterKey.timeline, String(timeline.rawValue), over: last, deadline) { Timeline(stored: $0) }
+        await compareAndSwap(ClusterKey.timeline, to: String(timeline.rawValue), expecting: last, by: deadline) { Timeline(stored: $0) }
     }
 
     package func writeUpgrade(
         _ plan: MajorUpgrade, over last: MajorUpgrade?, by deadline: Moment
     ) async -> WriteOutcome {
-        await replace(ClusterKey.upgrade, plan.json.text(), over: last, deadline) { MajorUpgrade(stored: $0) }
+        await compareAndSwap(ClusterKey.upgrade, to: plan.json.text(), expecting: last, by: deadline) { MajorUpgrade(stored: $0) }
     }
 
     /// Writes the key only if its stored value equals `last`, the value that the caller has seen. The comparison is
     /// needed because this client might have read a newer value since.
-    private func replace<Value: Equatable>(
-        _ key: String, _ text: String, over last: Value?, _ deadline: Moment, reading: (String) -> Value?
+    private func compareAndSwap<Value: Equatable>(
+        _ key: String, to text: String, expecting last: Value?, by deadline: Moment, parsing reading: (String) -> Value?
     ) async -> WriteOutcome {
         let stored = cachedKeys[key]
         guard stored.flatMap({ reading($0.value) }) == last else { return .conflict }
-        return await put(key, text, if: stored.map { .version($0.version) } ?? .absent, deadline)
+        return await put(key, text, if: stored.map { .versionEquals($0.version) } ?? .keyAbsent, deadline)
     }
 
     package func writeFailsafe(_ members: [MemberName: String], by deadline: Moment) async -> WriteOutcome {
@@ -75,7 +75,7 @@ extension PathDCS {
     /// (DCS-006).
     var needsLegacyOptime: Bool {
         cluster.members.contains { member in
-            guard let version = member.version?.utf8 else { return false }
+            guard let version = member.patroniVersion?.utf8 else { return false }
             return version.starts(with: "1.".utf8) || version.starts(with: "2.0".utf8)
         }
     }

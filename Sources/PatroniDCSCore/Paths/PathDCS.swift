@@ -6,7 +6,7 @@ import PatroniPorts
 import PatroniSupport
 
 /// One member's client for the keys of one cluster.
-package actor PathDCS: DCSClient {
+package actor PathBasedDCSClient: DCSClient {
     package nonisolated let dcsType: String
     package nonisolated let capabilities: DCSCapabilities
     package nonisolated let changes: AsyncStream<DCSChange>
@@ -14,9 +14,9 @@ package actor PathDCS: DCSClient {
     package nonisolated let backend: any KeyBackend
     /// The keys from the last read, updated with this client's writes. They are used to detect redundant writes.
     var cachedKeys: [String: StoredKey] = [:]
-    private var reader = ClusterReader()
+    private var reader = IncrementalClusterParser()
     /// The last value written to this member's key, kept for a cheap comparison.
-    var publishedMember: (value: JSONObject, text: String)?
+    var lastPublishedMemberValue: (value: JSONObject, text: String)?
 
     package init(_ backend: any KeyBackend, member: MemberName) {
         self.backend = backend
@@ -52,7 +52,7 @@ package actor PathDCS: DCSClient {
     package func releaseLeader(position: LSN?, by deadline: Moment) async -> WriteOutcome {
         var keys: [(key: String, value: String)] = []
         if let position {
-            let status = ClusterStatus(position: position).merged(over: cluster.status)
+            let status = ClusterStatus(leaderLSN: position).fillingMissingFields(from: cluster.status)
             keys.append((ClusterKey.status, status.json.text()))
             if needsLegacyOptime { keys.append((ClusterKey.leaderOptime, String(position.number))) }
         }
@@ -91,27 +91,27 @@ package actor PathDCS: DCSClient {
     package func writeFailover(
         _ request: FailoverRequest?, ifVersion version: KeyVersion?, by deadline: Moment
     ) async -> WriteOutcome {
-        await put(ClusterKey.failover, (request?.json ?? [:]).text(), if: version.map(WriteCondition.version), deadline)
+        await put(ClusterKey.failover, (request?.json ?? [:]).text(), if: version.map(WriteCondition.versionEquals), deadline)
     }
 
     package func writeConfiguration(
         _ values: JSONObject, ifVersion version: KeyVersion?, by deadline: Moment
     ) async -> WriteOutcome {
-        await put(ClusterKey.configuration, values.text(), if: version.map(WriteCondition.version), deadline)
+        await put(ClusterKey.configuration, values.text(), if: version.map(WriteCondition.versionEquals), deadline)
     }
 
     package func restoreConfiguration(_ values: JSONObject, by deadline: Moment) async -> WriteOutcome {
         let unreadable = cachedKeys[ClusterKey.configuration].flatMap { key in
-            StoredConfiguration.isReadable(key.value) ? nil : key.version
+            StoredConfiguration.isJSONObject(key.value) ? nil : key.version
         }
         return await put(
-            ClusterKey.configuration, values.text(), if: unreadable.map(WriteCondition.version) ?? .absent, deadline)
+            ClusterKey.configuration, values.text(), if: unreadable.map(WriteCondition.versionEquals) ?? .keyAbsent, deadline)
     }
 
     package func writeSync(_ state: SyncState, ifVersion version: KeyVersion?, by deadline: Moment) async
         -> WriteOutcome
     {
-        await put(ClusterKey.sync, state.json.text(), if: version.map(WriteCondition.version) ?? .absent, deadline)
+        await put(ClusterKey.sync, state.json.text(), if: version.map(WriteCondition.versionEquals) ?? .keyAbsent, deadline)
     }
 
     package func writeSuccessors(_ list: TakeoverList, ifVersion version: KeyVersion?, by deadline: Moment) async
@@ -119,7 +119,7 @@ package actor PathDCS: DCSClient {
     {
         let key = ClusterKey.successors
         let isCurrent = version != nil && (cachedKeys[key]?.version ?? version) == version
-        let outcome = await put(key, list.json.text(), if: version.map(WriteCondition.version) ?? .absent, deadline)
+        let outcome = await put(key, list.json.text(), if: version.map(WriteCondition.versionEquals) ?? .keyAbsent, deadline)
         // If etcd has exceeded its space quota, delete the successor list instead of writing it. A full etcd still
         // deletes keys, but older versions reject every transaction. The deletion invalidates the list's version, as a
         // write would.
@@ -136,7 +136,7 @@ package actor PathDCS: DCSClient {
     // MARK: Initialize key
 
     package func claimInitialize(by deadline: Moment) async -> WriteOutcome {
-        await backend.claimInitialize(by: deadline)
+        await backend.claimInitializeKey(by: deadline)
     }
 
     package func writeInitialize(_ identifier: SystemIdentifier, by deadline: Moment) async -> WriteOutcome {

@@ -6,22 +6,22 @@ import PatroniSupport
 
 extension Assessment {
     /// Returns the member's data or WAL directory if its volume is full.
-    func fullVolume(of name: MemberName) -> String? { facts.responses[name]?.whyResponse?["full_volume"]?.string }
+    func directoryOnFullVolume(of name: MemberName) -> String? { facts.responses[name]?.whyResponse?["full_volume"]?.string }
 
     /// The member's `recovery_min_apply_delay`; nil if replay is not delayed.
     func applyDelay(of name: MemberName) -> String? { facts.responses[name]?.whyResponse?["apply_delay"]?.string }
 
     func fullVolumeProblem(of name: MemberName) -> Problem? {
-        fullVolume(of: name).map { path in
+        directoryOnFullVolume(of: name).map { path in
             Problem(
-                brief: "volume is full", message: "The volume of \"\(path)\" on \(name) is full.",
+                shortLabel: "volume is full", message: "The volume of \"\(path)\" on \(name) is full.",
                 advice: "Free up space or enlarge the volume, but delete nothing in the data directory.", isSevere: true
             )
         }
     }
 
     /// One line for each delayed replica, so that its lag is not mistaken for a fault.
-    var delayNotes: [String] {
+    var delayedReplicaNotes: [String] {
         members.filter { !$0.isLeader }.compactMap { member in
             applyDelay(of: member.name).map { "\(member.name) is a delayed replica (recovery_min_apply_delay = \($0))" }
         }
@@ -35,6 +35,6 @@ extension Assessment {
             ? "The source has a damaged data page, and its server log names the file. Repair the page, or switch over to a healthy replica. Do not reinitialize any other replica."
             : "Fix the error. The agent retries automatically."
         return Problem(
-            brief: "clone fails", message: "\(name) could not be cloned: \(reason).", advice: advice, isSevere: true)
+            shortLabel: "clone fails", message: "\(name) could not be cloned: \(reason).", advice: advice, isSevere: true)
     }
 }

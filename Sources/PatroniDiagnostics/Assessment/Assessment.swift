@@ -8,20 +8,20 @@ package struct Assessment: Sendable {
     /// The health of one member, for display.
     package struct Member: Sendable {
         package var name: MemberName
-        package var row: ClusterOverview.Row?
+        package var overviewRow: ClusterOverview.Row?
         package var isLeader = false
         /// The member's agent is not responding. Its PostgreSQL might still be running.
         package var isUnreachable = false
         package var problem: Problem?
         /// The member would take over if the leader failed.
-        package var isCandidate = false
+        package var isFailoverCandidate = false
         /// The larger of the replay lag and the receive lag.
         package var lag: ByteCount?
         /// The member is the leader, and its agent is unreachable or its PostgreSQL is not running. The headline
         /// reports the details, so ``problem`` is not set.
         var isFailingLeader = false
 
-        package var level: Headline.Level {
+        package var severity: Headline.Level {
             if isFailingLeader || problem?.isSevere == true { return .bad }
             return problem == nil ? .good : .warning
         }
@@ -29,7 +29,7 @@ package struct Assessment: Sendable {
 
     package struct Problem: Sendable, Hashable {
         /// A label of a few words, shown next to the member's name.
-        package var brief: String
+        package var shortLabel: String
         /// The problem as a full sentence.
         package var message: String
         package var advice: String
@@ -45,7 +45,7 @@ package struct Assessment: Sendable {
 
     package var settings: ClusterSettings { facts.settings }
     package var leader: Member? { members.first(where: \.isLeader) }
-    package var candidates: [Member] { members.filter(\.isCandidate) }
+    package var failoverCandidates: [Member] { members.filter(\.isFailoverCandidate) }
 
     package init(_ facts: ClusterFacts, showsHotkeys: Bool = false) {
         self.facts = facts
@@ -53,39 +53,39 @@ package struct Assessment: Sendable {
         let rows = ClusterOverview(cluster: facts.cluster, settings: facts.settings).rows
         let leader = Self.leader(in: facts)
         let leading = rows.first { $0.name == leader }
-        members = rows.map { member($0, leading) }
+        members = rows.map { assessMember($0, leader: leading) }
         for (name, since) in facts.absentSince {
             members.append(
-                facts.responses[name]?.statusPage == nil ? absentMember(name, since) : unregisteredMember(name))
+                facts.responses[name]?.statusPage == nil ? absentMember(name, since) : runningMemberWithoutKey(name))
         }
-        for name in previouslyAbsentMembers { members.append(absentMember(name, nil)) }
+        for name in membersAbsentBeforeObservation { members.append(absentMember(name, nil)) }
         let departed = Set((etcdReports.first?.departedNodes ?? []).map { MemberName($0).slotName })
-        members.removeAll { $0.row == nil && $0.isUnreachable && departed.contains($0.name.slotName) }
+        members.removeAll { $0.overviewRow == nil && $0.isUnreachable && departed.contains($0.name.slotName) }
         members.sort { $0.isLeader != $1.isLeader ? $0.isLeader : $0.name < $1.name }
     }
 
-    func actionHint(_ letter: Character, _ command: String) -> String {
+    func actionHint(hotkey letter: Character, command: String) -> String {
         showsHotkeys ? " (\(letter))" : " (patronictl \(command))"
     }
 
     private func absentMember(_ name: MemberName, _ since: WallTime?) -> Member {
         if let leader = Self.leader(in: facts), isStreaming(name, from: leader) {
             let trouble = Problem(
-                brief: "not in the store", message: "\(name) streams, and its key is missing in the store.",
+                shortLabel: "not in the store", message: "\(name) streams, and its key is missing in the store.",
                 advice: "Look at \(name): does patroni run there, does the store answer it?", isSevere: true)
             return Member(name: name, isUnreachable: true, problem: trouble)
         }
-        let length = since.map { (facts.at - $0).roundedDescription }
+        let length = since.map { (facts.observedAt - $0).roundedDescription }
         let trouble = Problem(
-            brief: "gone" + (length.map { " for \($0)" } ?? ""),
+            shortLabel: "gone" + (length.map { " for \($0)" } ?? ""),
             message: length.map { "\(name) has been gone for \($0)." } ?? "\(name) is gone.",
             advice: "Look at \(name): is its machine up, does patroni run there?", isSevere: true)
         return Member(name: name, isUnreachable: true, problem: trouble)
     }
 
-    private func unregisteredMember(_ name: MemberName) -> Member {
+    private func runningMemberWithoutKey(_ name: MemberName) -> Member {
         let trouble = Problem(
-            brief: "not in the store", message: "\(name) runs, and its key is missing in the store.",
+            shortLabel: "not in the store", message: "\(name) runs, and its key is missing in the store.",
             advice: "It writes the key again as soon as the store answers it.")
         return Member(name: name, problem: trouble)
     }
@@ -93,7 +93,7 @@ package struct Assessment: Sendable {
     /// The members that left the DCS before this process started observing the cluster. They are recognized by their
     /// replication slots, which the leader retains for `member_slots_ttl`. Slot names are normalized, so the original
     /// member name is looked up in other DCS keys where possible.
-    private var previouslyAbsentMembers: [MemberName] {
+    private var membersAbsentBeforeObservation: [MemberName] {
         let known = Set(members.map(\.name.slotName))
         let cluster = facts.cluster
         let names =
@@ -113,8 +113,8 @@ package struct Assessment: Sendable {
         return facts.responses.first { $0.value.acceptsWrites }?.key ?? named
     }
 
-    private func member(_ row: ClusterOverview.Row, _ leader: ClusterOverview.Row?) -> Member {
-        var member = Member(name: row.name, row: row)
+    private func assessMember(_ row: ClusterOverview.Row, leader: ClusterOverview.Row?) -> Member {
+        var member = Member(name: row.name, overviewRow: row)
         let response = facts.responses[row.name]
         member.isUnreachable = response?.requestError != nil
         member.isLeader = row.name == leader?.name
@@ -124,9 +124,9 @@ package struct Assessment: Sendable {
             return member
         }
         if let progress = row.progress {
-            member.lag = [progress.current, progress.received, progress.replayed].compactMap(\.lag).max()
+            member.lag = [progress.furthest, progress.received, progress.replayed].compactMap(\.lag).max()
         }
-        member.problem = replicaProblem(row, leader, member)
+        member.problem = replicaProblem(of: row, leader: leader, member: member)
         let mayLead = facts.cluster.member(row.name)?.isEligibleForPromotion ?? false
         let isSafe = !settings.isSynchronous || row.role == .syncStandby || row.role == .quorumStandby
         // Paused replay does not disqualify a replica, because promotion resumes replay and replays all received WAL.
@@ -136,20 +136,20 @@ package struct Assessment: Sendable {
         let isStalled = applyDelay(of: row.name) != nil && row.state != "streaming" && !isWithinMaximumLag(row)
         let isFit = member.problem == nil && !isStalled || isHarmless && member.problem?.isSevere == false
         let isOutdated = row.timeline.map { own in leader?.timeline.map { own < $0 } ?? false } ?? false
-        member.isCandidate = isFit && !isOutdated && !member.isUnreachable && mayLead && isSafe
+        member.isFailoverCandidate = isFit && !isOutdated && !member.isUnreachable && mayLead && isSafe
         return member
     }
 
     /// Whether the replica is running and its lag is at most `maximum_lag_on_failover`.
     private func isWithinMaximumLag(_ row: ClusterOverview.Row) -> Bool {
-        guard ["running", "in archive recovery"].contains(row.state), let lag = row.progress?.current.lag else {
+        guard ["running", "in archive recovery"].contains(row.state), let lag = row.progress?.furthest.lag else {
             return false
         }
         return lag <= settings.maximumLagOnFailover
     }
 
     /// Returns the problem of a replica, or nil if it is healthy.
-    private func replicaProblem(_ row: ClusterOverview.Row, _ leader: ClusterOverview.Row?, _ member: Member)
+    private func replicaProblem(of row: ClusterOverview.Row, leader: ClusterOverview.Row?, member: Member)
         -> Problem?
     {
         let name = row.name
@@ -161,61 +161,61 @@ package struct Assessment: Sendable {
         // A replica that is not streaming reports the timeline of its last restart point, which can be much older.
         if row.state == "streaming", !isDelayed, let own = row.timeline, let theirs = leader?.timeline, own < theirs {
             return Problem(
-                brief: "still on timeline \(own)", message: "\(name) is still on timeline \(own).",
+                shortLabel: "still on timeline \(own)", message: "\(name) is still on timeline \(own).",
                 advice: "Wait some seconds. If it stays so, patronictl why tells the reason.")
         }
         if facts.responses[name]?.isReplayPaused == true {
             let lag = member.lag.map { $0 > .zero ? ", \($0.humanReadable) behind" : "" } ?? ""
             return Problem(
-                brief: "replay is paused", message: "\(name) has paused replay\(lag): its readers see old data.",
+                shortLabel: "replay is paused", message: "\(name) has paused replay\(lag): its readers see old data.",
                 advice: "SELECT pg_wal_replay_resume() on \(name) lets it go on.")
         }
         let leaderRuns = leader.map { facts.responses[$0.name]?.requestError == nil && $0.state != "stopped" } ?? false
         let isArchiveOnly = facts.cluster.member(name)?.tags.isArchiveOnly ?? false
         let lacksStream = leaderRuns && row.state != "streaming" && !isArchiveOnly
-        let reason = lacksStream ? ReportedTrouble(page: facts.responses[name]?.whyResponse) : nil
+        let reason = lacksStream ? ReportedMemberProblem(page: facts.responses[name]?.whyResponse) : nil
         // It is normal for a delayed replica not to stream. After a restart or a timeline switch, PostgreSQL streams
         // only when it has replayed the WAL that it already has.
         if isDelayed, lacksStream, reason == nil { return nil }
         // If the replica reports why it is not streaming, that reason also explains its lag.
-        if reason == nil, let lag = row.progress?.current.lag, settings.maximumLagOnFailover > .zero,
+        if reason == nil, let lag = row.progress?.furthest.lag, settings.maximumLagOnFailover > .zero,
             lag > settings.maximumLagOnFailover
         {
             return Problem(
-                brief: "too far behind", message: "\(name) is \(lag.humanReadable) behind.",
+                shortLabel: "too far behind", message: "\(name) is \(lag.humanReadable) behind.",
                 advice: "If it does not catch up, look at disk and network of \(name).")
         }
         guard lacksStream else { return nil }
         let brief = row.state == "in archive recovery" ? "reads from the archive" : "does not stream"
         guard let reason else {
             return Problem(
-                brief: brief, message: "\(name) does not stream.",
+                shortLabel: brief, message: "\(name) does not stream.",
                 advice: "Wait some seconds; then read the server's log on \(name).")
         }
-        if let (why, cure) = copyAdvice(for: name, in: reason.detail, needsReinit: reason.detailNeedsReinit) {
-            return Problem(brief: "needs a new copy", message: "\(name) does not stream: \(why).", advice: cure)
+        if let (why, cure) = reinitAdvice(for: name, in: reason.mostSpecificMessage, needsReinit: reason.specificMessageRequiresReinit) {
+            return Problem(shortLabel: "needs a new copy", message: "\(name) does not stream: \(why).", advice: cure)
         }
         let isLogin = reason.text.firstRange(of: "password authentication failed") != nil
         return Problem(
-            brief: brief, message: "\(name) does not stream: \(reason.detail).",
+            shortLabel: brief, message: "\(name) does not stream: \(reason.mostSpecificMessage).",
             advice: isLogin
                 ? "Make postgresql.authentication.replication in its configuration and the role's password the same."
                 : "Mend that.")
     }
 
     private func isStreaming(_ name: MemberName, from leader: MemberName) -> Bool {
-        facts.responses[leader]?.streams.contains { MemberName($0.name).matches(name) } ?? false
+        facts.responses[leader]?.streamingReplicas.contains { MemberName($0.name).matches(name) } ?? false
     }
 
     private func unreachableProblem(of name: MemberName, _ leader: ClusterOverview.Row?) -> Problem {
         if let leader, isStreaming(name, from: leader.name) {
             return Problem(
-                brief: "agent does not answer",
+                shortLabel: "agent does not answer",
                 message: "The agent of \(name) does not answer; its PostgreSQL streams.",
                 advice: "Look at the service patroni on \(name).", isSevere: true)
         }
         return Problem(
-            brief: "does not answer", message: "\(name) does not answer.",
+            shortLabel: "does not answer", message: "\(name) does not answer.",
             advice: "Look at \(name): is its machine up, does patroni run there?", isSevere: true)
     }
 
@@ -224,14 +224,14 @@ package struct Assessment: Sendable {
         switch MemberState(rawValue: row.state) {
         case .creatingReplica, .initializing, .runningCustomBootstrap:
             return Problem(
-                brief: "is being copied", message: "\(name) is being copied.", advice: "Wait until it is done.")
+                shortLabel: "is being copied", message: "\(name) is being copied.", advice: "Wait until it is done.")
         case .starting, .startingAfterCustomBootstrap, .restarting, .stopping:
-            if let reason = failureReason(of: name) { return startProblem(name, reason) }
-            return Problem(brief: row.state, message: "\(name) is \(row.state).", advice: "Wait some seconds.")
+            if let reason = postgresFailureReason(of: name) { return startFailureProblem(of: name, reason: reason) }
+            return Problem(shortLabel: row.state, message: "\(name) is \(row.state).", advice: "Wait some seconds.")
         case .stopped, .crashed, .startFailed, .restartFailed, .stopFailed, .initdbFailed, .customBootstrapFailed:
-            if let reason = failureReason(of: name) { return startProblem(name, reason, row.state) }
+            if let reason = postgresFailureReason(of: name) { return startFailureProblem(of: name, reason: reason, state: row.state) }
             return Problem(
-                brief: row.state, message: "PostgreSQL on \(name) \(Self.statePhrase(row.state)).",
+                shortLabel: row.state, message: "PostgreSQL on \(name) \(Self.statePhrase(row.state)).",
                 advice: row.state == "stopped"
                     ? "Wait some seconds. If it stays so, read the server's log on \(name)."
                     : "Read the server's log on \(name).",
@@ -240,16 +240,16 @@ package struct Assessment: Sendable {
         }
     }
 
-    private func startProblem(
-        _ name: MemberName, _ reason: String, _ state: String = MemberState.startFailed.rawValue
+    private func startFailureProblem(
+        of name: MemberName, reason: String, state: String = MemberState.startFailed.rawValue
     ) -> Problem {
         let says = "PostgreSQL on \(name) \(Self.statePhrase(state))"
-        let needsReinit = ReportedTrouble(page: facts.responses[name]?.whyResponse)?.needsReinit == true
-        if let (why, cure) = copyAdvice(for: name, in: reason, needsReinit: needsReinit) {
-            return Problem(brief: "needs a new copy", message: "\(says): \(why).", advice: cure, isSevere: true)
+        let needsReinit = ReportedMemberProblem(page: facts.responses[name]?.whyResponse)?.needsReinit == true
+        if let (why, cure) = reinitAdvice(for: name, in: reason, needsReinit: needsReinit) {
+            return Problem(shortLabel: "needs a new copy", message: "\(says): \(why).", advice: cure, isSevere: true)
         }
         return Problem(
-            brief: state, message: "\(says): \(reason).",
+            shortLabel: state, message: "\(says): \(reason).",
             advice: "Mend that; the agent starts it again by itself.", isSevere: true)
     }
 
@@ -266,11 +266,11 @@ package struct Assessment: Sendable {
     }
 
     /// Returns why PostgreSQL is down on the member, using PostgreSQL's own error message if there is one.
-    func failureReason(of name: MemberName) -> String? {
+    func postgresFailureReason(of name: MemberName) -> String? {
         let why = facts.responses[name]?.whyResponse
         let failure = why?["last_failure"]
         // If the member has to be reinitialized, failed starts are only a consequence.
-        if let trouble = ReportedTrouble(page: why), trouble.needsReinit { return trouble.text }
+        if let trouble = ReportedMemberProblem(page: why), trouble.needsReinit { return trouble.text }
         switch facts.cluster.member(name)?.state {
         // PostgreSQL is being stopped, so the last recorded failure belongs to an earlier operation.
         case .stopping: return nil
@@ -291,7 +291,7 @@ package struct Assessment: Sendable {
 extension Assessment {
     /// The reasons for recently failed promotions, one per member. A failure is omitted if the timeline history records
     /// a later successful promotion.
-    var failedPromotions: [String] {
+    var promotionFailureMessages: [String] {
         let succeeded = facts.cluster.history?.rows.last?.time.flatMap(WallTime.init(text:))
         return members.compactMap { member in
             let failure = facts.responses[member.name]?.whyResponse?["last_failure"]
@@ -311,7 +311,7 @@ extension Assessment {
 
     /// Returns how long ago `time` was. `time` is measured on the member's clock.
     private func age(of time: WallTime, at name: MemberName) -> Duration {
-        facts.at + (facts.responses[name]?.clockAhead ?? .zero) - time
+        facts.observedAt + (facts.responses[name]?.clockAhead ?? .zero) - time
     }
 }
 

@@ -9,7 +9,7 @@ package struct ClusterFacts: Sendable {
     package var cluster: Cluster
     package var settings: ClusterSettings
     /// The time of the observation. All times in this type use the observer's clock.
-    package var at: WallTime
+    package var observedAt: WallTime
     /// The error that prevents reading the DCS, if any. If it is set, `cluster` is the last state that was read
     /// successfully.
     package var dcsError: String?
@@ -17,17 +17,17 @@ package struct ClusterFacts: Sendable {
     /// The members that have disappeared from the DCS since this process started observing, with the time of their
     /// disappearance.
     package var absentSince: [MemberName: WallTime]
-    package var lease: LeaseView?
+    package var lease: ObservedLeaderLease?
 
     package init(
-        scope: String, cluster: Cluster, settings: ClusterSettings, at: WallTime, dcsError: String? = nil,
+        scope: String, cluster: Cluster, settings: ClusterSettings, observedAt: WallTime, dcsError: String? = nil,
         responses: [MemberName: MemberResponse] = [:], absentSince: [MemberName: WallTime] = [:],
-        lease: LeaseView? = nil
+        lease: ObservedLeaderLease? = nil
     ) {
         self.scope = scope
         self.cluster = cluster
         self.settings = settings
-        self.at = at
+        self.observedAt = observedAt
         self.dcsError = dcsError
         self.responses = responses
         self.absentSince = absentSince
@@ -36,7 +36,7 @@ package struct ClusterFacts: Sendable {
 }
 
 /// The leader's lease: how long it can remain the leader without renewing the leader lock.
-package struct LeaseView: Sendable, Hashable {
+package struct ObservedLeaderLease: Sendable, Hashable {
     package var holder: MemberName
     package var expiresAt: WallTime
     package var ttl: Duration
@@ -60,14 +60,14 @@ package struct MemberResponse: Sendable {
     /// The body of `GET /why`, or nil if the member has no flight record or was not queried.
     package var whyResponse: JSON?
     /// The result of `GET /writes`, or nil if the member was not queried or does not have that endpoint.
-    package var writes: WriteReport?
+    package var writeReport: WriteReport?
     /// How far the member's clock is ahead of the local clock.
     package var clockAhead: Duration
 
-    package init(status: Status, whyResponse: JSON? = nil, writes: WriteReport? = nil, clockAhead: Duration = .zero) {
+    package init(status: Status, whyResponse: JSON? = nil, writeReport: WriteReport? = nil, clockAhead: Duration = .zero) {
         self.status = status
         self.whyResponse = whyResponse
-        self.writes = writes
+        self.writeReport = writeReport
         self.clockAhead = clockAhead
     }
 
@@ -91,7 +91,7 @@ package struct MemberResponse: Sendable {
     }
 
     /// The application name and synchronous state of each replica that streams from the member.
-    var streams: [(name: String, syncState: String)] {
+    var streamingReplicas: [(name: String, syncState: String)] {
         (statusPage?["replication"]?.array ?? []).compactMap { row in
             guard row["state"] == "streaming", let name = row["application_name"]?.string else { return nil }
             return (name, row["sync_state"]?.string ?? "async")
@@ -110,7 +110,7 @@ extension Cluster {
             cluster.members[place].update(page, as: response.role)
             if response.acceptsWrites {
                 cluster.leader = Leader(name: member.name)
-                cluster.status.position = cluster.members[place].position
+                cluster.status.leaderLSN = cluster.members[place].position
             }
         }
         return cluster

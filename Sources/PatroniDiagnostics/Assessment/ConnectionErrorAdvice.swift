@@ -4,7 +4,7 @@ import PatroniClusterModel
 
 enum ConnectionErrorAdvice {
     /// Returns advice for an error that affects all clients, or nil if the message is not recognized.
-    static func forClients(_ message: String, cause: WriteReport.RefusalCause, on member: MemberName, restart: String)
+    static func forErrorAffectingClients(_ message: String, cause: WriteReport.RefusalCause, on member: MemberName, restartHint: String)
         -> String?
     {
         func has(_ part: String) -> Bool { message.contains(part) }
@@ -17,7 +17,7 @@ enum ConnectionErrorAdvice {
         }
         if has("could not open shared memory segment") {
             return
-                "Restart PostgreSQL on \(member)\(restart). Its files in /dev/shm were removed. If systemd removed them, set RemoveIPC=no in logind.conf."
+                "Restart PostgreSQL on \(member)\(restartHint). Its files in /dev/shm were removed. If systemd removed them, set RemoveIPC=no in logind.conf."
         }
         if has("lock timeout") { return "A system catalog is locked on \(member). Find the session in pg_locks." }
         if has("the database system is") {
@@ -27,7 +27,7 @@ enum ConnectionErrorAdvice {
     }
 
     /// Returns advice for an error that might affect only the agent's role or database.
-    static func forAgent(_ message: String) -> String {
+    static func forAgentLoginError(_ message: String) -> String {
         if message.contains("pg_hba.conf") {
             return
                 "Allow the agent's connection in postgresql.pg_hba in the member's patroni.yml, and reload patroni. If that file has no pg_hba, use patronictl edit-config."

@@ -38,7 +38,7 @@ package struct EtcdReport: Sendable, Hashable {
     /// Returns this report, or a warning that patroni-care has stopped reporting if the report is more than four
     /// minutes old. The service's longest task takes three minutes. `now` is measured on the clock of the node that
     /// wrote the report.
-    package func published(by member: MemberName, at now: WallTime) -> EtcdReport {
+    package func replacedByWarningIfStale(from member: MemberName, at now: WallTime) -> EtcdReport {
         guard now - at > .seconds(240) else { return self }
         let trouble =
             "patroni-care on \(member) has been silent for \((now - at).roundedDescription). Look at that service."

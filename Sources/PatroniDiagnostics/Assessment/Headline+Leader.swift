@@ -7,14 +7,14 @@ import PatroniSupport
 extension Assessment {
     // MARK: Leader availability
 
-    static let leaderRules = [
+    static let leaderAvailabilityRules = [
         HeadlineRule("leader-is-silent") { assessment in
             guard let leader = assessment.leader, leader.isUnreachable else { return nil }
-            let waits = !assessment.settings.isPaused && !assessment.candidates.isEmpty
+            let waits = !assessment.settings.isPaused && !assessment.failoverCandidates.isEmpty
             return Headline(
                 .bad, "Writes may not work. \(leader.name) leads, but does not answer.",
                 assessment.failoverAdvice(for: leader),
-                waitsForLease: waits)
+                adviceNeedsLeaseCountdown: waits)
         },
         HeadlineRule("leader-is-being-asked") { assessment in
             guard let leader = assessment.leader, assessment.facts.responses[leader.name] == nil else { return nil }
@@ -26,19 +26,19 @@ extension Assessment {
             guard let leader = assessment.leader, !assessment.settings.isStandbyCluster, assessment.hasLostDCS(leader),
                 assessment.facts.responses[leader.name]?.acceptsWrites == false
             else { return nil }
-            let isFinal = assessment.candidates.isEmpty && !assessment.settings.isPaused
+            let isFinal = assessment.failoverCandidates.isEmpty && !assessment.settings.isPaused
             return Headline(
                 .bad, "Writes don't work. \(leader.name) has stepped down: the store does not answer it.",
                 isFinal
                     ? "No replica can take over. Let \(leader.name) reach the store again."
                     : assessment.failoverAdvice(for: leader),
-                waitsForLease: !isFinal && !assessment.settings.isPaused)
+                adviceNeedsLeaseCountdown: !isFinal && !assessment.settings.isPaused)
         },
         HeadlineRule("postgres-is-down") { assessment in
             guard let leader = assessment.leader else { return nil }
-            var state = leader.row?.state ?? ""
+            var state = leader.overviewRow?.state ?? ""
             if ["running", "streaming", "in archive recovery"].contains(state) { return nil }
-            let reason = assessment.failureReason(of: leader.name)
+            let reason = assessment.postgresFailureReason(of: leader.name)
             if reason != nil, state.hasSuffix("starting") { state = MemberState.startFailed.rawValue }
             let todo =
                 assessment.settings.isPaused
@@ -56,7 +56,7 @@ extension Assessment {
             guard let leader = assessment.leader, !assessment.settings.isStandbyCluster,
                 assessment.facts.responses[leader.name]?.role == .replica
             else { return nil }
-            let failures = assessment.failedPromotions
+            let failures = assessment.promotionFailureMessages
             return Headline(
                 .bad, "Writes don't work yet. \(leader.name) is taking over.",
                 failures.isEmpty ? "Wait some seconds." : Assessment.failedPromotionAdvice, details: failures)
@@ -66,11 +66,11 @@ extension Assessment {
                 let page = assessment.facts.responses[leader.name]?.statusPage, page["replication_state"]?.string == nil
             else { return nil }
             let source = assessment.settings.standbyCluster?.hosts.map { " (\($0))" } ?? ""
-            let trouble = ReportedTrouble(page: assessment.facts.responses[leader.name]?.whyResponse)
+            let trouble = ReportedMemberProblem(page: assessment.facts.responses[leader.name]?.whyResponse)
             return Headline(
                 .bad, "This standby cluster receives nothing. \(leader.name) leads it.",
                 "Look at the other site's primary\(source), the network to it and the login.",
-                details: trouble.map { [$0.detail] } ?? [])
+                details: trouble.map { [$0.mostSpecificMessage] } ?? [])
         },
     ]
 
@@ -79,15 +79,15 @@ extension Assessment {
     private func failoverAdvice(for leader: Member) -> String {
         if settings.isPaused {
             return
-                "Maintenance mode is on, so no member takes over. End it\(actionHint("p", "resume")), or choose another leader\(actionHint("s", "failover"))."
+                "Maintenance mode is on, so no member takes over. End it\(actionHint(hotkey: "p", command: "resume")), or choose another leader\(actionHint(hotkey: "s", command: "failover"))."
         }
-        if candidates.isEmpty { return "No replica can take over. Bring \(leader.name) back." }
+        if failoverCandidates.isEmpty { return "No replica can take over. Bring \(leader.name) back." }
         return "Wait. \(candidateNames) takes over when the lease ends"
     }
 
     // MARK: Write availability
 
-    static let writeRules = [
+    static let writeAvailabilityRules = [
         HeadlineRule("no-new-client-gets-in") { assessment in
             guard let (leader, report) = assessment.leaderWriteReport else { return nil }
             switch report.outcome {
@@ -96,8 +96,8 @@ extension Assessment {
                     .bad, "Writes don't work. PostgreSQL on \(leader) gives a new client no answer.",
                     "Look at \(leader): is its disk full or frozen, is the postmaster stopped (kill -CONT)? Slow authentication or a locked system catalog has the same effect.\(assessment.switchoverHint)",
                     details: why.isEmpty ? [] : [why])
-            case .refused(let why):
-                return assessment.refusal(by: leader, why, cause: report.refusalCause)
+            case .connectionRefused(let why):
+                return assessment.refusedConnectionHeadline(on: leader, message: why, cause: report.refusalCause)
             default: return nil
             }
         },
@@ -106,7 +106,7 @@ extension Assessment {
             else { return nil }
             return Headline(
                 .unknown, "Whether writes work is not known. PostgreSQL on \(leader) refuses the agent's login.",
-                "\(ConnectionErrorAdvice.forAgent(why)) PostgreSQL says: \(why)")
+                "\(ConnectionErrorAdvice.forAgentLoginError(why)) PostgreSQL says: \(why)")
         },
         HeadlineRule("read-only") { assessment in
             guard let (leader, report) = assessment.leaderWriteReport, case .readOnly(let setting) = report.outcome
@@ -116,7 +116,7 @@ extension Assessment {
                 "Switch it off: patronictl edit-config, or ALTER SYSTEM RESET \(setting) on \(leader) and a reload.")
         },
         HeadlineRule("commits-wait") { assessment in
-            guard let (leader, report) = assessment.leaderWriteReport, report.outcome == .unconfirmed else {
+            guard let (leader, report) = assessment.leaderWriteReport, report.outcome == .unconfirmedByStandbys else {
                 return nil
             }
             return Headline(
@@ -137,27 +137,27 @@ extension Assessment {
 
     /// Builds the headline for a rejected client connection from PostgreSQL's error message, without libpq's address
     /// prefix, and adds advice.
-    private func refusal(by leader: MemberName, _ message: String, cause: WriteReport.RefusalCause) -> Headline {
+    private func refusedConnectionHeadline(on leader: MemberName, message: String, cause: WriteReport.RefusalCause) -> Headline {
         let words = message.firstRange(of: "FATAL:").map { message[$0.upperBound...] } ?? message[...]
         let why = words.drop { $0 == " " }
-        let lacksSpace = cause == .diskFull || message.contains("No space left") || fullVolume(of: leader) != nil
+        let lacksSpace = cause == .diskFull || message.contains("No space left") || directoryOnFullVolume(of: leader) != nil
         let todo =
             lacksSpace
             ? "Make room on \(leader), but delete nothing in the data directory.\(switchoverHint)"
-            : ConnectionErrorAdvice.forClients(
-                message, cause: cause, on: leader, restart: actionHint("r", "restart \(facts.scope) \(leader)"))
+            : ConnectionErrorAdvice.forErrorAffectingClients(
+                message, cause: cause, on: leader, restartHint: actionHint(hotkey: "r", command: "restart \(facts.scope) \(leader)"))
                 ?? "Fix the error. The server log on \(leader) has the details.\(switchoverHint)"
         return Headline(.bad, "New clients can't write. PostgreSQL on \(leader) refuses them: \(why).", todo)
     }
 
     /// A hint to switch over. It is empty unless the DCS is reachable and a replica can be promoted.
     private var switchoverHint: String {
-        if facts.dcsError != nil || candidates.isEmpty { return "" }
-        return " A switchover\(actionHint("s", "switchover")) moves the writes."
+        if facts.dcsError != nil || failoverCandidates.isEmpty { return "" }
+        return " A switchover\(actionHint(hotkey: "s", command: "switchover")) moves the writes."
     }
 
     private var leaderWriteReport: (leader: MemberName, report: WriteReport)? {
-        guard let leader, let report = facts.responses[leader.name]?.writes else { return nil }
+        guard let leader, let report = facts.responses[leader.name]?.writeReport else { return nil }
         return (leader.name, report)
     }
 
@@ -165,7 +165,7 @@ extension Assessment {
     private var lacksSynchronousStandby: Bool {
         settings.isSynchronous
             && !members.contains { member in
-                !member.isUnreachable && (member.row?.role == .syncStandby || member.row?.role == .quorumStandby)
+                !member.isUnreachable && (member.overviewRow?.role == .syncStandby || member.overviewRow?.role == .quorumStandby)
             }
     }
 
@@ -173,15 +173,15 @@ extension Assessment {
     /// standbys are unreachable.
     private func blockedCommitAdvice(of report: WriteReport, _ leader: MemberName) -> String {
         let paused = members.filter { facts.responses[$0.name]?.isReplayPaused == true }.map(\.name.text)
-        if report.commitLevel == "remote_apply", !paused.isEmpty {
+        if report.synchronousCommit == "remote_apply", !paused.isEmpty {
             return
                 "synchronous_commit is remote_apply, and replay is paused on \(paused.joinedAsList("and")): SELECT pg_wal_replay_resume() there."
         }
-        let streams = facts.responses[leader]?.streams ?? []
+        let streams = facts.responses[leader]?.streamingReplicas ?? []
         let chosen = streams.filter { $0.syncState == "sync" || $0.syncState == "quorum" }
         if !streams.isEmpty, chosen.isEmpty {
             return
-                "synchronous_standby_names is \"\(report.standbyNames)\", and no connected standby has such a name. Was it set by hand? ALTER SYSTEM RESET synchronous_standby_names on \(leader), and a reload."
+                "synchronous_standby_names is \"\(report.synchronousStandbyNames)\", and no connected standby has such a name. Was it set by hand? ALTER SYSTEM RESET synchronous_standby_names on \(leader), and a reload."
         }
         if streams.isEmpty { return "Bring a replica back: none streams from \(leader)." }
         return "Look at disk and network of \(chosen.map(\.name).joinedAsList("and"))."
@@ -207,7 +207,7 @@ extension Assessment {
                 return Headline(
                     .warning, assessment.healthySummary,
                     "The store does not answer \(leader.name). Mend that: writes stop when the lease ends",
-                    waitsForLease: true)
+                    adviceNeedsLeaseCountdown: true)
             }
             guard let trouble = assessment.facts.dcsError else { return nil }
             return Headline(
@@ -224,15 +224,15 @@ extension Assessment {
             guard let leader = assessment.leader, assessment.settings.isPaused else { return nil }
             return Headline(
                 .warning, assessment.healthySummary,
-                "Maintenance mode is on: no member takes over if \(leader.name) fails. End it\(assessment.actionHint("p", "resume")) when your work is done."
+                "Maintenance mode is on: no member takes over if \(leader.name) fails. End it\(assessment.actionHint(hotkey: "p", command: "resume")) when your work is done."
             )
         },
         HeadlineRule("replicas-are-ill") { assessment in
             let others = assessment.members.filter { !$0.isLeader }
             let problems = others.compactMap(\.problem).sorted { $0.isSevere && !$1.isSevere }
             guard let leader = assessment.leader, let first = problems.first else { return nil }
-            let none = assessment.candidates.isEmpty ? "No replica can take over if \(leader.name) fails. " : ""
-            let some = assessment.candidates.isEmpty ? "" : " \(assessment.candidateNames) can take over."
+            let none = assessment.failoverCandidates.isEmpty ? "No replica can take over if \(leader.name) fails. " : ""
+            let some = assessment.failoverCandidates.isEmpty ? "" : " \(assessment.candidateNames) can take over."
             if problems.count == 1 {
                 return Headline(.warning, assessment.healthySummary, "\(none)\(first.message) \(first.advice)\(some)")
             }
@@ -242,16 +242,16 @@ extension Assessment {
                 details: problems.prefix(5).map { "\($0.message) \($0.advice)" })
         },
         HeadlineRule("no-successor") { assessment in
-            guard let leader = assessment.leader, assessment.candidates.isEmpty else { return nil }
+            guard let leader = assessment.leader, assessment.failoverCandidates.isEmpty else { return nil }
             if assessment.members.count == 1 {
                 return Headline(
                     .good, assessment.healthySummary, "Nothing to do. There is no replica that could take over.")
             }
-            if assessment.delayNotes.count == assessment.members.count - 1 {
+            if assessment.delayedReplicaNotes.count == assessment.members.count - 1 {
                 return Headline(
                     .warning, assessment.healthySummary,
                     "No replica can take over if \(leader.name) fails. Add a replica without a delay.",
-                    details: assessment.delayNotes)
+                    details: assessment.delayedReplicaNotes)
             }
             let why =
                 assessment.lacksSynchronousStandby
@@ -261,18 +261,18 @@ extension Assessment {
                 .warning, assessment.healthySummary, "No replica can take over if \(leader.name) fails: \(why).")
         },
         HeadlineRule("restart-is-due") { assessment in
-            let names = assessment.members.filter { $0.row?.pendingRestart == true }.map(\.name.text)
+            let names = assessment.members.filter { $0.overviewRow?.pendingRestart == true }.map(\.name.text)
             if names.isEmpty { return nil }
             return Headline(
                 .good, assessment.healthySummary,
-                "Nothing urgent. Changed settings wait for a restart\(assessment.actionHint("r", "restart")) of \(names.joinedAsList("and"))."
+                "Nothing urgent. Changed settings wait for a restart\(assessment.actionHint(hotkey: "r", command: "restart")) of \(names.joinedAsList("and"))."
             )
         },
         HeadlineRule("all-is-well") { assessment in
             assessment.leader.map { _ in
                 Headline(
                     .good, assessment.healthySummary, "Nothing to do. \(assessment.candidateNames) can take over.",
-                    details: assessment.delayNotes)
+                    details: assessment.delayedReplicaNotes)
             }
         },
     ]

@@ -15,20 +15,20 @@ package struct Headline: Sendable, Hashable {
     package var details: [String]
     /// If true, `advice` ends with "when the lease ends" and has no full stop, so that the remaining time can be
     /// appended.
-    package var waitsForLease: Bool
+    package var adviceNeedsLeaseCountdown: Bool
 
-    init(_ level: Level, _ message: String, _ advice: String, details: [String] = [], waitsForLease: Bool = false) {
+    init(_ level: Level, _ message: String, _ advice: String, details: [String] = [], adviceNeedsLeaseCountdown: Bool = false) {
         self.level = level
         self.message = message
         self.advice = advice
         self.details = details
-        self.waitsForLease = waitsForLease
+        self.adviceNeedsLeaseCountdown = adviceNeedsLeaseCountdown
     }
 
     package var json: JSONObject {
         [
             "level": .string(level.rawValue), "says": .string(message), "todo": .string(advice),
-            "items": .array(details.map(JSON.string)), "waits_for_lease": .bool(waitsForLease),
+            "items": .array(details.map(JSON.string)), "waits_for_lease": .bool(adviceNeedsLeaseCountdown),
         ]
     }
 }
@@ -54,11 +54,11 @@ extension Assessment {
     /// has not reported its last renewal, a full `ttl` is assumed.
     package func headline(at now: WallTime) -> Headline {
         var headline = self.headline
-        guard headline.waitsForLease else { return headline }
+        guard headline.adviceNeedsLeaseCountdown else { return headline }
         let remaining = facts.lease.map { $0.expiresAt - now } ?? settings.ttl
         headline.advice +=
             remaining > .zero ? ", in \(remaining.secondsRoundedUp) s at the latest." : ": any moment now."
-        headline.waitsForLease = false
+        headline.adviceNeedsLeaseCountdown = false
         return headline
     }
 
@@ -73,18 +73,18 @@ extension Assessment {
             },
             HeadlineRule("store-is-gone") { assessment in assessment.isDCSDown ? assessment.dcsDownHeadline : nil },
             HeadlineRule("major-upgrade-stalled") { assessment in
-                guard let plan = assessment.facts.cluster.upgrade, plan.step == .open, plan.problem != nil else {
+                guard let plan = assessment.facts.cluster.upgrade, plan.step == .activateNewDatabase, plan.problem != nil else {
                     return nil
                 }
                 return Headline(
                     .bad, "Writes are unavailable. The upgrade to PostgreSQL \(plan.targetVersion) is stalled.",
-                    "Correct the cause on that node, and the upgrade continues.", details: [plan.text])
+                    "Correct the cause on that node, and the upgrade continues.", details: [plan.statusMessage])
             },
             HeadlineRule("nobody-leads") { assessment in assessment.leader == nil ? assessment.noLeaderHeadline : nil },
             HeadlineRule("major-upgrade") { assessment in
                 guard let plan = assessment.facts.cluster.upgrade, plan.isInProgress else { return nil }
                 if !plan.blocksWrites,
-                    assessment.facts.responses.values.contains(where: { $0.writes?.isBlocked == true })
+                    assessment.facts.responses.values.contains(where: { $0.writeReport?.isBlocked == true })
                 {
                     return nil
                 }
@@ -92,9 +92,9 @@ extension Assessment {
                 return Headline(
                     plan.blocksWrites ? .bad : .warning,
                     "\(writes). The cluster is going to PostgreSQL \(plan.targetVersion).",
-                    "\(plan.text). patronictl upgrade --continue tells how it gets on.")
+                    "\(plan.statusMessage). patronictl upgrade --continue tells how it gets on.")
             },
-        ] + leaderRules + writeRules + warningRules
+        ] + leaderAvailabilityRules + writeAvailabilityRules + warningRules
 
     // MARK: Helpers for the rules
 
@@ -102,7 +102,7 @@ extension Assessment {
         members.filter { !$0.isUnreachable && facts.responses[$0.name]?.statusPage != nil }
     }
     /// The longest time that an agent can go without a response from a healthy DCS.
-    private var dcsContactTimeout: Duration { settings.loopWait + settings.retryTimeout }
+    private var maximumDCSContactInterval: Duration { settings.loopWait + settings.retryTimeout }
 
     /// Whether the member cannot reach the DCS. Python Patroni does not report its clock, so its `dcs_last_seen`
     /// timestamp is trusted only if this process cannot read the DCS either.
@@ -112,7 +112,7 @@ extension Assessment {
         guard let seen = response.dcsLastSeen, response.whyResponse != nil || facts.dcsError != nil else {
             return false
         }
-        return facts.at - seen > dcsContactTimeout
+        return facts.observedAt - seen > maximumDCSContactInterval
     }
 
     /// Whether the DCS is considered down. That is the case if every reachable member has lost the DCS, or if there is
@@ -122,10 +122,10 @@ extension Assessment {
     }
 
     var candidateNames: String {
-        candidates.count > 4 ? "One of \(candidates.count) replicas" : candidates.map(\.name.text).joinedAsList("or")
+        failoverCandidates.count > 4 ? "One of \(failoverCandidates.count) replicas" : failoverCandidates.map(\.name.text).joinedAsList("or")
     }
 
-    private var dcsErrorItems: [String] { facts.dcsError.map { [$0] } ?? [] }
+    private var dcsErrorDetails: [String] { facts.dcsError.map { [$0] } ?? [] }
 
     // MARK: DCS or agents unreachable
 
@@ -137,7 +137,7 @@ extension Assessment {
         }
         return Headline(
             .unknown, "Whether writes work is not known: the store does not answer.",
-            "Bring the store back. Asking again.", details: dcsErrorItems)
+            "Bring the store back. Asking again.", details: dcsErrorDetails)
     }
 
     private var agentsUnreachableHeadline: Headline {
@@ -155,7 +155,7 @@ extension Assessment {
                 ? "The store does not answer either: is this machine cut off?" : "Is this machine cut off?"
         return Headline(
             .unknown, message, "\(dcs) Look at the members: are their machines up, does patroni run there?",
-            details: dcsErrorItems)
+            details: dcsErrorDetails)
     }
 
     private var dcsDownHeadline: Headline {
@@ -167,7 +167,7 @@ extension Assessment {
             if settings.isStandbyCluster {
                 return Headline(
                     .warning, "The store does not answer. This standby cluster goes on receiving.\(reads)",
-                    "\(bring): until then no other member can take over.", details: dcsErrorItems)
+                    "\(bring): until then no other member can take over.", details: dcsErrorDetails)
             }
             let silent = members.filter { facts.responses[$0.name]?.statusPage == nil }.map(\.name.text)
             if !silent.isEmpty {
@@ -175,13 +175,13 @@ extension Assessment {
                     .unknown,
                     "Whether writes work is not known. Neither the store nor \(silent.joinedAsList("or")) answers.\(reads)",
                     "Is this machine cut off? Then \(silent.joinedAsList("or")) may lead on the other side. If not, bring the store back.",
-                    details: dcsErrorItems)
+                    details: dcsErrorDetails)
             }
             return Headline(
                 .bad, "The store does not answer, so writes don't work.\(reads)",
-                "\(bring): a leader is elected as soon as it answers.", details: dcsErrorItems)
+                "\(bring): a leader is elected as soon as it answers.", details: dcsErrorDetails)
         }
-        for rule in Self.writeRules {
+        for rule in Self.writeAvailabilityRules {
             guard var headline = rule.evaluate(self) else { continue }
             headline.details.append("The store does not answer either" + (facts.dcsError.map { ": \($0)" } ?? "."))
             return headline
@@ -190,11 +190,11 @@ extension Assessment {
             return Headline(
                 .warning, "The store does not answer. \(writer.name) takes writes all the same, as all members agree.",
                 "\(bring): until then no other member can take over, and writes stop when one of them falls silent.",
-                details: dcsErrorItems)
+                details: dcsErrorDetails)
         }
         return Headline(
             .warning, "The store does not answer. \(writer.name) still takes writes.",
-            "\(bring): writes stop when the lease ends", details: dcsErrorItems, waitsForLease: true)
+            "\(bring): writes stop when the lease ends", details: dcsErrorDetails, adviceNeedsLeaseCountdown: true)
     }
 
     // MARK: No leader
@@ -213,7 +213,7 @@ extension Assessment {
         if settings.isPaused {
             return Headline(
                 .bad, message,
-                "Maintenance mode is on, so no member takes over. Choose a leader\(actionHint("s", "failover")), or end it\(actionHint("p", "resume"))."
+                "Maintenance mode is on, so no member takes over. Choose a leader\(actionHint(hotkey: "s", command: "failover")), or end it\(actionHint(hotkey: "p", command: "resume"))."
             )
         }
         let against = promotionObstacles
@@ -225,24 +225,24 @@ extension Assessment {
         }
         let able = reachableMembers.filter { member in
             member.problem?.isSevere != true && facts.cluster.member(member.name)?.isEligibleForPromotion != false
-                && !against.contains { $0.name == member.name && !Self.transientObstacles.contains($0.word) }
+                && !against.contains { $0.name == member.name && !Self.transientPromotionObstacleCodes.contains($0.word) }
         }
         if able.isEmpty {
-            let items = against.isEmpty ? members.map(ineligibilityReason) : against.map(reason)
+            let items = against.isEmpty ? members.map(ineligibilityReason) : against.map(describePromotionObstacle)
             return Headline(.bad, message, "No member can take over. Mend one of these:", details: items)
         }
-        let failures = failedPromotions
+        let failures = promotionFailureMessages
         if !failures.isEmpty { return Headline(.bad, message, Self.failedPromotionAdvice, details: failures) }
         return Headline(
             .bad, message,
             "Wait: \(able.map(\.name.text).joinedAsList("or")) takes over, usually within \(settings.loopWait.roundedDescription).",
-            details: against.map(reason))
+            details: against.map(describePromotionObstacle))
     }
 
     /// Describes why a member cannot be promoted. If PostgreSQL cannot start, its error message is used, because the
     /// promotion obstacle only states that it is not running.
-    private func reason(_ obstacle: (name: MemberName, word: String, text: String)) -> String {
-        guard ["not_running", "starting", "busy"].contains(obstacle.word), failureReason(of: obstacle.name) != nil,
+    private func describePromotionObstacle(_ obstacle: (name: MemberName, word: String, text: String)) -> String {
+        guard ["not_running", "starting", "busy"].contains(obstacle.word), postgresFailureReason(of: obstacle.name) != nil,
             let trouble = members.first(where: { $0.name == obstacle.name })?.problem
         else { return obstacle.text }
         return trouble.message
@@ -254,7 +254,7 @@ extension Assessment {
     }
 
     /// The codes of the ``PromotionObstacle`` cases that resolve themselves within seconds.
-    private static let transientObstacles: Set<String> = [
+    private static let transientPromotionObstacleCodes: Set<String> = [
         "backing_off", "busy", "lost_race", "not_asked", "settling_down", "starting", "undecided",
     ]
 

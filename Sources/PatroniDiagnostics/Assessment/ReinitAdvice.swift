@@ -6,25 +6,25 @@ import PatroniSupport
 
 extension ReinitAdvice {
     /// The approximate throughput of a 1 Gbit/s link, in bytes per second.
-    private static let bytesPerSecond = 100_000_000
+    private static let assumedBackupBytesPerSecond = 100_000_000
 
     /// Describes the size and duration of a base backup, such as `36 GB, at 100 MB/s some 6 min`.
-    package static func cost(_ size: ByteCount) -> String {
-        "\(size.humanReadable), at 100 MB/s some \(Duration.seconds(max(1, size.bytes / Int64(bytesPerSecond))).roundedDescription)"
+    package static func sizeAndDurationText(_ size: ByteCount) -> String {
+        "\(size.humanReadable), at 100 MB/s some \(Duration.seconds(max(1, size.bytes / Int64(assumedBackupBytesPerSecond))).roundedDescription)"
     }
 }
 
 extension Assessment {
     /// The size and duration of a base backup, or nil if the leader has not reported its data size.
-    package var reinitCost: String? {
-        Self.leader(in: facts).flatMap { facts.responses[$0]?.writes?.dataSize }.map(ReinitAdvice.cost)
+    package var reinitSizeAndDurationText: String? {
+        Self.leader(in: facts).flatMap { facts.responses[$0]?.writeReport?.baseBackupSize }.map(ReinitAdvice.sizeAndDurationText)
     }
 
     /// Returns the cause from an agent's message, together with advice to reinitialize the member and the cost of doing
     /// so. Returns nil if the problem might be fixed without reinitializing.
-    func copyAdvice(for name: MemberName, in reason: String, needsReinit: Bool) -> (why: String, cure: String)? {
+    func reinitAdvice(for name: MemberName, in reason: String, needsReinit: Bool) -> (why: String, cure: String)? {
         let copy =
-            "its data anew\(actionHint("i", "reinit \(facts.scope) \(name)"))\(reinitCost.map { ": \($0)" } ?? "")."
+            "its data anew\(actionHint(hotkey: "i", command: "reinit \(facts.scope) \(name)"))\(reinitSizeAndDurationText.map { ": \($0)" } ?? "")."
         guard needsReinit else {
             // PostgreSQL logs this message if a replica has WAL that the leader never had.
             guard !facts.settings.usePgRewind, reason.contains("is not in this server's history") else { return nil }

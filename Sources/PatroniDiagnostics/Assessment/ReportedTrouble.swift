@@ -5,25 +5,25 @@ import PatroniHA
 import PatroniSupport
 
 /// The keys `trouble` and `trouble_details` of `GET /why`.
-package struct ReportedTrouble: Sendable, Hashable {
+package struct ReportedMemberProblem: Sendable, Hashable {
     package let text: String
     /// Why the replica cannot stream, if that is the problem.
-    package let streamObstacle: String?
+    package let reasonNotStreaming: String?
     /// Whether only a reinitialization can solve the problem.
     package let needsReinit: Bool
 
-    package init(_ text: String, streamObstacle: String? = nil, needsReinit: Bool = false) {
+    package init(_ text: String, reasonNotStreaming: String? = nil, needsReinit: Bool = false) {
         self.text = text
-        self.streamObstacle = streamObstacle
+        self.reasonNotStreaming = reasonNotStreaming
         self.needsReinit = needsReinit
     }
 
     package init(_ reason: Reason, of member: MemberName) {
-        let text = reason.text(member)
+        let text = reason.logLine(for: member)
         switch reason {
         case .notStreaming(_, let obstacle), .standbyLeadingNotStreaming(let obstacle):
             let isWALRemoved = if case .walRemoved = obstacle { true } else { false }
-            self.init(text, streamObstacle: obstacle.description, needsReinit: isWALRemoved)
+            self.init(text, reasonNotStreaming: obstacle.description, needsReinit: isWALRemoved)
         case .needsReinit: self.init(text, needsReinit: true)
         default: self.init(text)
         }
@@ -33,25 +33,25 @@ package struct ReportedTrouble: Sendable, Hashable {
     package init?(page: JSON?) {
         guard let text = page?["trouble"]?.string else { return nil }
         guard let details = page?["trouble_details"] else {
-            self = LegacyPhrases.trouble(from: text)
+            self = LegacyPhrases.memberProblem(from: text)
             return
         }
         self.init(
-            text, streamObstacle: details["stream_obstacle"]?.string, needsReinit: details["needs_reinit"] == true)
+            text, reasonNotStreaming: details["stream_obstacle"]?.string, needsReinit: details["needs_reinit"] == true)
     }
 
     package func add(to page: inout JSONObject) {
         page["trouble"] = .string(text)
-        page["trouble_details"] = ["stream_obstacle": JSON(streamObstacle), "needs_reinit": .bool(needsReinit)]
+        page["trouble_details"] = ["stream_obstacle": JSON(reasonNotStreaming), "needs_reinit": .bool(needsReinit)]
     }
 
     /// The most specific part of the report: PostgreSQL's error if one is quoted, otherwise the stream obstacle or the whole text.
-    var detail: String { serverError ?? streamObstacle ?? text }
+    var mostSpecificMessage: String { quotedPostgresError ?? reasonNotStreaming ?? text }
 
     /// Whether ``detail`` itself calls for a reinitialization. A quoted error, such as a failed login of pg_rewind, has its own remedy.
-    var detailNeedsReinit: Bool { needsReinit && (streamObstacle != nil || serverError == nil) }
+    var specificMessageRequiresReinit: Bool { needsReinit && (reasonNotStreaming != nil || quotedPostgresError == nil) }
 
-    private var serverError: String? {
+    private var quotedPostgresError: String? {
         text.firstRange(of: "FATAL:").map { String(text[$0.upperBound...].drop { $0 == " " }) }
     }
 }

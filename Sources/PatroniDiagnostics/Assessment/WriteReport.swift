@@ -22,11 +22,11 @@ package struct WriteReport: Sendable, Hashable {
         /// ``WriteProbeKind/readOnlyCheck``, no condition that blocks writes was found.
         case written
         /// The commit is on the primary's disk, and no standby confirms it.
-        case unconfirmed
+        case unconfirmedByStandbys
         /// The named setting makes new sessions read-only.
         case readOnly(String)
         /// PostgreSQL rejects new connections with this error message.
-        case refused(String)
+        case connectionRefused(String)
         /// PostgreSQL rejects the agent's credentials. Other clients might be able to write.
         case loginRefused(String)
         /// The probe timed out, for example because the postmaster is frozen or the disk hangs.
@@ -48,16 +48,16 @@ package struct WriteReport: Sendable, Hashable {
     /// The time of the probe, on the member's clock.
     package var at: WallTime
     /// The value of `synchronous_standby_names`, or empty if it was not read. `commitLevel` holds `synchronous_commit`.
-    package var standbyNames: String
-    package var commitLevel: String
+    package var synchronousStandbyNames: String
+    package var synchronousCommit: String
     /// The size of a base backup of this server, or nil if it has not been measured yet.
-    package var dataSize: ByteCount?
+    package var baseBackupSize: ByteCount?
 
-    package init(_ outcome: Outcome, at: WallTime, standbyNames: String = "", commitLevel: String = "") {
+    package init(_ outcome: Outcome, at: WallTime, synchronousStandbyNames: String = "", synchronousCommit: String = "") {
         self.outcome = outcome
         self.at = at
-        self.standbyNames = standbyNames
-        self.commitLevel = commitLevel
+        self.synchronousStandbyNames = synchronousStandbyNames
+        self.synchronousCommit = synchronousCommit
     }
 
     /// Whether writes from new clients fail, or nil if that is unknown.
@@ -67,12 +67,12 @@ package struct WriteReport: Sendable, Hashable {
     }
 
     /// The reason why writes are blocked, or nil if there is no known reason.
-    package var obstacle: String? {
+    package var blockedReason: String? {
         switch outcome {
         case .written, .loginRefused: nil
-        case .unconfirmed: "no standby confirms its commits"
+        case .unconfirmedByStandbys: "no standby confirms its commits"
         case .readOnly(let setting): "\(setting) is on"
-        case .refused(let why): "PostgreSQL refuses new clients: \(why)"
+        case .connectionRefused(let why): "PostgreSQL refuses new clients: \(why)"
         case .timedOut(let why): why.isEmpty ? "PostgreSQL gives a new client no answer" : why
         }
     }
@@ -80,16 +80,16 @@ package struct WriteReport: Sendable, Hashable {
     package var json: JSONObject {
         var out: JSONObject = ["writes": .string(outcomeCode), "at": .string(at.iso8601())]
         switch outcome {
-        case .written, .unconfirmed: break
-        case .readOnly(let text), .refused(let text), .loginRefused(let text), .timedOut(let text):
+        case .written, .unconfirmedByStandbys: break
+        case .readOnly(let text), .connectionRefused(let text), .loginRefused(let text), .timedOut(let text):
             out["says"] = .string(text)
         }
-        if case .refused = outcome { out["cause"] = .string(refusalCause.rawValue) }
-        if !commitLevel.isEmpty {
-            out["synchronous_standby_names"] = .string(standbyNames)
-            out["synchronous_commit"] = .string(commitLevel)
+        if case .connectionRefused = outcome { out["cause"] = .string(refusalCause.rawValue) }
+        if !synchronousCommit.isEmpty {
+            out["synchronous_standby_names"] = .string(synchronousStandbyNames)
+            out["synchronous_commit"] = .string(synchronousCommit)
         }
-        out["data_size"] = dataSize.map { .int($0.bytes) }
+        out["data_size"] = baseBackupSize.map { .int($0.bytes) }
         return out
     }
 
@@ -99,10 +99,10 @@ package struct WriteReport: Sendable, Hashable {
         let says = json["says"]?.string ?? ""
         switch word {
         case "written": outcome = .written
-        case "unconfirmed": outcome = .unconfirmed
+        case "unconfirmed": outcome = .unconfirmedByStandbys
         case "read_only": outcome = .readOnly(says)
         case "refused":
-            outcome = .refused(says)
+            outcome = .connectionRefused(says)
             let cause = json["cause"]?.string.map { RefusalCause(rawValue: $0) ?? .serverError }
             refusalCause = cause ?? LegacyPhrases.refusalCause(from: says)
         case "login_refused": outcome = .loginRefused(says)
@@ -110,17 +110,17 @@ package struct WriteReport: Sendable, Hashable {
         default: return nil
         }
         self.at = at
-        standbyNames = json["synchronous_standby_names"]?.string ?? ""
-        commitLevel = json["synchronous_commit"]?.string ?? ""
-        dataSize = json["data_size"]?.int.map(ByteCount.init(_:))
+        synchronousStandbyNames = json["synchronous_standby_names"]?.string ?? ""
+        synchronousCommit = json["synchronous_commit"]?.string ?? ""
+        baseBackupSize = json["data_size"]?.int.map(ByteCount.init(_:))
     }
 
     private var outcomeCode: String {
         switch outcome {
         case .written: "written"
-        case .unconfirmed: "unconfirmed"
+        case .unconfirmedByStandbys: "unconfirmed"
         case .readOnly: "read_only"
-        case .refused: "refused"
+        case .connectionRefused: "refused"
         case .loginRefused: "login_refused"
         case .timedOut: "silent"
         }

@@ -19,13 +19,13 @@ package struct CycleRecord: Sendable, Hashable, Codable {
     /// One decision of the rules and the result of executing it. The decision that ends the HA cycle has no result.
     package struct Step: Sendable, Hashable, Codable {
         package var verdict: RuleVerdict
-        package var result: StepResult?
+        package var result: CycleStepResult?
         package var began: Moment
         package var took: Duration
 
         private enum CodingKeys: String, CodingKey { case verdict, result = "learned", began, took }
 
-        package init(verdict: RuleVerdict, result: StepResult? = nil, began: Moment, took: Duration = .zero) {
+        package init(verdict: RuleVerdict, result: CycleStepResult? = nil, began: Moment, took: Duration = .zero) {
             self.verdict = verdict
             self.result = result
             self.began = began
@@ -74,13 +74,13 @@ package struct ReplayDifference: Sendable, Hashable {
 extension CycleRecord {
     /// Replays the record against the current rules. Returns nil if they make the same decisions, even if a rule has
     /// been renamed.
-    package func replay() -> ReplayDifference? { replay(Rules.tables) }
+    package func firstReplayDifference() -> ReplayDifference? { firstReplayDifference(using: Rules.tables) }
 
     /// Replays the record against other rules, for tests.
-    func replay(_ tables: [RuleTable]) -> ReplayDifference? {
+    func firstReplayDifference(using tables: [RuleTable]) -> ReplayDifference? {
         var cycle = DecisionCycle(observation, ruleState)
         for (index, step) in steps.enumerated() {
-            let verdict = cycle.next(tables)
+            let verdict = cycle.nextVerdict(using: tables)
             if verdict.decision != step.verdict.decision {
                 return ReplayDifference(step: index + 1, recorded: step.verdict, replayed: verdict)
             }
@@ -92,12 +92,12 @@ extension CycleRecord {
 
 extension Reason {
     /// The reason without values that change in every HA cycle, such as remaining seconds, lag and error messages.
-    package var fingerprint: Reason {
+    package var withoutVolatileValues: Reason {
         switch self {
-        case .dcsUnreachable(let failure): .dcsUnreachable(failure.fingerprint)
-        case .dcsUnreachableLeaseValid(_, let failure): .dcsUnreachableLeaseValid(left: .zero, failure.fingerprint)
-        case .raceUndecided(let failure): .raceUndecided(failure.fingerprint)
-        case .initializeKeyOutcomeUnknown(let failure): .initializeKeyOutcomeUnknown(failure.fingerprint)
+        case .dcsUnreachable(let failure): .dcsUnreachable(failure.withoutMessage)
+        case .dcsUnreachableLeaseValid(_, let failure): .dcsUnreachableLeaseValid(left: .zero, failure.withoutMessage)
+        case .lockAcquisitionOutcomeUnknown(let failure): .lockAcquisitionOutcomeUnknown(failure.withoutMessage)
+        case .initializeKeyOutcomeUnknown(let failure): .initializeKeyOutcomeUnknown(failure.withoutMessage)
         case .stillStarting: .stillStarting(left: .zero)
         case .tooFarBehind: .tooFarBehind(.zero)
         case .raceBackoff: .raceBackoff(left: .zero)
@@ -110,7 +110,7 @@ extension Reason {
 }
 
 extension DCSError {
-    fileprivate var fingerprint: DCSError { DCSError(kind, "") }
+    fileprivate var withoutMessage: DCSError { DCSError(kind, "") }
 }
 
 extension Decision {
@@ -118,7 +118,7 @@ extension Decision {
     package var reason: Reason? {
         switch self {
         case .fetch: nil
-        case .act(_, let reason), .settled(let reason, _), .halt(let reason), .withdraw(let reason): reason
+        case .act(_, let reason), .endCycle(let reason, _), .exitAgent(let reason), .exitLeavingPostgresUntouched(let reason): reason
         }
     }
 }
@@ -131,7 +131,7 @@ extension Cluster: HasDefaults { package static var defaultValue: Cluster { Clus
 extension Member: HasDefaults { package static var defaultValue: Member { Member(name: "") } }
 extension SyncState: HasDefaults { package static var defaultValue: SyncState { .none } }
 extension ClusterStatus: HasDefaults { package static var defaultValue: ClusterStatus { ClusterStatus() } }
-extension SealingView: HasDefaults { package static var defaultValue: SealingView { SealingView() } }
+extension SealedFailoverView: HasDefaults { package static var defaultValue: SealedFailoverView { SealedFailoverView() } }
 extension PeerResponse: HasDefaults {
     package static var defaultValue: PeerResponse { PeerResponse(isInRecovery: true, position: nil, timeline: nil) }
 }
@@ -139,7 +139,7 @@ extension Observation: HasDefaults {
     package static var defaultValue: Observation {
         Observation(
             now: Moment(nanoseconds: 0), wallTime: WallTime(microseconds: 0), me: "",
-            dcs: .unreachable(DCSError(.unreachable, "")), directory: .empty, server: .stopped)
+            dcs: .unreachable(DCSError(.unreachable, "")), dataDirectory: .empty, server: .stopped)
     }
 }
 extension ShutdownRecord: HasDefaults {

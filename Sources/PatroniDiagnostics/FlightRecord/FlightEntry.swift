@@ -15,13 +15,13 @@ package struct FlightEntry: Sendable, Hashable, Codable {
 
     package enum Event: Sendable, Hashable, Codable {
         /// The agent started, with this version.
-        case started(version: String)
+        case agentStarted(version: String)
         /// An HA cycle whose decisions differ from those of the previous one.
         case cycle(CycleRecord)
         /// An operator's request started a job (a long-running operation such as a restart) between two HA cycles. Jobs
         /// that the decision rules start are recorded with their HA cycle instead.
-        case requested(Job)
-        case ended(Job, JobOutcome, took: Duration)
+        case jobRequested(Job)
+        case jobEnded(Job, JobOutcome, took: Duration)
         /// The member handed over leadership, or the agent exited.
         case shutdown(ShutdownRecord)
         /// This member became the primary, or tried to.
@@ -31,19 +31,19 @@ package struct FlightEntry: Sendable, Hashable, Codable {
         /// The fencer terminated PostgreSQL, because the lease expired and the agent had not stopped it.
         case fenced(processes: Int, ago: Duration)
         /// The primary was suspended, because another member might be promoted soon.
-        case suspended
-        case resumed(after: Duration)
+        case primarySuspended
+        case primaryResumed(after: Duration)
         /// A one-sentence summary of the transactions that were lost when this member's data was discarded.
         case transactionsLost(String)
 
         private enum CodingKeys: String, CodingKey {
-            case started, cycle = "turn", requested, ended, shutdown = "letGo", promotion, noLeader = "nobodyLeads",
-                fenced, suspended = "held", resumed = "released", transactionsLost = "lost"
+            case agentStarted = "started", cycle = "turn", jobRequested = "requested", jobEnded = "ended", shutdown = "letGo", promotion, noLeader = "nobodyLeads",
+                fenced, primarySuspended = "held", primaryResumed = "released", transactionsLost = "lost"
         }
-        private enum StartedCodingKeys: String, CodingKey { case version }
-        private enum EndedCodingKeys: String, CodingKey { case _0, _1, took }
+        private enum AgentStartedCodingKeys: String, CodingKey { case version }
+        private enum JobEndedCodingKeys: String, CodingKey { case _0, _1, took }
         private enum FencedCodingKeys: String, CodingKey { case processes, ago }
-        private enum ResumedCodingKeys: String, CodingKey { case after }
+        private enum PrimaryResumedCodingKeys: String, CodingKey { case after }
     }
 
     package init(at: WallTime, member: MemberName, event: Event) {
@@ -65,15 +65,15 @@ extension FlightEntry {
 
     /// Returns the entry as one line of JSON without a line feed. Secrets are redacted, and the last field is a
     /// checksum.
-    package func line() throws -> String {
+    package func encodedLine() throws -> String {
         var entry = self
         var isLastCurrent = false
         if case .shutdown(var record) = event {
-            record.observation = Redaction.observation(record.observation)
+            record.observation = Redaction.redactObservation(record.observation)
             entry.event = .shutdown(record)
         }
         if case .cycle(var cycle) = event {
-            cycle.observation = Redaction.observation(cycle.observation)
+            cycle.observation = Redaction.redactObservation(cycle.observation)
             // The current cluster state and the last one that had a leader are normally equal and make up most of the
             // line, so store only one of them.
             isLastCurrent = cycle.cluster == cycle.observation.lastClusterWithLeader
@@ -88,18 +88,18 @@ extension FlightEntry {
     }
 
     /// Parses a line. The checksum detects any single changed byte.
-    package init(line: String) throws(RecordError) {
+    package init(line: String) throws(RecordDecodingError) {
         guard let mark = line.ranges(of: Self.checksumPrefix).last else {
-            throw RecordError("it has no checksum: it is no line of a flight record, or its end is missing")
+            throw RecordDecodingError("it has no checksum: it is no line of a flight record, or its end is missing")
         }
         let text = line[..<mark.lowerBound]
         guard line[mark.upperBound...] == Self.checksum(text) + "\"}" else {
-            throw RecordError("its checksum is wrong: it was damaged or changed")
+            throw RecordDecodingError("its checksum is wrong: it was damaged or changed")
         }
         let json: JSON
-        do throws(JSONError) { json = try JSON.parse(text + "}") } catch { throw RecordError(error.description) }
+        do throws(JSONError) { json = try JSON.parse(text + "}") } catch { throw RecordDecodingError(error.description) }
         guard let format = json["format"]?.int, format <= Self.formatVersion else {
-            throw RecordError("it was written by a newer version, in a format that this one does not know")
+            throw RecordDecodingError("it was written by a newer version, in a format that this one does not know")
         }
         self = try json.decoded(FlightEntry.self)
         if json["last_is_current"] == true, case .cycle(var cycle) = event {
@@ -114,7 +114,7 @@ extension FlightEntry {
         for byte in text.utf8 {
             remainder = remainder >> 8 ^ crcTable[Int((remainder ^ UInt32(byte)) & 0xFF)]
         }
-        return (~remainder).padded(8, radix: 16)
+        return (~remainder).zeroPadded(8, radix: 16)
     }
 
     private static let crcTable: [UInt32] = (0..<256).map { index in

@@ -13,8 +13,8 @@ struct CycleFingerprint: Sendable, Hashable {
     private let isPaused: Bool
 
     init(_ cycle: CycleRecord, role: MemberRole) {
-        rules = cycle.steps.map(\.verdict.rule)
-        reason = cycle.finalVerdict?.decision.reason?.fingerprint
+        rules = cycle.steps.map(\.verdict.ruleName)
+        reason = cycle.finalVerdict?.decision.reason?.withoutVolatileValues
         self.role = role
         leader = cycle.cluster?.leader?.name
         isPaused = cycle.observation.settings.isPaused
@@ -29,14 +29,14 @@ package struct FlightLog: Sendable {
     static let repetitionInterval: Duration = .seconds(10)
 
     package private(set) var entries: [FlightEntry] = []
-    private var last: (fingerprint: CycleFingerprint, at: Moment)?
+    private var lastCycle: (fingerprint: CycleFingerprint, at: Moment)?
     /// When a leader lock was last observed.
     package private(set) var leaderLastSeen: Moment?
-    private var report: ElectionReport?
-    private var lastQuery: (fingerprint: [MemberName: String], at: Moment)?
+    private var electionReport: ElectionReport?
+    private var lastPeerQuery: (fingerprint: [MemberName: String], at: Moment)?
     /// The interval at which the other members are queried for why they cannot be promoted, while there is no leader
     /// and nothing changes.
-    private static let queryInterval: Duration = .seconds(30)
+    private static let peerQueryInterval: Duration = .seconds(30)
 
     package init() {}
 
@@ -47,15 +47,15 @@ package struct FlightLog: Sendable {
     /// changed.
     package mutating func record(_ cycle: CycleRecord, role: MemberRole) -> FlightEntry? {
         let fingerprint = CycleFingerprint(cycle, role: role)
-        let (previous, seen) = (last, leaderLastSeen)
-        last = (fingerprint, cycle.began)
-        if cycle.cluster?.isUnlocked == false { leaderLastSeen = cycle.began }
+        let (previous, seen) = (lastCycle, leaderLastSeen)
+        lastCycle = (fingerprint, cycle.began)
+        if cycle.cluster?.isLeaderLockFree == false { leaderLastSeen = cycle.began }
         let isRepeated = previous?.fingerprint == fingerprint
         if isRepeated, cycle.actions.isEmpty { return nil }
         // Skip a repeated cycle within the repetition interval. The interval is measured from the last repetition that
         // was written, so that a fast loop is still recorded periodically.
         if isRepeated, let previous, cycle.began - previous.at < Self.repetitionInterval, !cycle.beginsJob {
-            last = previous
+            lastCycle = previous
             return nil
         }
         var cycle = cycle
@@ -75,27 +75,27 @@ package struct FlightLog: Sendable {
     /// Stores the election report and returns it if it differs from the last one. Returns nil if there is a leader or
     /// nothing has changed.
     package mutating func updateElection(_ report: ElectionReport?) -> ElectionReport? {
-        defer { self.report = report }
-        guard let report, report.fingerprint != self.report?.fingerprint else { return nil }
+        defer { self.electionReport = report }
+        guard let report, report.obstacleCodesByMember != self.electionReport?.obstacleCodesByMember else { return nil }
         return report
     }
 
     /// Returns true, and records the time, if it is time to query the other members for why they cannot be promoted.
     /// This is needed when the HA cycle reached its decision without querying them.
-    package mutating func beginQueryIfDue(_ report: ElectionReport, at now: Moment) -> Bool {
-        if let lastQuery, lastQuery.fingerprint == report.fingerprint, now - lastQuery.at < Self.queryInterval {
+    package mutating func beginPeerQueryIfDue(_ report: ElectionReport, at now: Moment) -> Bool {
+        if let lastPeerQuery, lastPeerQuery.fingerprint == report.obstacleCodesByMember, now - lastPeerQuery.at < Self.peerQueryInterval {
             return false
         }
-        lastQuery = (report.fingerprint, now)
+        lastPeerQuery = (report.obstacleCodesByMember, now)
         return true
     }
 
     /// Why each member currently cannot be promoted, or nil while there is a leader.
-    package var currentElection: ElectionReport? { report }
+    package var currentElection: ElectionReport? { electionReport }
 }
 
 extension CycleRecord {
     var beginsJob: Bool {
-        actions.contains { if case .begin = $0 { true } else { false } }
+        actions.contains { if case .startJob = $0 { true } else { false } }
     }
 }

@@ -7,10 +7,10 @@ import PatroniSupport
 /// Every step that a ``Promotion`` requested, and the result of each.
 package struct PromotionRecord: Sendable, Hashable, Codable {
     package var began: Moment
-    package var beganAt: WallTime
+    package var beganAtWallTime: WallTime
     package var steps: [Step] = []
 
-    private enum CodingKeys: String, CodingKey { case began, beganAt, steps }
+    private enum CodingKeys: String, CodingKey { case began, beganAtWallTime = "beganAt", steps }
 
     package struct Step: Sendable, Hashable, Codable {
         package var step: Promotion.Step
@@ -30,36 +30,36 @@ package struct PromotionRecord: Sendable, Hashable, Codable {
 
     package init(at now: Moment, _ wallTime: WallTime) {
         began = now
-        beganAt = wallTime
+        beganAtWallTime = wallTime
     }
 
     package mutating func append(_ step: Step) { steps.append(step) }
 
     /// Replays the record against the current code. Returns the 1-based number of the first step that differs, or nil
     /// if all match.
-    package func replay() -> Int? {
+    package func firstStepDifferingOnReplay() -> Int? {
         var promotion = Promotion()
         for (index, step) in steps.enumerated() {
-            if promotion.next() != step.step { return index + 1 }
+            if promotion.nextStep() != step.step { return index + 1 }
             promotion.record(step.event)
         }
         return nil
     }
 
     /// The noteworthy steps and failures. Steps that succeeded immediately are omitted.
-    package var lines: [TransitionReport.Line] {
+    package var reportLines: [TransitionReport.Line] {
         steps.compactMap { step in
             guard let text = describe(step) else { return nil }
-            return TransitionReport.Line(at: beganAt + (step.began - began), text: text, took: step.took)
+            return TransitionReport.Line(at: beganAtWallTime + (step.began - began), text: text, took: step.took)
         }
     }
 
     private func describe(_ step: Step) -> String? {
         switch step.event {
-        case .guardsArmed, .standbyNamesSet, .paused, .serverStopped: nil
-        case .scriptEnded: step.took >= .milliseconds(10) ? "pre_promote has ended" : nil
-        case .guardsMissing(let why): "no promotion: \(why)"
-        case .scriptFailed(let why): "no promotion, pre_promote failed: \(why)"
+        case .fencerAndWatchdogArmed, .standbyNamesSet, .retryDelayElapsed, .serverStopped: nil
+        case .prePromoteScriptSucceeded: step.took >= .milliseconds(10) ? "pre_promote has ended" : nil
+        case .fencerOrWatchdogNotArmed(let why): "no promotion: \(why)"
+        case .prePromoteScriptFailed(let why): "no promotion, pre_promote failed: \(why)"
         case .noInterveningLeader: "no other member has led since the members were asked"
         case .interveningLeader(let change):
             "no promotion, another member has led since the members were asked: \(change)"
@@ -68,15 +68,15 @@ package struct PromotionRecord: Sendable, Hashable, Codable {
         case .syncWritten(.conflict, _): "no promotion yet, /sync has changed meanwhile"
         case .syncWritten(.unknown(let failure), _): "no promotion yet, /sync may not be written: \(failure)"
         case .standbyNamesNotSet(let why): "synchronous_standby_names could not be set: \(why)"
-        case .timelineClaimed(let claim):
+        case .timelineIDReserved(let claim):
             claim.skippedTimelines.isEmpty
                 ? nil : "begins timeline \(claim.newTimeline): those in between were given to other promotions"
-        case .timelineNotClaimed(let why): "no promotion yet, the new timeline has no number: \(why)"
+        case .timelineIDNotReserved(let why): "no promotion yet, the new timeline has no number: \(why)"
         case .promoted: "PostgreSQL accepts writes"
         case .promotionFailed(let why, _): "PostgreSQL was not promoted: \(why)"
         case .serverNotStopped(let why): "PostgreSQL could not be stopped either: \(why)"
         case .lockReleased: "gave the leader key away"
-        case .refused(let why): "no promotion: \(why)"
+        case .leaseExpiredOrJobCancelled(let why): "no promotion: \(why)"
         }
     }
 }

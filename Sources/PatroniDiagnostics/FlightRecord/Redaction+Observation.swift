@@ -7,7 +7,7 @@ import PatroniSupport
 extension Redaction {
     /// Returns the observation without the values of the dynamic configuration. Replay does not need them, because the
     /// decision rules only check that the configuration exists and read the parsed `settings` instead.
-    static func observation(_ observation: Observation) -> Observation {
+    static func redactObservation(_ observation: Observation) -> Observation {
         var copy = observation
         if case .cluster(let cluster) = copy.dcs { copy.dcs = .cluster(withoutConfiguration(cluster)) }
         copy.lastClusterWithLeader = copy.lastClusterWithLeader.map(withoutConfiguration)

@@ -6,21 +6,21 @@ import PatroniSupport
 /// Every step that a ``Shutdown`` requested, and the result of each.
 package struct ShutdownRecord: Sendable, Hashable, Codable {
     package var observation: Observation
-    package var purpose: Shutdown.Purpose
+    package var purpose: ShutdownSequence.Purpose
     package var steps: [Step]
     package var took: Duration = .zero
 
     private enum CodingKeys: String, CodingKey { case observation, purpose, steps, took }
 
     package struct Step: Sendable, Hashable, Codable {
-        package var step: Shutdown.Step
-        package var event: Shutdown.Event?
+        package var step: ShutdownSequence.Step
+        package var event: ShutdownSequence.Event?
         package var began: Moment
         package var took: Duration
 
         private enum CodingKeys: String, CodingKey { case step, event, began, took }
 
-        package init(_ step: Shutdown.Step, _ event: Shutdown.Event?, began: Moment, took: Duration = .zero) {
+        package init(_ step: ShutdownSequence.Step, _ event: ShutdownSequence.Event?, began: Moment, took: Duration = .zero) {
             self.step = step
             self.event = event
             self.began = began
@@ -32,14 +32,14 @@ package struct ShutdownRecord: Sendable, Hashable, Codable {
     /// are dropped.
     static let maximumSteps = 64
 
-    package init(_ observation: Observation, purpose: Shutdown.Purpose = .handingOver) {
+    package init(_ observation: Observation, purpose: ShutdownSequence.Purpose = .agentExitOrSwitchover) {
         self.observation = observation
         self.purpose = purpose
         steps = []
     }
 
     /// The ``Shutdown`` state machine as it was before the first recorded step.
-    package var initialState: Shutdown { Shutdown(observation, purpose: purpose) }
+    package var initialState: ShutdownSequence { ShutdownSequence(observation, purpose: purpose) }
 
     package mutating func append(_ step: Step) {
         if steps.count < Self.maximumSteps { steps.append(step) }
@@ -49,10 +49,10 @@ package struct ShutdownRecord: Sendable, Hashable, Codable {
 
     /// Replays the record against the current code. Returns the 1-based number of the first step that differs, or nil
     /// if all match.
-    package func replay() -> Int? {
+    package func firstStepDifferingOnReplay() -> Int? {
         var shutdown = initialState
         for (index, step) in steps.enumerated() {
-            if shutdown.next() != step.step { return index + 1 }
+            if shutdown.nextStep() != step.step { return index + 1 }
             if let event = step.event { shutdown.record(event) }
         }
         return nil

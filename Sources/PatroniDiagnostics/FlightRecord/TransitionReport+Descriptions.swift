@@ -6,89 +6,89 @@ import PatroniSupport
 
 extension FlightEntry {
     /// Returns the report lines for this entry. `previous` is the preceding HA cycle in the report.
-    package func lines(after previous: CycleRecord?) -> [TransitionReport.Line] {
+    package func reportLines(after previous: CycleRecord?) -> [TransitionReport.Line] {
         func line(_ text: String, took: Duration? = nil) -> [TransitionReport.Line] {
             [TransitionReport.Line(at: at, text: text, took: took)]
         }
         switch event {
-        case .started(let version): return line("the agent has started, version \(version)")
-        case .requested(let job):
+        case .agentStarted(let version): return line("the agent has started, version \(version)")
+        case .jobRequested(let job):
             return [
                 TransitionReport.Line(
                     at: at, text: "an operator asked for it; began: \(job.name)", kind: .operatorRequest)
             ]
-        case .ended(let job, let outcome, took: let took): return line("\(job.name): \(outcome.text)", took: took)
+        case .jobEnded(let job, let outcome, took: let took): return line("\(job.name): \(outcome.text)", took: took)
         case .noLeader(let report): return line(report.text)
-        case .shutdown(let record): return record.lines
-        case .promotion(let record): return record.lines
+        case .shutdown(let record): return record.reportLines
+        case .promotion(let record): return record.reportLines
         case .fenced(let processes, ago: let ago):
             let text =
                 "the fencer ended PostgreSQL (\(processes) processes): another member could lead, the agent stood still"
             return [TransitionReport.Line(at: at - ago, text: text)]
-        case .suspended:
+        case .primarySuspended:
             return line("PostgreSQL was made to stand still: neither enough standbys nor the store answered")
-        case .resumed(after: let span): return line("PostgreSQL goes on: they answer again", took: span)
+        case .primaryResumed(after: let span): return line("PostgreSQL goes on: they answer again", took: span)
         case .transactionsLost(let sentence): return line(sentence)
-        case .cycle(let cycle): return cycle.lines(after: previous)
+        case .cycle(let cycle): return cycle.reportLines(after: previous)
         }
     }
 }
 
 extension CycleRecord {
     /// Returns lines for the changes that the cycle observed, its queries and actions, and its outcome.
-    package func lines(after previous: CycleRecord?) -> [TransitionReport.Line] {
-        changes(after: previous) + steps.compactMap(line)
+    package func reportLines(after previous: CycleRecord?) -> [TransitionReport.Line] {
+        observedChangeLines(after: previous) + steps.compactMap(reportLine)
     }
 
-    private func line(_ step: Step) -> TransitionReport.Line? {
+    private func reportLine(for step: Step) -> TransitionReport.Line? {
         let at = wallTime(of: step.began)
-        let because = Rules.explanation(of: step.verdict.rule)
+        let because = Rules.explanation(of: step.verdict.ruleName)
         switch step.verdict.decision {
         case .fetch:
             guard let learned = step.result, let text = describe(learned) else { return nil }
             var line = TransitionReport.Line(at: at, text: text, took: step.took)
-            if case .peers(let peers) = learned { line.unreachable = peers.filter { $0.response == nil }.map(\.name) }
+            if case .peerStatuses(let peers) = learned { line.unreachableMembers = peers.filter { $0.response == nil }.map(\.name) }
             return line
         case .act(let action, let reason):
             guard let learned = step.result else { return nil }
-            if case .leaderLock(.renewLeaderLock, .held, _) = learned { return nil }
+            if case .leaderLockOutcome(.renewLeaderLock, .held, _) = learned { return nil }
             var text = describe(learned) ?? action.text
             switch action {
-            case .begin, .takeOver: text += " (\(reason.text(observation.me)))"
+            case .startJob, .takeOverInSealedFailover: text += " (\(reason.logLine(for: observation.me)))"
             default: break
             }
             // A job that has just started has no duration yet. The line for its end reports it.
-            let took: Duration? = if case .begin = action { nil } else { step.took }
+            let took: Duration? = if case .startJob = action { nil } else { step.took }
             return TransitionReport.Line(
-                at: at, text: text, took: took, rule: step.verdict.rule, ruleExplanation: because)
-        case .settled(let reason, _), .halt(let reason), .withdraw(let reason):
+                at: at, text: text, took: took, rule: step.verdict.ruleName, ruleExplanation: because)
+        case .endCycle(let reason, _), .exitAgent(let reason), .exitLeavingPostgresUntouched(let reason):
             return TransitionReport.Line(
-                at: at, text: reason.text(observation.me), rule: step.verdict.rule, ruleExplanation: because)
+                at: at, text: reason.logLine(for: observation.me), rule: step.verdict.ruleName, ruleExplanation: because)
         }
     }
 
-    private func describe(_ learned: StepResult) -> String? {
+    private func describe(_ learned: CycleStepResult) -> String? {
         switch learned {
-        case .peers(let peers): peers.isEmpty ? nil : "asked " + peers.map(describe).joined(separator: "; ")
+        case .peerStatuses(let peers): peers.isEmpty ? nil : "asked " + peers.map(describe).joined(separator: "; ")
         case .membersReachingLeader(let names):
             names.isEmpty
                 ? "asked who still hears the leader: no member"
                 : "asked who still hears the leader: \(names.map(\.text).joined(separator: ", "))"
-        case .liveness(.noSign): "checked PostgreSQL again: no sign of life"
-        case .liveness(.seen(let sign, _)): "checked PostgreSQL again, last sign of life: \(sign.text)"
-        case .upstream(.upToDate): nil
-        case .upstream: "the recovery settings have to change"
-        case .leaderLock(.acquireLeaderLock, let outcome, _), .leaderLock(.reclaimLeaderLock, let outcome, _):
+        case .ownPrimaryLiveness(.noSignOfLife): "checked PostgreSQL again: no sign of life"
+        case .ownPrimaryLiveness(.seen(let sign, _)): "checked PostgreSQL again, last sign of life: \(sign.text)"
+        case .upstreamSettingsChecked(.upToDate): nil
+        case .upstreamSettingsChecked: "the recovery settings have to change"
+        case .leaderLockOutcome(.acquireLeaderLock, let outcome, _), .leaderLockOutcome(.reclaimLockAfterDCSRestore, let outcome, _):
             "the leader key: \(outcome.text)"
-        case .leaderLock(.takeOver, let outcome, _): "/sync and the leader key: \(outcome.text)"
-        case .leaderLock(_, let outcome, _): "renewing the leader key: \(outcome.text)"
-        case .written(let action, .written): action.text
-        case .written(let action, .conflict): "\(action.text): refused, another member was faster"
-        case .written(let action, .unknown(let failure)): "\(action.text): no answer, \(failure)"
-        case .ended(let action, .succeeded): "\(action.text), which had succeeded already"
-        case .done(let action), .ended(let action, _): action.text
-        case .failsafe(let responses, _):
-            responses.areUnanimous
+        case .leaderLockOutcome(.takeOverInSealedFailover, let outcome, _): "/sync and the leader key: \(outcome.text)"
+        case .leaderLockOutcome(_, let outcome, _): "renewing the leader key: \(outcome.text)"
+        case .dcsWriteOutcome(let action, .written): action.text
+        case .dcsWriteOutcome(let action, .conflict): "\(action.text): refused, another member was faster"
+        case .dcsWriteOutcome(let action, .unknown(let failure)): "\(action.text): no answer, \(failure)"
+        case .cancelledJobEnded(let action, .succeeded): "\(action.text), which had succeeded already"
+        case .actionPerformed(let action), .cancelledJobEnded(let action, _): action.text
+        case .failsafeResponses(let responses, _):
+            responses.haveAllAccepted
                 ? "asked all members whether we may go on without the store: all agree"
                 : "asked all members whether we may go on without the store: "
                     + responses.objections.sorted { $0.key < $1.key }.map { "\($0.key): \($0.value)" }.joined(
@@ -108,7 +108,7 @@ extension CycleRecord {
 
     // MARK: Observed changes
 
-    private func changes(after previous: CycleRecord?) -> [TransitionReport.Line] {
+    private func observedChangeLines(after previous: CycleRecord?) -> [TransitionReport.Line] {
         let before = previous?.observation
         var news: [TransitionReport.Line] = []
         func add(_ text: String, kind: TransitionReport.Line.Kind = .other) {
@@ -124,14 +124,14 @@ extension CycleRecord {
                     + (request.leader.map { " from \($0)" } ?? "") + (request.candidate.map { " to \($0)" } ?? ""),
                 kind: .operatorRequest)
         }
-        if observation.server.category != before?.server.category { add(serverText) }
+        if observation.server.category != before?.server.category { add(postgresStatusText) }
         return news
     }
 
     private var leaderLockText: String? {
         switch observation.dcs {
         case .unreachable: "the store gives no answer"
-        case .cluster(let cluster) where cluster.isUnlocked: "no member holds the leader key"
+        case .cluster(let cluster) where cluster.isLeaderLockFree: "no member holds the leader key"
         case .cluster(let cluster):
             cluster.leader.map {
                 $0.name == observation.me ? "we hold the leader key" : "\($0.name) holds the leader key"
@@ -142,7 +142,7 @@ extension CycleRecord {
     private func leaderKeyDetails(_ previous: CycleRecord?) -> String {
         switch observation.dcs {
         case .unreachable(let failure): return ": \(failure)"
-        case .cluster(let cluster) where cluster.isUnlocked:
+        case .cluster(let cluster) where cluster.isLeaderLockFree:
             guard let former = observation.lastClusterWithLeader?.leader?.name else { return "" }
             let seen = leaderLastSeen.map { ", last seen \((observation.now - $0).preciseDescription) ago" } ?? ""
             return " (it was \(former)'s\(seen), ttl \(observation.settings.ttl.wholeSeconds) s)"
@@ -150,10 +150,10 @@ extension CycleRecord {
         }
     }
 
-    private var serverText: String {
+    private var postgresStatusText: String {
         switch observation.server {
         case .stopped:
-            if case .initialized(let control) = observation.directory {
+            if case .initialized(let control) = observation.dataDirectory {
                 "PostgreSQL is not running, pg_control says \"\(control.state.rawValue)\""
             } else {
                 "there is no database"
@@ -180,7 +180,7 @@ extension ServerStatus {
 
 extension ShutdownRecord {
     /// The steps that led to the release of the leader lock, excluding waits.
-    package var lines: [TransitionReport.Line] {
+    package var reportLines: [TransitionReport.Line] {
         steps.compactMap { step in
             func line(_ text: String, took: Duration? = nil) -> TransitionReport.Line {
                 TransitionReport.Line(at: wallTime(of: step.began + step.took), text: text, took: took)
@@ -188,7 +188,7 @@ extension ShutdownRecord {
             switch (step.step, step.event) {
             case (.requestStop(let mode), _): return line("told PostgreSQL to stop, \(mode.rawValue)")
             case (_, .checkpointWritten(let checkpoint, _)):
-                return line("PostgreSQL has written its last record at \(checkpoint.lastPosition)", took: step.took)
+                return line("PostgreSQL has written its last record at \(checkpoint.lastLeaderLSN)", took: step.took)
             case (_, .serverStopped): return line("PostgreSQL has stopped", took: step.took)
             case (_, .stopFailed(let why)): return line("PostgreSQL did not stop: \(why)")
             case (.releaseLock, .lockReleased(.written)): return line("gave the leader key away", took: step.took)
@@ -206,11 +206,11 @@ extension JobOutcome {
         case .succeeded: "done"
         case .failed(let why): "failed: \(why)"
         case .cancelled: "called off"
-        case .divergence(.none): "our WAL is a beginning of the leader's"
-        case .divergence(.diverged): "we have something that the leader never had"
-        case .divergence(.unknown(let why)): "not known yet: \(why)"
-        case .divergence(.needsReinit(let why)): "only a new copy helps: \(why)"
-        case .divergence: "not known yet"
+        case .divergenceChecked(.none): "our WAL is a beginning of the leader's"
+        case .divergenceChecked(.diverged): "we have something that the leader never had"
+        case .divergenceChecked(.comparisonFailed(let why)): "not known yet: \(why)"
+        case .divergenceChecked(.needsReinit(let why)): "only a new copy helps: \(why)"
+        case .divergenceChecked: "not known yet"
         }
     }
 }
@@ -245,19 +245,19 @@ extension Action {
         case .releaseLeaderLock: "gave the leader key away"
         case .clearFailoverRequest: "removed the operator's request"
         case .createInitializeKey: "claimed the right to create the cluster"
-        case .writeInitialize: "wrote the cluster's identity"
-        case .cancelInitialize: "gave up the right to create the cluster"
-        case .restoreConfiguration: "wrote the dynamic configuration"
-        case .recordHistory: "recorded the timeline's history"
-        case .announceRole(let role), .assumeInitialRole(let role): "told callbacks and store: \(role.rawValue)"
-        case .begin(let job): "began: \(job.name)"
+        case .writeInitializeKey: "wrote the cluster's identity"
+        case .removeInitializeKey: "gave up the right to create the cluster"
+        case .writeMissingDynamicConfiguration: "wrote the dynamic configuration"
+        case .recordTimelineHistory: "recorded the timeline's history"
+        case .announceRole(let role), .setRoleAfterBootstrap(let role): "told callbacks and store: \(role.rawValue)"
+        case .startJob(let job): "began: \(job.name)"
         case .cancelJob: "called the running task off"
         case .resumeReplay: "looked whether PostgreSQL waits for higher settings before it goes on replaying"
         case .disconnectUpstream: "ended the WAL receiver"
-        case .seal(let seal): "sealed against \(seal.leader): nothing more is received from it"
-        case .reclaimLeaderLock: "reclaimed the leader lock"
-        case .repairRestoredKeys: "rewrote /sync and the timeline claim in the restored DCS"
-        case .takeOver: "asked for the key of the silent leader"
+        case .sealAgainstLeader(let seal): "sealed against \(seal.leader): nothing more is received from it"
+        case .reclaimLockAfterDCSRestore: "reclaimed the leader lock"
+        case .rewriteKeysAfterDCSRestore: "rewrote /sync and the timeline claim in the restored DCS"
+        case .takeOverInSealedFailover: "asked for the key of the silent leader"
         }
     }
 }
@@ -269,7 +269,7 @@ extension Duration {
         if tenths < 100 { return "\(tenths / 10).\(tenths % 10) ms" }
         if tenths < 10_000 { return "\((tenths + 5) / 10) ms" }
         let hundredths = (inNanoseconds + 5_000_000) / 10_000_000
-        if hundredths < 1000 { return "\(hundredths / 100).\(Int(hundredths % 100).padded(2)) s" }
+        if hundredths < 1000 { return "\(hundredths / 100).\(Int(hundredths % 100).zeroPadded(2)) s" }
         return "\((hundredths + 50) / 100) s"
     }
 }

@@ -7,10 +7,10 @@ import PatroniSupport
 extension TransitionReport {
     package var json: JSONObject {
         var out: JSONObject = ["member": .string(member.text), "summary": .string(title)]
-        out["before"] = before.map(Self.json) ?? .null
-        out["after"] = after.map(Self.json) ?? .null
+        out["before"] = stateBefore.map(Self.json) ?? .null
+        out["after"] = stateAfter.map(Self.json) ?? .null
         out["began"] = .string(began.iso8601())
-        out["ended"] = after == nil ? .null : .string(ended.iso8601())
+        out["ended"] = stateAfter == nil ? .null : .string(ended.iso8601())
         out["took_ms"] = (ended - began).milliseconds
         out["timeline"] = timeline.map { .int(Int64($0.rawValue)) }
         out["steps"] = .array(lines.map { .object($0.json) })
@@ -23,7 +23,7 @@ extension TransitionReport {
             let steps = json["steps"]?.array
         else { return nil }
         self.init(
-            member: MemberName(name), before: Self.steadyState(json["before"]), after: Self.steadyState(json["after"]),
+            member: MemberName(name), stateBefore: Self.steadyState(json["before"]), stateAfter: Self.steadyState(json["after"]),
             began: began, ended: json["ended"]?.wallTime ?? began, lines: steps.compactMap(Line.init(json:)),
             timeline: json["timeline"]?.int.flatMap(Timeline.init(number:)))
     }
@@ -46,7 +46,7 @@ extension TransitionReport {
     /// Returns the report as text. `zone` returns the local time offset in seconds east of UTC.
     package func text(zone: (WallTime) -> Int) -> String {
         let day = began.iso8601(offset: zone(began)).prefix(10)
-        let took = after == nil ? "since \(began.timeOfDay(zone(began)))" : "\((ended - began).preciseDescription)"
+        let took = stateAfter == nil ? "since \(began.timeOfDay(zone(began)))" : "\((ended - began).preciseDescription)"
         return "\(title) (\(day), \(took))\n" + lines.map { $0.text(zone: zone) }.joined()
     }
 }
@@ -58,7 +58,7 @@ extension TransitionReport.Line {
         out["rule"] = rule.map(JSON.string)
         out["because"] = ruleExplanation.map(JSON.string)
         out["kind"] = .string(kind.rawValue)
-        if !unreachable.isEmpty { out["unreachable"] = .array(unreachable.map { .string($0.text) }) }
+        if !unreachableMembers.isEmpty { out["unreachable"] = .array(unreachableMembers.map { .string($0.text) }) }
         return out
     }
 
@@ -74,10 +74,10 @@ extension TransitionReport.Line {
             at: at, text: text, took: took, rule: json["rule"]?.string, ruleExplanation: json["because"]?.string)
         if let name = json["kind"]?.string {
             kind = Kind(rawValue: name) ?? .other
-            unreachable = (json["unreachable"]?.array ?? []).compactMap(\.string).map { MemberName($0) }
+            unreachableMembers = (json["unreachable"]?.array ?? []).compactMap(\.string).map { MemberName($0) }
         } else {
             kind = LegacyPhrases.stepKind(from: text)
-            unreachable = LegacyPhrases.unreachableMembers(from: text)
+            unreachableMembers = LegacyPhrases.unreachableMembers(from: text)
         }
     }
 
@@ -108,9 +108,9 @@ extension ElectionReport {
 extension WallTime {
     /// Returns the time of day, such as `02:13:07.120`.
     package func timeOfDay(_ offset: Int) -> String {
-        let parts = parts(offset: offset)
-        return "\(parts.hour.padded(2)):\(parts.minute.padded(2)):\(parts.second.padded(2))."
-            + (parts.microsecond / 1000).padded(3)
+        let parts = calendarParts(offset: offset)
+        return "\(parts.hour.zeroPadded(2)):\(parts.minute.zeroPadded(2)):\(parts.second.zeroPadded(2))."
+            + (parts.microsecond / 1000).zeroPadded(3)
     }
 }
 

@@ -13,8 +13,8 @@ package enum SteadyState: Sendable, Hashable {
 extension CycleRecord {
     /// The member's steady state, or nil while a transition is in progress or the leader is unknown.
     package var steadyState: SteadyState? {
-        guard case .settled = finalVerdict?.decision, observation.job == nil, !beginsJob, let cluster,
-            !cluster.isUnlocked,
+        guard case .endCycle = finalVerdict?.decision, observation.job == nil, !beginsJob, let cluster,
+            !cluster.isLeaderLockFree,
             let leader = cluster.leader?.name, let running = observation.server.running
         else { return nil }
         if leader != observation.me {
@@ -22,11 +22,11 @@ extension CycleRecord {
             return running.isPrimary || observation.sealing.unreachableLeader == leader ? nil : .following(leader)
         }
         let mayLead = running.isPrimary || observation.settings.isStandbyCluster
-        return mayLead && renewal == .held && !actions.contains(.releaseLeaderLock) ? .leading : nil
+        return mayLead && lastLeaderLockOutcome == .held && !actions.contains(.releaseLeaderLock) ? .leading : nil
     }
 
-    private var renewal: LeaderLockOutcome? {
-        for case .leaderLock(_, let outcome, _)? in steps.reversed().map(\.result) { return outcome }
+    private var lastLeaderLockOutcome: LeaderLockOutcome? {
+        for case .leaderLockOutcome(_, let outcome, _)? in steps.reversed().map(\.result) { return outcome }
         return nil
     }
 }
@@ -48,13 +48,13 @@ package struct TransitionReport: Sendable, Hashable {
         package var ruleExplanation: String?
         package var kind = Kind.other
         /// The members that were queried in this step and did not respond.
-        package var unreachable: [MemberName] = []
+        package var unreachableMembers: [MemberName] = []
     }
 
     package var member: MemberName
-    package var before: SteadyState?
+    package var stateBefore: SteadyState?
     /// The resulting state, or nil if the transition is still in progress.
-    package var after: SteadyState?
+    package var stateAfter: SteadyState?
     package var began: WallTime
     package var ended: WallTime
     package var lines: [Line]
@@ -62,11 +62,11 @@ package struct TransitionReport: Sendable, Hashable {
     package var timeline: Timeline?
 
     /// Whether the transition ended with a different leader.
-    package var isLeaderChange: Bool { leader(after) != nil && leader(after) != leader(before) }
+    package var isLeaderChange: Bool { leader(stateAfter) != nil && leader(stateAfter) != leader(stateBefore) }
     /// The leader at the end of the transition, as seen by this member.
-    package var newLeader: MemberName? { leader(after) }
+    package var newLeader: MemberName? { leader(stateAfter) }
     /// Whether this member became the leader.
-    package var isTakeover: Bool { after == .leading && before != .leading }
+    package var didBecomeLeader: Bool { stateAfter == .leading && stateBefore != .leading }
 
     private func leader(_ standing: SteadyState?) -> MemberName? {
         switch standing {
@@ -78,7 +78,7 @@ package struct TransitionReport: Sendable, Hashable {
 
     /// A one-sentence summary without a full stop.
     package var title: String {
-        switch (before, after) {
+        switch (stateBefore, stateAfter) {
         case (nil, .leading): "\(member) came up as the leader"
         case (.following(let old), .leading): "\(member) became the leader after \(old)"
         case (.leading, .leading): "\(member) is the leader again"
@@ -123,12 +123,12 @@ extension FlightLog {
         // uneventful HA cycle saw it first.
         var previous = previous?.withoutFailoverRequest
         for entry in run {
-            lines += entry.lines(after: previous)
+            lines += entry.reportLines(after: previous)
             previous = entry.cycle ?? previous
         }
         let ends = run.map(\.at)
         return TransitionReport(
-            member: run.last?.member ?? "", before: before, after: after, began: lines.first?.at ?? ends[0],
+            member: run.last?.member ?? "", stateBefore: before, stateAfter: after, began: lines.first?.at ?? ends[0],
             ended: ends.max() ?? ends[0], lines: lines, timeline: previous?.observation.server.running?.timeline)
     }
 }
@@ -146,7 +146,7 @@ extension CycleRecord {
 extension FlightEntry {
     /// Whether the entry is worth reporting even if the member ends up in the same state.
     fileprivate var isSignificant: Bool {
-        guard case .ended(let job, _, took: _) = event else { return false }
+        guard case .jobEnded(let job, _, took: _) = event else { return false }
         switch job {
         case .follow, .checkDivergence: return false
         default: return true

@@ -18,16 +18,16 @@ package struct Forecast: Sendable, Hashable {
         case nothing
         /// The WAL that the next leader has not received is lost. `now` is its current size, and `limit` is the most
         /// that the settings allow beyond the leader's last reported LSN.
-        case unsent(now: ByteCount, limit: ByteCount)
+        case unreplicatedWAL(now: ByteCount, limit: ByteCount)
     }
 
     package var event: WhatIf
     package var formerLeader: MemberName?
     /// The possible next leaders. If there are several, the first to acquire the leader lock wins.
-    package var nextLeaders: [MemberName]
+    package var possibleNextLeaders: [MemberName]
     /// The members that would become the leader instead if they had received more WAL than the other replicas at the
     /// time of the event.
-    package var leadersIfAhead: [MemberName] = []
+    package var leadersIfTheyHadMoreWAL: [MemberName] = []
     /// The members that cannot become the leader, with the reasons.
     package var ineligibleMembers: [ElectionReport.Candidate] = []
     package var writes: WriteImpact
@@ -35,16 +35,16 @@ package struct Forecast: Sendable, Hashable {
     /// How long clients that still reach the old primary can keep writing to it. Those writes are lost.
     package var lostWriteWindow: ClosedRange<Duration>?
     /// How long writes remain unavailable after the DCS is back.
-    package var recoveryTime: ClosedRange<Duration>?
+    package var downtimeAfterDCSReturns: ClosedRange<Duration>?
     /// The members that could be promoted if the leader failed after the event.
-    package var successors: [MemberName]?
+    package var remainingFailoverCandidates: [MemberName]?
     /// Explanations and additional information for the operator.
     package var remarks: [String] = []
 
-    init(_ event: WhatIf, from leader: MemberName?, nextLeaders: [MemberName], writes: WriteImpact) {
+    init(_ event: WhatIf, from leader: MemberName?, possibleNextLeaders: [MemberName], writes: WriteImpact) {
         self.event = event
         formerLeader = leader
-        self.nextLeaders = nextLeaders
+        self.possibleNextLeaders = possibleNextLeaders
         self.writes = writes
     }
 
@@ -72,9 +72,9 @@ extension LiveCluster {
     /// down (see ``assumingAllReachable``).
     package func forecast(_ event: WhatIf) -> Forecast {
         switch event {
-        case .failure(let name) where name == leader: forecastLeaderLoss(event, .dead)
-        case .partition(let name) where name == leader: forecastLeaderLoss(event, .isolated)
-        case .failure(let name), .partition(let name): forecastReplicaLoss(event, name)
+        case .hostFailure(let name) where name == leader: forecastLeaderLoss(event, .dead)
+        case .networkPartition(let name) where name == leader: forecastLeaderLoss(event, .isolated)
+        case .hostFailure(let name), .networkPartition(let name): forecastReplicaLoss(event, name)
         case .dcsOutage: forecastDCSOutage()
         case .switchover(let candidate): forecastSwitchover(to: candidate)
         }
@@ -105,7 +105,7 @@ extension LiveCluster {
                     isStuck = true
                 }
                 if let stopped = rehearsal.writesStoppedAt { orphaned.add(stopped - rehearsal.startTime) }
-                obstacles[member.name] = obstacle(for: member, rehearsal)
+                obstacles[member.name] = promotionObstacle(for: member, rehearsal)
             }
             var rehearsal = WhatIfSimulation(self, .quick, fastestMember: member.name, isAhead: true)
             rehearsal.injectFailure(leader, link)
@@ -114,37 +114,37 @@ extension LiveCluster {
         }
         let range = isStuck ? nil : pause.range
         var forecast = Forecast(
-            event, from: leader, nextLeaders: winners.sorted(),
+            event, from: leader, possibleNextLeaders: winners.sorted(),
             writes: range.map(Forecast.WriteImpact.pause) ?? .stop(after: .zero ... .zero))
-        forecast.leadersIfAhead = ahead.subtracting(winners).sorted()
+        forecast.leadersIfTheyHadMoreWAL = ahead.subtracting(winners).sorted()
         forecast.ineligibleMembers = others.filter { !winners.contains($0.name) && !ahead.contains($0.name) }
             .map { .init($0.name, obstacles[$0.name]) }
-        forecast.loss = loss(winners)
+        forecast.loss = dataLoss(ifWonBy: winners)
         if link == .isolated { forecast.lostWriteWindow = orphaned.range }
         forecast.remarks = remarks(winners)
         return forecast
     }
 
-    private func obstacle(for member: Member, _ rehearsal: WhatIfSimulation) -> PromotionObstacle {
+    private func promotionObstacle(for member: Member, _ rehearsal: WhatIfSimulation) -> PromotionObstacle {
         if reports[member.name] == nil { return .unreachable }
-        if let obstacle = Candidacy(cluster, settings).obstacle(for: member.name, member.tags) { return obstacle }
-        return rehearsal[member.name]?.obstacle ?? .other("doesn't take over")
+        if let obstacle = PromotionEligibility(cluster, settings).promotionObstacle(for: member.name, tags: member.tags) { return obstacle }
+        return rehearsal[member.name]?.promotionObstacle ?? .other("doesn't take over")
     }
 
     /// Returns the possible data loss. In synchronous mode there is none, because the winner of the race has every
     /// acknowledged commit.
-    private func loss(_ winners: Set<MemberName>) -> Forecast.DataLoss {
+    private func dataLoss(ifWonBy winners: Set<MemberName>) -> Forecast.DataLoss {
         if winners.isEmpty || settings.isSynchronous && !cluster.sync.isEmpty { return .nothing }
-        let front = leader.flatMap { reports[$0]?.position } ?? cluster.status.position ?? .zero
+        let front = leader.flatMap { reports[$0]?.position } ?? cluster.status.leaderLSN ?? .zero
         let lags = winners.compactMap { reports[$0]?.position?.lag(behind: front) }
-        return .unsent(now: lags.max() ?? .zero, limit: settings.maximumLagOnFailover)
+        return .unreplicatedWAL(now: lags.max() ?? .zero, limit: settings.maximumLagOnFailover)
     }
 
     private func remarks(_ winners: Set<MemberName>) -> [String] {
         if settings.isPaused { return ["maintenance mode is on: nobody is promoted until patronictl resume"] }
         if winners.isEmpty { return [] }
         if settings.isStandbyCluster { return ["in a standby cluster nothing is written: replication pauses instead"] }
-        guard let obstacle = cluster.reportedSealingObstacle(settings) else {
+        guard let obstacle = cluster.sealedFailoverObstacleForReports(settings) else {
             return ["sealed failover: nobody waits for the lease"]
         }
         return [
@@ -156,15 +156,15 @@ extension LiveCluster {
 
     private func forecastReplicaLoss(_ event: WhatIf, _ name: MemberName) -> Forecast {
         var forecast = Forecast(
-            event, from: leader, nextLeaders: leader.map { [$0] } ?? [], writes: writes(without: name))
+            event, from: leader, possibleNextLeaders: leader.map { [$0] } ?? [], writes: writeImpact(without: name))
         let rest = without(name).with(settings)
-        forecast.successors = leader.map { rest.forecastLeaderLoss(.failure($0), .dead).nextLeaders }
+        forecast.remainingFailoverCandidates = leader.map { rest.forecastLeaderLoss(.hostFailure($0), .dead).possibleNextLeaders }
         if leader == nil { forecast.remarks = ["nobody leads now; patronictl why tells why"] }
         return forecast
     }
 
     /// Returns the effect on writes of losing a replica that commits might be waiting for.
-    private func writes(without name: MemberName) -> Forecast.WriteImpact {
+    private func writeImpact(without name: MemberName) -> Forecast.WriteImpact {
         guard let leader else { return .stop(after: .zero ... .zero) }
         guard settings.isSynchronous, cluster.sync.hasStandby(name) else { return .uninterrupted }
         let rest = without(name)
@@ -190,7 +190,7 @@ extension LiveCluster {
                 replayed: position)
         }
         let status = SynchronousStatus(
-            standbyNames: "", commitLevel: "on", position: reports[leader]?.position ?? .zero, streams: streams)
+            standbyNames: "", synchronousCommitLevel: "on", endOfWAL: reports[leader]?.position ?? .zero, streams: streams)
         return SynchronousReplication.selectStandbys(
             .init(me: leader, settings: settings, members: cluster.members, sync: cluster.sync, status: status))
     }
@@ -218,9 +218,9 @@ extension LiveCluster {
             }
         }
         var forecast = Forecast(
-            .dcsOutage, from: leader, nextLeaders: stop.range == nil ? leader.map { [$0] } ?? [] : [],
+            .dcsOutage, from: leader, possibleNextLeaders: stop.range == nil ? leader.map { [$0] } ?? [] : [],
             writes: stop.range.map { .stop(after: $0) } ?? .uninterrupted)
-        forecast.recoveryTime = recovery.range
+        forecast.downtimeAfterDCSReturns = recovery.range
         if settings.isPaused {
             forecast.remarks = ["maintenance mode is on: nothing is stopped, and nobody is promoted"]
         } else if settings.isFailsafeModeEnabled {
@@ -243,12 +243,12 @@ extension LiveCluster {
             for pace in WhatIfSimulation.Timing.allCases {
                 var rehearsal = WhatIfSimulation(self, pace, fastestMember: member.name)
                 rehearsal.dcs.failover = FailoverRequest(leader: leader, candidate: candidate, version: nil)
-                rehearsal.wake(after: .zero)
+                rehearsal.scheduleEarlyCycles(after: .zero)
                 let former = leader
                 _ = rehearsal.run(
                     for: simulationHorizon,
-                    until: { $0.writablePrimary != nil && $0.writablePrimary != former || $0.refusal != nil })
-                refusal = refusal ?? rehearsal.refusal
+                    until: { $0.writablePrimary != nil && $0.writablePrimary != former || $0.requestRefusalReason != nil })
+                refusal = refusal ?? rehearsal.requestRefusalReason
                 guard let stopped = rehearsal.writesStoppedAt, let winner = rehearsal.writablePrimary else { continue }
                 winners.insert(winner)
                 pause.add(rehearsal.now - stopped + pace.stopTime)
@@ -257,14 +257,14 @@ extension LiveCluster {
         let isPossible = !winners.isEmpty && refusal == nil
         var forecast = Forecast(
             .switchover(to: candidate), from: leader,
-            nextLeaders: isPossible ? winners.sorted() : leader.map { [$0] } ?? [],
+            possibleNextLeaders: isPossible ? winners.sorted() : leader.map { [$0] } ?? [],
             writes: isPossible ? pause.range.map(Forecast.WriteImpact.pause) ?? .uninterrupted : .uninterrupted)
         if isPossible { return forecast }
         if case .noHealthyCandidate(_, let obstacles)? = refusal {
             forecast.ineligibleMembers = obstacles.map { .init($0.key, $0.value) }.sorted { $0.name < $1.name }
             forecast.remarks = ["nothing would happen, as nobody who is asked for can take over"]
         } else {
-            forecast.remarks = ["nothing would happen: " + (refusal?.text(leader ?? "") ?? "nobody leads")]
+            forecast.remarks = ["nothing would happen: " + (refusal?.logLine(for: leader ?? "") ?? "nobody leads")]
         }
         return forecast
     }

@@ -8,17 +8,17 @@ extension LiveCluster {
     package func with(_ settings: ClusterSettings) -> LiveCluster {
         var copy = self
         copy.settings = settings
-        copy.shortestLease = settings.ttl * (shortestLease / self.settings.ttl)
+        copy.minimumLeaderLockLifetime = settings.ttl * (minimumLeaderLockLifetime / self.settings.ttl)
         guard let leader else { return copy }
         if settings.isSynchronous || self.settings.isSynchronous { copy.cluster.sync = .none }
         copy.cluster.successors = .noSuccessors
-        if settings.takeoverKey == .successors, cluster.leaderMember?.fencingMechanisms?.hasPrefix("fencer") != false {
+        if settings.takeoverListKey == .successors, cluster.leaderMember?.fencingMechanisms?.hasPrefix("fencer") != false {
             let names = cluster.members.filter {
                 $0.name != leader && $0.isEligibleForPromotion && reports[$0.name] != nil
             }.map(
                 \.name)
             copy.cluster.successors = TakeoverList(
-                of: leader, names, after: settings.takeoverSilence, version: KeyVersion(0))
+                of: leader, names, after: settings.effectiveSealedFailoverSilence, version: KeyVersion(0))
         }
         // Enable sealed failover only for patroni-swift members. They are recognized by the `guards` field in their
         // member key, which Python Patroni does not write.
@@ -26,7 +26,7 @@ extension LiveCluster {
         where cluster.members[index].fencingMechanisms != nil
             && (settings.isSynchronous || settings.allowsAsyncSealedFailover)
         {
-            copy.cluster.members[index].sealing = cluster.members[index].sealing ?? SealingStatus()
+            copy.cluster.members[index].sealedFailoverStatus = cluster.members[index].sealedFailoverStatus ?? SealedFailoverStatus()
         }
         if !settings.isSynchronous { return copy }
         let standbys = copy.synchronousStandbys(of: leader)
@@ -38,12 +38,12 @@ extension LiveCluster {
 
     /// Returns the log lines for the operations, such as a restart or a demotion, that members would start in their
     /// next HA cycles because of `settings`.
-    package func reactions(to settings: ClusterSettings) -> [String] {
-        let usual = Set(startedJobs)
+    package func predictedOperations(afterApplying settings: ClusterSettings) -> [String] {
+        let usual = Set(jobsStartedInSimulation)
         var other = self
         other.settings = settings
-        var lines = other.startedJobs.filter { !usual.contains($0) }.map {
-            "\($0.member): \($0.reason.text($0.member))"
+        var lines = other.jobsStartedInSimulation.filter { !usual.contains($0) }.map {
+            "\($0.member): \($0.reason.logLine(for: $0.member))"
         }
         if let leader, settings.isSynchronous {
             let standbys = with(settings).cluster.sync.standbys
@@ -57,7 +57,7 @@ extension LiveCluster {
         return lines
     }
 
-    private var startedJobs: [WhatIfSimulation.StartedJob] {
+    private var jobsStartedInSimulation: [WhatIfSimulation.StartedJob] {
         var rehearsal = WhatIfSimulation(self, .quick)
         _ = rehearsal.run(for: settings.loopWait * 3, until: { _ in false })
         return rehearsal.startedJobs

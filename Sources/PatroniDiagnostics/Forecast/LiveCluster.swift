@@ -11,17 +11,17 @@ package struct LiveCluster: Sendable, Hashable {
     /// The reports of the members that responded.
     package var reports: [MemberName: MemberReport]
     /// The minimum lifetime of the leader lock. Some DCS backends can expire it before `ttl`.
-    package var shortestLease: Duration
+    package var minimumLeaderLockLifetime: Duration
 
     package init(
         cluster: Cluster, settings: ClusterSettings, wallTime: WallTime, reports: [MemberName: MemberReport],
-        shortestLease: Duration? = nil
+        minimumLeaderLockLifetime: Duration? = nil
     ) {
         self.cluster = cluster
         self.settings = settings
         self.wallTime = wallTime
         self.reports = reports
-        self.shortestLease = shortestLease ?? settings.ttl
+        self.minimumLeaderLockLifetime = minimumLeaderLockLifetime ?? settings.ttl
     }
 
     package var leader: MemberName? { cluster.leaderName }
@@ -45,7 +45,7 @@ package struct LiveCluster: Sendable, Hashable {
         copy.cluster.sync.standbys.removeAll { $0.matches(name) }
         let list = cluster.successors
         copy.cluster.successors = TakeoverList(
-            of: list.leader, list.standbys.filter { !$0.matches(name) }, after: list.silenceTimeout,
+            of: list.leader, list.standbys.filter { !$0.matches(name) }, after: list.heartbeatSilenceTimeout,
             version: list.version)
         copy.reports[name] = nil
         return copy

@@ -7,16 +7,16 @@ import PatroniSupport
 /// The acceptable cost of losing one member. A nil limit accepts whatever the cluster's settings allow, provided that
 /// the cluster recovers automatically.
 package struct FailureBudget: Sendable, Hashable {
-    package var downtime: Duration?
-    package var loss: ByteCount?
+    package var maximumDowntime: Duration?
+    package var maximumDataLoss: ByteCount?
 
-    package init(downtime: Duration? = nil, loss: ByteCount? = nil) {
-        self.downtime = downtime
-        self.loss = loss
+    package init(maximumDowntime: Duration? = nil, maximumDataLoss: ByteCount? = nil) {
+        self.maximumDowntime = maximumDowntime
+        self.maximumDataLoss = maximumDataLoss
     }
 }
 
-package struct Readiness: Sendable, Hashable {
+package struct FailureReadiness: Sendable, Hashable {
     package enum Verdict: String, Sendable {
         case ready
         case notReady = "not ready"
@@ -31,14 +31,14 @@ package struct Readiness: Sendable, Hashable {
     }
 
     /// The consequences of losing one member.
-    package struct Finding: Sendable, Hashable {
+    package struct MemberFailureFinding: Sendable, Hashable {
         package var member: MemberName
         package var forecast: Forecast
         package var verdict: Verdict
         package var problems: [Problem]
     }
 
-    package var findings: [Finding]
+    package var findings: [MemberFailureFinding]
     package var unreachableMembers: [MemberName]
     /// A problem that exists even without another failure.
     package var currentProblem: Problem?
@@ -51,7 +51,7 @@ package struct Readiness: Sendable, Hashable {
         unreachableMembers = live.unreachableMembers
         let ifAllReachable = unreachableMembers.isEmpty ? live : live.assumingAllReachable
         findings = live.cluster.members.map { member in
-            Self.finding(.failure(member.name), member.name, live, ifAllReachable, budget)
+            Self.finding(for: .hostFailure(member.name), of: member.name, in: live, ifAllReachable: ifAllReachable, budget: budget)
         }
         let verdicts = findings.map(\.verdict)
         verdict = verdicts.contains(.notReady) ? .notReady : verdicts.contains(.unknown) ? .unknown : .ready
@@ -99,23 +99,23 @@ package struct Readiness: Sendable, Hashable {
     }
 
     private static func finding(
-        _ event: WhatIf, _ name: MemberName, _ live: LiveCluster, _ ifAllReachable: LiveCluster, _ budget: FailureBudget
-    ) -> Finding {
+        for event: WhatIf, of name: MemberName, in live: LiveCluster, ifAllReachable: LiveCluster, budget: FailureBudget
+    ) -> MemberFailureFinding {
         let forecast = live.forecast(event)
         let problems = problems(forecast, live, budget)
         if problems.isEmpty || ifAllReachable == live {
-            return Finding(
+            return MemberFailureFinding(
                 member: name, forecast: forecast, verdict: problems.isEmpty ? .ready : .notReady, problems: problems)
         }
         let isCertain = !self.problems(ifAllReachable.forecast(event), ifAllReachable, budget).isEmpty
-        return Finding(
+        return MemberFailureFinding(
             member: name, forecast: forecast, verdict: isCertain ? .notReady : .unknown, problems: problems)
     }
 
     private static func problems(_ forecast: Forecast, _ live: LiveCluster, _ budget: FailureBudget) -> [Problem] {
         var found: [Problem] = []
         if let pause = forecast.maximumDowntime {
-            if let most = budget.downtime, pause > most {
+            if let most = budget.maximumDowntime, pause > most {
                 let span = Duration.zero...pause
                 found.append(
                     Problem(
@@ -125,7 +125,7 @@ package struct Readiness: Sendable, Hashable {
         } else {
             found.append(permanentOutageProblem(forecast, live))
         }
-        if case .unsent(_, let limit) = forecast.loss, let most = budget.loss, limit > most {
+        if case .unreplicatedWAL(_, let limit) = forecast.loss, let most = budget.maximumDataLoss, limit > most {
             found.append(
                 Problem(
                     text: "up to \(limit) of acknowledged changes could be lost, allowed are \(most)",
@@ -136,10 +136,10 @@ package struct Readiness: Sendable, Hashable {
     }
 
     private static func permanentOutageProblem(_ forecast: Forecast, _ live: LiveCluster) -> Problem {
-        if live.settings.isPaused, forecast.nextLeaders.isEmpty {
+        if live.settings.isPaused, forecast.possibleNextLeaders.isEmpty {
             return Problem(text: "nobody would be promoted in maintenance mode", advice: "patronictl resume ends it")
         }
-        if !forecast.nextLeaders.isEmpty {
+        if !forecast.possibleNextLeaders.isEmpty {
             return Problem(
                 text: "every commit would wait, as no synchronous standby were left",
                 advice: "add a standby, or switch synchronous_mode_strict off")
@@ -151,13 +151,13 @@ package struct Readiness: Sendable, Hashable {
     }
 
     private static func downtimeAdvice(_ forecast: Forecast, _ live: LiveCluster) -> String {
-        guard forecast.nextLeaders != [forecast.formerLeader] else {
+        guard forecast.possibleNextLeaders != [forecast.formerLeader] else {
             return "lower ttl: commits wait for a silent standby for half of it; or use synchronous_mode: quorum"
         }
-        switch live.cluster.reportedSealingObstacle(live.settings) {
-        case nil where live.settings.takeoverSilence > Heartbeat.promiseDuration: return "lower sealed_failover_silence"
+        switch live.cluster.sealedFailoverObstacleForReports(live.settings) {
+        case nil where live.settings.effectiveSealedFailoverSilence > Heartbeat.noTakeoverPromiseDuration: return "lower sealed_failover_silence"
         case nil: return "that is as quick as it gets"
-        case .asynchronous?:
+        case .asynchronousReplication?:
             return
                 "with synchronous_mode on or quorum, or sealed_failover: always, standbys take over within seconds; or lower ttl"
         case let obstacle?: return "sealed failover would take seconds, but \(obstacle); or lower ttl"
@@ -165,7 +165,7 @@ package struct Readiness: Sendable, Hashable {
     }
 }
 
-extension Readiness {
+extension FailureReadiness {
     package var lines: [String] {
         var lines: [String] = []
         switch verdict {
@@ -210,7 +210,7 @@ extension Readiness {
     }
 }
 
-extension Readiness.Problem {
+extension FailureReadiness.Problem {
     fileprivate init(_ headline: Headline) {
         self.init(text: headline.message, advice: ([headline.advice] + headline.details).joined(separator: " "))
     }

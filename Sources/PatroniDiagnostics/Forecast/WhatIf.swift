@@ -4,17 +4,17 @@ import PatroniClusterModel
 
 package enum WhatIf: Sendable, Hashable {
     /// The member's host fails, including its agent and PostgreSQL.
-    case failure(MemberName)
+    case hostFailure(MemberName)
     /// The member keeps running but can reach neither the DCS nor the other members.
-    case partition(MemberName)
+    case networkPartition(MemberName)
     case dcsOutage
     /// A switchover to the given member, or to the best candidate if it is nil.
     case switchover(to: MemberName?)
 
     package var text: String {
         switch self {
-        case .failure(let name): "\(name) dies"
-        case .partition(let name): "\(name) is cut off"
+        case .hostFailure(let name): "\(name) dies"
+        case .networkPartition(let name): "\(name) is cut off"
         case .dcsOutage: "the store is gone"
         case .switchover(let name): name.map { "switchover to \($0)" } ?? "switchover"
         }

@@ -12,14 +12,14 @@ struct WhatIfMember {
     let tags: Tags
     var ruleState = RuleState()
     var server: ServerStatus
-    var directory: DataDirectory
+    var directory: DataDirectoryState
     var watchdogProblem: String?
     var lease = LeaderLease()
     var job: RunningJob?
     var jobEndTime: Moment?
     var lastClusterWithLeader: Cluster?
     var connectivity = Connectivity.connected
-    var nextCycle: Moment
+    var nextCycleTime: Moment
     /// Tracks the leader's heartbeats.
     var leaderMonitor = LeaderFailureDetector()
     /// The leader that the member considered unreachable at the last check.
@@ -27,13 +27,13 @@ struct WhatIfMember {
     var seal: Seal?
     /// The synchronous standbys and quorum to use after this member's promotion, if they were fixed when it took the
     /// leader lock.
-    var promotionTerms: Promotion.SynchronousInputs?
+    var synchronousInputsForPromotion: Promotion.SynchronousReplicationInputs?
     /// The time from which commits succeed, or nil if they never do because no standby confirms them.
     var commitsSucceedFrom: Moment? = Moment(nanoseconds: 0)
     /// The reason with which the member's last HA cycle ended.
-    var reason: Reason?
+    var lastCycleReason: Reason?
     /// Why the member was not promoted in its last HA cycle.
-    var obstacle: PromotionObstacle?
+    var promotionObstacle: PromotionObstacle?
     /// Whether PostgreSQL was running when the simulation began. A server that was not running is assumed to stay down,
     /// because its start might fail or take a long time.
     let wasRunningInitially: Bool
@@ -41,7 +41,7 @@ struct WhatIfMember {
     init(_ member: Member, _ report: MemberReport?, _ identifier: SystemIdentifier?, at now: Moment) {
         name = member.name
         tags = member.tags
-        nextCycle = now
+        nextCycleTime = now
         connectivity = report == nil ? .dead : .connected
         watchdogProblem = report?.hasWatchdogFailed == true ? "it says so itself" : nil
         server = report.map { $0.status } ?? .stopped
@@ -53,18 +53,18 @@ struct WhatIfMember {
                 systemIdentifier: identifier, state: isPrimary ? .inProduction : .inArchiveRecovery,
                 timeline: report?.timeline, allowsRewind: true)
         }
-        directory = hasData ? control.map(DataDirectory.initialized) ?? .empty : .empty
+        directory = hasData ? control.map(DataDirectoryState.initialized) ?? .empty : .empty
     }
 
     var isConnected: Bool { connectivity == .connected }
     var position: LSN { server.running?.position ?? .zero }
 
-    mutating func run(asPrimary: Bool, at position: LSN, on timeline: Timeline?) {
+    mutating func setServerRunning(asPrimary: Bool, at position: LSN, on timeline: Timeline?) {
         let standby = StandbyProgress(received: position, replayed: position, replicationState: "streaming")
         server = .running(
             RunningServer(
                 recovery: asPrimary ? .primary(position: position) : .standby(standby), timeline: timeline,
-                version: Self.version))
+                version: Self.assumedPostgresVersion))
     }
 
     /// Records a renewal of the leader lock that was sent at `now` and granted for `validity`.
@@ -89,12 +89,12 @@ struct WhatIfMember {
     }
 
     /// An arbitrary PostgreSQL version that supports sealed failover.
-    fileprivate static let version = 150_000
+    fileprivate static let assumedPostgresVersion = 150_000
 }
 
 extension MemberReport {
     fileprivate var status: ServerStatus {
-        let recovery: RunningServer.Recovery
+        let recovery: RunningServer.RecoveryState
         switch server {
         case .primary(let position): recovery = .primary(position: position)
         case .standby(let position, let isStreaming):
@@ -104,6 +104,6 @@ extension MemberReport {
         case .starting: return .starting
         case .stopped, .withoutData: return .stopped
         }
-        return .running(RunningServer(recovery: recovery, timeline: timeline, version: WhatIfMember.version))
+        return .running(RunningServer(recovery: recovery, timeline: timeline, version: WhatIfMember.assumedPostgresVersion))
     }
 }

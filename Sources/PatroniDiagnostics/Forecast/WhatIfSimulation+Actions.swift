@@ -5,33 +5,33 @@ import PatroniHA
 import PatroniSupport
 
 extension WhatIfSimulation {
-    mutating func performQuery(_ request: FactRequest, _ index: Int) -> StepResult {
+    mutating func performQuery(_ request: FactRequest, _ index: Int) -> CycleStepResult {
         let me = members[index]
         switch request {
         case .statusOfPeers:
             let others = Situation.otherMembers(
-                cluster: isDCSAvailable ? dcs : nil, last: me.lastClusterWithLeader, me: me.name,
+                cluster: isDCSAvailable ? dcs : nil, lastClusterWithLeader: me.lastClusterWithLeader, me: me.name,
                 isFailsafe: settings.isFailsafeModeEnabled)
-            return .peers(
+            return .peerStatuses(
                 others.map { PeerStatus(name: $0.name, response: me.isConnected ? self[$0.name]?.statusResponse : nil) }
             )
         case .leaderReachability(let leader, let names):
             return .membersReachingLeader(
                 names.filter { self[$0]?.isConnected == true && self[leader]?.isConnected == true })
-        case .upstream: return .upstream(.upToDate)
-        case .liveness: return .liveness(.noSign)
-        case .failsafe(let circle, by: _): return requestFailsafeConsent(circle.keys.sorted(), index)
+        case .upstreamSettingsCheck: return .upstreamSettingsChecked(.upToDate)
+        case .ownPrimaryLiveness: return .ownPrimaryLiveness(.noSignOfLife)
+        case .failsafeConsent(let circle, by: _): return requestFailsafeConsent(circle.keys.sorted(), index)
         }
     }
 
-    private mutating func requestFailsafeConsent(_ circle: [MemberName], _ index: Int) -> StepResult {
+    private mutating func requestFailsafeConsent(_ circle: [MemberName], _ index: Int) -> CycleStepResult {
         let asker = members[index]
-        let request = asker.lease.makeRequest(at: now)
+        let request = asker.lease.captureStateForRequest(at: now)
         let replies = circle.map { name in
             FailsafeReply(name: name, response: failsafeResponse(of: name, to: asker))
         }
         let responses = FailsafeResponses(replies)
-        return .failsafe(responses, members[index].lease.record(responses, for: request, at: now, settings))
+        return .failsafeResponses(responses, members[index].lease.record(responses, for: request, at: now, settings))
     }
 
     private mutating func failsafeResponse(of name: MemberName, to asker: WhatIfMember) -> FailsafeReply.Response {
@@ -42,54 +42,54 @@ extension WhatIfSimulation {
         if let refusal = situation.failsafeRefusal(to: asker.name, isAcquiringLock: false) {
             return .refused(refusal.text)
         }
-        members[index].lease.recordPromise(FailsafePromise(leader: asker.name, until: now + settings.ttl))
+        members[index].lease.recordFailsafePromise(FailsafePromise(leader: asker.name, until: now + settings.ttl))
         return .accepted(members[index].position, for: settings.ttl)
     }
 
-    mutating func perform(_ action: Action, _ index: Int) -> StepResult {
+    mutating func perform(_ action: Action, _ index: Int) -> CycleStepResult {
         let reachesDCS = isDCSAvailable && members[index].isConnected
         switch action {
-        case .renewLeaderLock, .acquireLeaderLock, .takeOver, .reclaimLeaderLock:
+        case .renewLeaderLock, .acquireLeaderLock, .takeOverInSealedFailover, .reclaimLockAfterDCSRestore:
             return performLockAction(action, index)
-        case .begin(let job):
+        case .startJob(let job):
             begin(job, index)
-            return .done(action)
+            return .actionPerformed(action)
         case .cancelJob:
             members[index].jobEndTime = nil
             members[index].job = nil
-            return .ended(action, .cancelled)
-        case .seal(let seal):
+            return .cancelledJobEnded(action, .cancelled)
+        case .sealAgainstLeader(let seal):
             members[index].seal = seal
-            return .done(action)
+            return .actionPerformed(action)
         case .disconnectUpstream:
             members[index].disconnectUpstream()
-            return .done(action)
-        case .announceRole, .assumeInitialRole, .recordHistory, .resumeReplay: return .done(action)
-        case .releaseLeaderLock: release(index)
+            return .actionPerformed(action)
+        case .announceRole, .setRoleAfterBootstrap, .recordTimelineHistory, .resumeReplay: return .actionPerformed(action)
+        case .releaseLeaderLock: releaseLeaderLock(index)
         case .clearFailoverRequest: if reachesDCS { dcs.failover = nil }
-        case .createInitializeKey, .writeInitialize, .cancelInitialize, .restoreConfiguration, .repairRestoredKeys:
+        case .createInitializeKey, .writeInitializeKey, .removeInitializeKey, .writeMissingDynamicConfiguration, .rewriteKeysAfterDCSRestore:
             break
         }
-        return .written(action, reachesDCS ? .written(nil) : .unknown(Self.outageError))
+        return .dcsWriteOutcome(action, reachesDCS ? .written(nil) : .unknown(Self.outageError))
     }
 
-    private mutating func performLockAction(_ action: Action, _ index: Int) -> StepResult {
+    private mutating func performLockAction(_ action: Action, _ index: Int) -> CycleStepResult {
         let me = members[index].name
         guard let request = members[index].lease.beginLockRequest(at: now, me: me) else {
-            return .leaderLock(action, .lostTo(members[index].lease.promisedLeader(at: now, me: me)), .none)
+            return .leaderLockOutcome(action, .lostTo(members[index].lease.failsafePromiseRecipient(at: now, me: me)), .none)
         }
         let response = requestLeaderLock(action, index)
         let outcome = members[index].lease.record(response, for: request, ttl: settings.ttl)
-        return .leaderLock(action, outcome ?? .lostTo(nil), members[index].lease.currentLease)
+        return .leaderLockOutcome(action, outcome ?? .lostTo(nil), members[index].lease.currentLease)
     }
 
     /// Applies a request for the leader lock to the model of the DCS, and returns the response.
     private mutating func requestLeaderLock(_ action: Action, _ index: Int) -> LeaderLockResponse {
         guard isDCSAvailable, members[index].isConnected else { return .unknown(Self.outageError) }
         let me = members[index].name
-        let isFree = dcs.isUnlocked && action == .acquireLeaderLock || action == .takeOver
+        let isFree = dcs.isLeaderLockFree && action == .acquireLeaderLock || action == .takeOverInSealedFailover
         guard isFree || dcs.leader?.name == me else { return .lostTo(dcs.leader?.name) }
-        if action == .takeOver, takeoverList.key == .sync { takeOverSync(index) }
+        if action == .takeOverInSealedFailover, takeoverList.key == .sync { writeSyncKeyForTakeover(index) }
         if action != .renewLeaderLock { dcs.successors = .noSuccessors }
         dcs.leader = Leader(name: me)
         lockExpiry = now + settings.ttl
@@ -97,16 +97,16 @@ extension WhatIfSimulation {
     }
 
     /// Writes the new leader and the sealed standbys to `/sync`.
-    private mutating func takeOverSync(_ index: Int) {
+    private mutating func writeSyncKeyForTakeover(_ index: Int) {
         let me = members[index].name
-        let terms = Promotion.SynchronousInputs(
-            me: me, settings: settings, sync: dcs.sealedSyncState(including: me), supportsQuorumCommit: true)
-        members[index].promotionTerms = terms
-        dcs.sync = terms.nextSync
-        dcs.sync.version = newVersion()
+        let terms = Promotion.SynchronousReplicationInputs(
+            me: me, settings: settings, sync: dcs.syncStateReducedToSealedStandbys(and: me), supportsQuorumCommit: true)
+        members[index].synchronousInputsForPromotion = terms
+        dcs.sync = terms.syncValueToWrite
+        dcs.sync.version = nextKeyVersion()
     }
 
-    private mutating func release(_ index: Int) {
+    private mutating func releaseLeaderLock(_ index: Int) {
         members[index].lease.giveUp()
         if isDCSAvailable, members[index].isConnected, dcs.leader?.name == members[index].name {
             removeLeaderLock(after: timing.minimumCycleInterval)
@@ -127,46 +127,46 @@ extension WhatIfSimulation {
             }
     }
 
-    mutating func endJob(_ index: Int) {
+    mutating func finishJobIfDue(_ index: Int) {
         guard let job = members[index].job?.job, let end = members[index].jobEndTime, now >= end else { return }
         members[index].job = nil
         members[index].jobEndTime = nil
-        members[index].nextCycle = now
-        let outcome = self.end(job, index)
+        members[index].nextCycleTime = now
+        let outcome = self.applyJobEffects(job, index)
         members[index].ruleState.recordJobEnd(job, outcome, at: now, settings: settings)
     }
 
-    private mutating func end(_ job: Job, _ index: Int) -> JobOutcome {
+    private mutating func applyJobEffects(_ job: Job, _ index: Int) -> JobOutcome {
         let (position, timeline) = (members[index].position, members[index].server.running?.timeline)
         switch job {
         case .promote:
-            if settings.isSynchronous { beginSynchronous(index) }
-            members[index].run(asPrimary: true, at: position, on: timeline?.next)
-        case .demote(let demotion): stop(demotion, index)
+            if settings.isSynchronous { beginSynchronousReplication(index) }
+            members[index].setServerRunning(asPrimary: true, at: position, on: timeline?.next)
+        case .demote(let demotion): stopForDemotion(demotion, index)
         case .start(let mode):
             let control =
                 if case .initialized(let control) = members[index].directory { control } else { ControlData?.none }
-            let last = dcs.status.position ?? .zero
-            members[index].run(
+            let last = dcs.status.leaderLSN ?? .zero
+            members[index].setServerRunning(
                 asPrimary: mode == .primary, at: max(position, last), on: timeline ?? control?.timeline)
-        case .checkDivergence: return .divergence(.none)
+        case .checkDivergence: return .divergenceChecked(.none)
         default: break
         }
         return .succeeded
     }
 
     /// Determines when the first commit succeeds, given the standbys that `/sync` requires.
-    private mutating func beginSynchronous(_ index: Int) {
+    private mutating func beginSynchronousReplication(_ index: Int) {
         let me = members[index].name
         let terms =
-            members[index].promotionTerms
-            ?? Promotion.SynchronousInputs(me: me, settings: settings, sync: dcs.sync, supportsQuorumCommit: true)
-        if members[index].promotionTerms == nil {
-            dcs.sync = terms.nextSync
-            dcs.sync.version = newVersion()
+            members[index].synchronousInputsForPromotion
+            ?? Promotion.SynchronousReplicationInputs(me: me, settings: settings, sync: dcs.sync, supportsQuorumCommit: true)
+        if members[index].synchronousInputsForPromotion == nil {
+            dcs.sync = terms.syncValueToWrite
+            dcs.sync.version = nextKeyVersion()
         }
         let names = terms.standbyNames
-        let needed = names.hasWildcard ? 1 : names.count
+        let needed = names.hasWildcard ? 1 : names.requiredConfirmations
         if needed == 0 { return }
         let confirming = members.count { player in
             player.isConnected && player.name != me && player.server.running != nil && player.tags.canBeSynchronous
@@ -183,19 +183,19 @@ extension WhatIfSimulation {
         }
     }
 
-    private mutating func stop(_ demotion: Demotion, _ index: Int) {
+    private mutating func stopForDemotion(_ demotion: DemotionMode, _ index: Int) {
         let position = members[index].position
         members[index].server = .stopped
         writesStoppedAt = now
         // Streaming replicas receive all WAL before the leader lock is released.
         if case .graceful = demotion {
             for other in members.indices where members[other].server.running?.isStreaming == true {
-                members[other].run(asPrimary: false, at: position, on: members[other].server.running?.timeline)
+                members[other].setServerRunning(asPrimary: false, at: position, on: members[other].server.running?.timeline)
             }
         }
         switch demotion {
-        case .graceful, .immediate: release(index)
-        case .offline, .immediateWithoutLock, .toStandbyCluster: members[index].lease.giveUp()
+        case .graceful, .immediate: releaseLeaderLock(index)
+        case .withoutDCS, .immediateWithoutLock, .toStandbyCluster: members[index].lease.giveUp()
         }
     }
 }

@@ -14,9 +14,9 @@ struct WhatIfSimulation {
 
         /// How long members take to detect a free leader lock and query the others, including waiting for a dead
         /// member.
-        var detectionTime: Duration { self == .quick ? .milliseconds(10) : .seconds(2) }
+        var freeLockDetectionTime: Duration { self == .quick ? .milliseconds(10) : .seconds(2) }
         /// How late the DCS removes an expired key.
-        var expiryDelay: Duration { self == .quick ? .zero : .seconds(1) }
+        var keyExpiryDelay: Duration { self == .quick ? .zero : .seconds(1) }
         var promotionTime: Duration { self == .quick ? .milliseconds(100) : .seconds(2) }
         var stopTime: Duration { self == .quick ? .milliseconds(50) : .seconds(3) }
         /// How long a replica takes to stream from a new leader. A rejected WAL receiver waits five seconds before it
@@ -32,7 +32,7 @@ struct WhatIfSimulation {
     /// The member that reacts to every event before the other members, so that it wins ties in the leader race.
     private let fastestMember: MemberName?
     private let wallTime: WallTime
-    private let failsafe: FailsafeMap
+    private let failsafeMap: FailsafeMap
     private var lastKeyVersion: Int64 = 0
 
     private(set) var now: Moment
@@ -43,7 +43,7 @@ struct WhatIfSimulation {
     /// When the last server stopped being a primary.
     var writesStoppedAt: Moment?
     /// Why an operator's request was refused.
-    private(set) var refusal: Reason?
+    private(set) var requestRefusalReason: Reason?
     /// The jobs that members started, with their reasons.
     private(set) var startedJobs: [StartedJob] = []
 
@@ -60,10 +60,10 @@ struct WhatIfSimulation {
         self.timing = timing
         self.fastestMember = fastestMember
         wallTime = live.wallTime
-        failsafe = FailsafeMap(confirmedMembers: live.cluster.failsafe ?? [:])
+        failsafeMap = FailsafeMap(confirmedMembers: live.cluster.failsafe ?? [:])
         now = startTime
         dcs = live.cluster
-        let identifier = live.cluster.initialize.identifier
+        let identifier = live.cluster.initialize.systemIdentifier
         members = live.cluster.members.map { [startTime] in
             WhatIfMember($0, live.reports[$0.name], identifier, at: startTime)
         }
@@ -71,20 +71,20 @@ struct WhatIfSimulation {
         for index in members.indices where members[index].name == live.leader {
             members[index].renewLease(for: settings.ttl, at: now, ttl: settings.ttl)
         }
-        if let fastestMember { advance(fastestMember, isAhead) }
+        if let fastestMember { alignWithMostAdvancedReplica(fastestMember, isAhead: isAhead) }
         for index in members.indices where members[index].isConnected { runCycle(index) }
         initializeLease(live)
     }
 
     /// Sets a streaming replica's LSN to that of the most advanced replica. Small differences between them are
     /// artifacts, because the LSNs were read at different times.
-    private mutating func advance(_ name: MemberName, _ isAhead: Bool) {
+    private mutating func alignWithMostAdvancedReplica(_ name: MemberName, isAhead: Bool) {
         let front = members.filter { !$0.server.isPrimary }.map(\.position).max() ?? .zero
         for index in members.indices where members[index].name == name {
             guard let running = members[index].server.running, running.isStreaming,
                 running.position.lag(behind: front) <= settings.maximumLagOnFailover
             else { continue }
-            members[index].run(
+            members[index].setServerRunning(
                 asPrimary: false, at: isAhead ? LSN(front.rawValue + 1) : front, on: running.timeline)
         }
     }
@@ -92,17 +92,17 @@ struct WhatIfSimulation {
     /// Sets up the leader's lease. With `quick` timing the leader is about to renew its lock, and with `slow` timing it
     /// has just renewed it.
     private mutating func initializeLease(_ live: LiveCluster) {
-        let left = timing == .quick ? max(live.shortestLease - settings.loopWait, .seconds(1)) : settings.ttl
-        lockExpiry = now + left + timing.expiryDelay
-        let isSealing = live.cluster.reportedSealingObstacle(settings) == nil
-        let unanswered = live.cluster.leaderMember?.sealing?.unresponsiveMembers ?? []
+        let left = timing == .quick ? max(live.minimumLeaderLockLifetime - settings.loopWait, .seconds(1)) : settings.ttl
+        lockExpiry = now + left + timing.keyExpiryDelay
+        let isSealing = live.cluster.sealedFailoverObstacleForReports(settings) == nil
+        let unanswered = live.cluster.leaderMember?.sealedFailoverStatus?.unresponsiveMembers ?? []
         for index in members.indices {
-            members[index].nextCycle = now + settings.loopWait
+            members[index].nextCycleTime = now + settings.loopWait
             if members[index].name == live.leader {
                 members[index].renewLease(for: left, at: now, ttl: settings.ttl)
             } else if isSealing, !unanswered.contains(members[index].name), let leader = live.leader {
                 members[index].leaderMonitor.recordHeartbeat(
-                    from: leader, on: takeoverList.qualifiedVersion,
+                    from: leader, takeoverListVersion: takeoverList.versionQualifiedByKey,
                     at: timing == .quick ? now - Heartbeat.period : now, settings)
             }
         }
@@ -137,45 +137,45 @@ struct WhatIfSimulation {
             steps += 1
             guard steps < 20_000, let next = nextEvent, next < began + limit else { return nil }
             now = max(next, now + .milliseconds(1))
-            step()
+            processDueEvents()
         }
         return now - began
     }
 
     private var nextEvent: Moment? {
         var moments = members.filter { $0.connectivity != .dead }.flatMap { player in
-            [player.nextCycle, player.jobEndTime, player.commitsSucceedFrom.flatMap { $0 > now ? $0 : nil }]
+            [player.nextCycleTime, player.jobEndTime, player.commitsSucceedFrom.flatMap { $0 > now ? $0 : nil }]
                 + (player.lease.currentLease == .none && player.unreachableLeader == nil
-                    ? [player.leaderMonitor.nextProbe, player.leaderMonitor.nextReachabilityChange].filter {
+                    ? [player.leaderMonitor.nextPostgresProbeAt, player.leaderMonitor.nextReachabilityChange].filter {
                         $0.map { $0 > now } ?? false
                     }
                     : [])
         }
-        if !dcs.isUnlocked, isDCSAvailable { moments.append(lockExpiry) }
+        if !dcs.isLeaderLockFree, isDCSAvailable { moments.append(lockExpiry) }
         return moments.compactMap { $0 }.min()
     }
 
-    private mutating func step() {
-        if !dcs.isUnlocked, isDCSAvailable, now >= lockExpiry { removeLeaderLock() }
+    private mutating func processDueEvents() {
+        if !dcs.isLeaderLockFree, isDCSAvailable, now >= lockExpiry { removeLeaderLock() }
         for index in members.indices where members[index].connectivity != .dead {
-            endJob(index)
+            finishJobIfDue(index)
             checkLeaderHeartbeat(index)
-            if members[index].nextCycle <= now { runCycle(index) }
+            if members[index].nextCycleTime <= now { runCycle(index) }
         }
     }
 
     /// Removes the leader lock and schedules an early HA cycle on all connected members.
     mutating func removeLeaderLock(after notice: Duration? = nil) {
         dcs.leader = nil
-        wake(after: notice ?? timing.detectionTime)
+        scheduleEarlyCycles(after: notice ?? timing.freeLockDetectionTime)
     }
 
-    mutating func wake(after notice: Duration) {
+    mutating func scheduleEarlyCycles(after notice: Duration) {
         for index in members.indices where members[index].isConnected {
             let own = members[index].name == fastestMember ? Duration.zero : .milliseconds(400)
             // Replace the regularly scheduled HA cycle, because another member's regular cycle might come before that
             // of the member that must react first.
-            members[index].nextCycle = now + notice + own
+            members[index].nextCycleTime = now + notice + own
         }
     }
 
@@ -187,9 +187,9 @@ struct WhatIfSimulation {
         let isHeard = members[index].isConnected && self[leader]?.isConnected == true
         if isHeard {
             return members[index].leaderMonitor.recordHeartbeat(
-                from: leader, on: takeoverList.qualifiedVersion, at: now, settings)
+                from: leader, takeoverListVersion: takeoverList.versionQualifiedByKey, at: now, settings)
         }
-        if let due = members[index].leaderMonitor.nextProbe, now >= due {
+        if let due = members[index].leaderMonitor.nextPostgresProbeAt, now >= due {
             members[index].leaderMonitor.recordProbe(isServerAlive: false, at: now)
         }
         let missed = members[index].leaderMonitor.unreachableLeader(at: now)
@@ -197,7 +197,7 @@ struct WhatIfSimulation {
         // the decision rules choose the replica.
         let isSlower = takeoverList.key == .successors && members[index].name != fastestMember
         if missed != members[index].unreachableLeader {
-            members[index].nextCycle = now + (isSlower ? .seconds(1) : .zero)
+            members[index].nextCycleTime = now + (isSlower ? .seconds(1) : .zero)
         }
         members[index].unreachableLeader = missed
     }
@@ -210,14 +210,14 @@ struct WhatIfSimulation {
         var observation = Observation(
             now: now, wallTime: wallTime + (now - startTime), me: player.name, tags: player.tags, settings: settings,
             dcs: seesDCS ? .cluster(dcs) : .unreachable(Self.outageError),
-            lastClusterWithLeader: player.lastClusterWithLeader, directory: player.directory, server: player.server,
+            lastClusterWithLeader: player.lastClusterWithLeader, dataDirectory: player.directory, server: player.server,
             job: player.job, lease: player.lease.currentLease, mayBootstrap: false)
         observation.watchdogProblem = player.watchdogProblem
         observation.failsafe = FailsafeView(
-            peers: failsafe.peers(of: player.name), promise: player.lease.failsafePromise,
+            peersThatMustConsent: failsafeMap.peersThatMustConsent(for: player.name), promise: player.lease.failsafePromise,
             lastLeader: player.lastClusterWithLeader?.leader.map { .init(name: $0.name, at: startTime) })
         observation.sealing.unreachableLeader = player.leaderMonitor.unreachableLeader(at: now)
-        observation.sealing.isUnreachableForAll = player.leaderMonitor.isUnreachableForAll(at: now)
+        observation.sealing.haveAllStandbysHadTimeToDetectFailure = player.leaderMonitor.haveAllStandbysHadTimeToDetectFailure(at: now)
         observation.sealing.maySeal = player.leaderMonitor.maySeal(on: takeoverList, at: now)
         observation.sealing.seal = player.seal
         observation.sealing.isSealed = player.seal != nil
@@ -227,50 +227,50 @@ struct WhatIfSimulation {
     static let outageError = DCSError(.unreachable, "it is away in this rehearsal")
 
     private mutating func runCycle(_ index: Int) {
-        if isDCSAvailable, members[index].isConnected, !dcs.isUnlocked { members[index].lastClusterWithLeader = dcs }
+        if isDCSAvailable, members[index].isConnected, !dcs.isLeaderLockFree { members[index].lastClusterWithLeader = dcs }
         var cycle = DecisionCycle(observation(index), members[index].ruleState)
         var again: Duration?
         deciding: while true {
-            let verdict = cycle.next()
+            let verdict = cycle.nextVerdict()
             members[index].ruleState = cycle.ruleState
             switch verdict.decision {
             case .fetch(let request): cycle.record(performQuery(request, index))
             case .act(let action, let reason):
-                if action == .clearFailoverRequest, reason != .requestFulfilled { refusal = reason }
-                if case .begin(let job) = action {
+                if action == .clearFailoverRequest, reason != .failoverRequestFulfilled { requestRefusalReason = reason }
+                if case .startJob(let job) = action {
                     startedJobs.append(StartedJob(member: members[index].name, job: job, reason: reason))
                 }
                 cycle.record(perform(action, index))
-            case .settled(let reason, let pause):
+            case .endCycle(let reason, let pause):
                 recordReason(reason, cycle, index)
                 again = pause
                 break deciding
-            case .halt(let reason), .withdraw(let reason):
+            case .exitAgent(let reason), .exitLeavingPostgresUntouched(let reason):
                 recordReason(reason, cycle, index)
                 members[index].connectivity = .dead
                 break deciding
             }
         }
         members[index].ruleState = cycle.ruleState
-        publish(index)
-        members[index].nextCycle =
+        publishMemberKey(index)
+        members[index].nextCycleTime =
             now + max(timing.minimumCycleInterval, min(again ?? settings.loopWait, settings.loopWait))
     }
 
     private mutating func recordReason(_ reason: Reason, _ cycle: DecisionCycle, _ index: Int) {
-        members[index].reason = reason
+        members[index].lastCycleReason = reason
         let situation = Situation(cycle.observation, cycle.ruleState, cycle.facts)
-        if situation.isUnlocked { members[index].obstacle = reason.obstacle(situation) }
+        if situation.isLeaderLockFree { members[index].promotionObstacle = reason.promotionObstacle(in: situation) }
     }
 
-    private mutating func publish(_ index: Int) {
+    private mutating func publishMemberKey(_ index: Int) {
         guard isDCSAvailable, members[index].isConnected else { return }
         let player = members[index]
-        let version = player.seal.flatMap { $0.applies(to: dcs) ? $0.version : nil }
+        let version = player.seal.flatMap { $0.applies(to: dcs) ? $0.takeoverListVersion : nil }
         for place in dcs.members.indices where dcs.members[place].name == player.name {
-            if dcs.members[place].sealing != nil {
-                dcs.members[place].sealing = SealingStatus(
-                    unreachableLeader: player.leaderMonitor.unreachableLeader(at: now), sealedVersion: version)
+            if dcs.members[place].sealedFailoverStatus != nil {
+                dcs.members[place].sealedFailoverStatus = SealedFailoverStatus(
+                    unreachableLeader: player.leaderMonitor.unreachableLeader(at: now), sealedTakeoverListVersion: version)
             }
             dcs.members[place].role = player.server.isPrimary ? .primary : .replica
             dcs.members[place].timeline = player.server.running?.timeline ?? dcs.members[place].timeline
@@ -278,7 +278,7 @@ struct WhatIfSimulation {
         }
     }
 
-    mutating func newVersion() -> KeyVersion {
+    mutating func nextKeyVersion() -> KeyVersion {
         lastKeyVersion += 1
         return KeyVersion("rehearsed \(lastKeyVersion)")
     }

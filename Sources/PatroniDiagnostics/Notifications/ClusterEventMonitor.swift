@@ -28,13 +28,13 @@ package struct ClusterEventMonitor: Sendable, Hashable {
 
     /// Returns the notifications for changes since the last check. Problems are not reported in maintenance mode,
     /// because an operator is already involved.
-    package mutating func check(_ cluster: Cluster, _ settings: ClusterSettings, at now: Moment) -> [Notice] {
-        guard let leading = cluster.leaderMember, !cluster.isUnlocked,
+    package mutating func check(_ cluster: Cluster, _ settings: ClusterSettings, at now: Moment) -> [OperatorNotification] {
+        guard let leading = cluster.leaderMember, !cluster.isLeaderLockFree,
             leading.role == .primary || leading.role == .standbyLeader
         else { return [] }
-        var notices: [Notice] = []
+        var notices: [OperatorNotification] = []
         if let leader, leader != leading.name {
-            notices.append(Notice(.leaderChanged, leading.name, "\(leading.name) leads after \(leader)"))
+            notices.append(OperatorNotification(.leaderChanged, leading.name, "\(leading.name) leads after \(leader)"))
             writeProblem = nil
         }
         leader = leading.name
@@ -48,7 +48,7 @@ package struct ClusterEventMonitor: Sendable, Hashable {
         let delay = Self.reportDelay(settings)
         for name in members.sorted() {
             let problem = name == leading.name ? nil : Self.problem(name, cluster)
-            notices += track(problem, of: name, at: now, delay)
+            notices += trackMemberProblem(problem, of: name, at: now, delay)
         }
         notices += checkRedundancy(of: leading.name, cluster, settings, at: now, delay)
         return notices
@@ -60,56 +60,56 @@ package struct ClusterEventMonitor: Sendable, Hashable {
     /// Returns the notifications for changes since the leader's last write probe.
     package mutating func check(
         _ writes: WriteReport, of leader: MemberName, _ settings: ClusterSettings, at now: Moment
-    ) -> [Notice] {
+    ) -> [OperatorNotification] {
         // If the write probe is inconclusive, leave the current write problem unchanged.
         guard !settings.isPaused, let isBlocked = writes.isBlocked else { return [] }
         guard isBlocked else {
             defer { writeProblem = nil }
             return writeProblem?.isReported == true
-                ? [Notice(.writesWorkAgain, leader, "writes on \(leader) get through again")] : []
+                ? [OperatorNotification(.writesWorkAgain, leader, "writes on \(leader) get through again")] : []
         }
         let trouble = writeProblem ?? OngoingProblem(since: now)
         writeProblem = trouble
         if trouble.isReported || now - trouble.since < Self.reportDelay(settings) { return [] }
         writeProblem?.isReported = true
-        let why = writes.obstacle.map { ": \($0)" } ?? ""
-        return [Notice(.writesBlocked, leader, "writes on \(leader) don't get through\(why)")]
+        let why = writes.blockedReason.map { ": \($0)" } ?? ""
+        return [OperatorNotification(.writesBlocked, leader, "writes on \(leader) don't get through\(why)")]
     }
 
-    private mutating func track(
+    private mutating func trackMemberProblem(
         _ problem: String?, of name: MemberName, at now: Moment, _ delay: Duration
-    ) -> [Notice] {
+    ) -> [OperatorNotification] {
         guard let problem else {
             guard let trouble = memberProblems.removeValue(forKey: name), trouble.isReported else { return [] }
-            return [Notice(.memberFollowsAgain, name, "\(name) is in order again")]
+            return [OperatorNotification(.memberFollowsAgain, name, "\(name) is in order again")]
         }
         let trouble = memberProblems[name] ?? OngoingProblem(since: now)
         memberProblems[name] = trouble
         if trouble.isReported || now - trouble.since < delay { return [] }
         memberProblems[name]?.isReported = true
-        return [Notice(.memberCannotFollow, name, "\(name) \(problem)")]
+        return [OperatorNotification(.memberCannotFollow, name, "\(name) \(problem)")]
     }
 
     private mutating func checkRedundancy(
         of leader: MemberName, _ cluster: Cluster, _ settings: ClusterSettings, at now: Moment, _ delay: Duration
-    ) -> [Notice] {
+    ) -> [OperatorNotification] {
         // A single-member cluster never had redundancy to lose.
         if members.count < 2 { return [] }
-        let candidacy = Candidacy(cluster, settings)
+        let candidacy = PromotionEligibility(cluster, settings)
         let isReplaceable = cluster.members.contains { member in
             member.name != leader && Self.problem(member.name, cluster) == nil
-                && candidacy.obstacle(for: member.name, member.tags) == nil
+                && candidacy.promotionObstacle(for: member.name, tags: member.tags) == nil
         }
         if isReplaceable {
             defer { redundancyProblem = nil }
             return redundancyProblem?.isReported == true
-                ? [Notice(.redundancyRestored, leader, "\(leader) could be replaced again if it failed")] : []
+                ? [OperatorNotification(.redundancyRestored, leader, "\(leader) could be replaced again if it failed")] : []
         }
         let trouble = redundancyProblem ?? OngoingProblem(since: now)
         redundancyProblem = trouble
         if trouble.isReported || now - trouble.since < delay { return [] }
         redundancyProblem?.isReported = true
-        return [Notice(.redundancyLost, leader, "no standby could replace \(leader) if it failed")]
+        return [OperatorNotification(.redundancyLost, leader, "no standby could replace \(leader) if it failed")]
     }
 
     /// Returns the member's problem, or nil if it is replicating or still being created.

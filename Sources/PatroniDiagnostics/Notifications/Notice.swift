@@ -3,7 +3,7 @@
 import PatroniClusterModel
 import PatroniSupport
 
-package struct Notice: Sendable, Hashable {
+package struct OperatorNotification: Sendable, Hashable {
     package enum Event: String, Sendable, Hashable {
         case leaderChanged = "leader_changed"
         /// No member could replace the leader any more.

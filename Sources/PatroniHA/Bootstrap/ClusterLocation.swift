@@ -5,17 +5,17 @@ import PatroniClusterModel
 import PatroniSupport
 
 /// A DCS location, other than the configured one, that might contain the cluster's keys.
-package struct AlternateLocation: Sendable, Hashable {
+package struct AlternateDCSLocation: Sendable, Hashable {
     /// How this location differs from the configured one.
     package enum Kind: Sendable, Hashable {
         /// The same DCS, without the configured Citus group.
-        case withoutGroup
+        case withoutCitusGroup
         /// The same DCS, in a Citus group, although none is configured.
-        case group(Int)
+        case citusGroup(Int)
         /// Kubernetes, with the other value of `kubernetes.use_endpoints`.
-        case otherKubernetesObjects
+        case otherUseEndpointsValue
         /// Another DCS section of the configuration.
-        case dcs(String, inUse: String)
+        case otherDCSSection(String, inUse: String)
     }
 
     package enum SearchResult: Sendable, Hashable {
@@ -38,37 +38,37 @@ package struct AlternateLocation: Sendable, Hashable {
 
 /// The DCS location of the cluster that this member's data belongs to. All members must use the same location, because
 /// members that use different leader keys would each elect a primary.
-package enum ClusterLocation: Sendable, Hashable {
+package enum ClusterDCSLocation: Sendable, Hashable {
     /// No other location contains the cluster.
-    case here
+    case atConfiguredLocation
     /// The cluster's keys are still at another DCS location, and an operator is moving the cluster to the configured
     /// location in maintenance mode.
-    case moved(from: AlternateLocation)
-    case elsewhere(AlternateLocation)
+    case moved(from: AlternateDCSLocation)
+    case atAlternateLocation(AlternateDCSLocation)
     /// An alternate DCS location could not be queried, so it might contain the cluster.
-    case unknown(AlternateLocation, DCSError)
+    case alternateLocationUnreachable(AlternateDCSLocation, DCSError)
 
     /// Whether the alternate DCS locations have to be searched. The search is skipped if the configured location has an
     /// `initialize` key or a leader.
-    package static func needsCheck(_ cluster: Cluster) -> Bool {
-        cluster.initialize == .absent && cluster.isUnlocked
+    package static func needsSearchOfAlternateLocations(_ cluster: Cluster) -> Bool {
+        cluster.initialize == .absent && cluster.isLeaderLockFree
     }
 
     /// Determines where the cluster is, given the search results of all alternate DCS locations. A cluster at an
     /// alternate location counts as moved only if it is in maintenance mode, in which no member is promoted, and no
     /// other member still uses that location.
-    package static func find(_ directory: DataDirectory, _ locations: [AlternateLocation], me: MemberName)
-        -> ClusterLocation
+    package static func locateCluster(owning directory: DataDirectoryState, among locations: [AlternateDCSLocation], me: MemberName)
+        -> ClusterDCSLocation
     {
-        var home = ClusterLocation.here
+        var home = ClusterDCSLocation.atConfiguredLocation
         for location in locations {
             switch location.searchResult {
-            case .unreachable(let failure): if home == .here { home = .unknown(location, failure) }
+            case .unreachable(let failure): if home == .atConfiguredLocation { home = .alternateLocationUnreachable(location, failure) }
             case .cluster(let cluster):
                 guard isOwnCluster(cluster, directory) else { continue }
                 let isPaused = cluster.configuration?.values["pause"].flatMap(Tags.parseBoolean) ?? false
                 let isLeft = cluster.members.allSatisfy { $0.name == me } && [nil, me].contains(cluster.leader?.name)
-                if !isPaused || !isLeft { return .elsewhere(location) }
+                if !isPaused || !isLeft { return .atAlternateLocation(location) }
                 home = .moved(from: location)
             }
         }
@@ -77,43 +77,43 @@ package enum ClusterLocation: Sendable, Hashable {
 
     /// Whether this member belongs to `cluster`. Existing data is matched by system identifier. A member without data
     /// matches any initialized cluster, because it would otherwise create a second one with the same name.
-    private static func isOwnCluster(_ cluster: Cluster, _ directory: DataDirectory) -> Bool {
+    private static func isOwnCluster(_ cluster: Cluster, _ directory: DataDirectoryState) -> Bool {
         switch directory {
-        case .initialized(let control): cluster.initialize.identifier == control.systemIdentifier
+        case .initialized(let control): cluster.initialize.systemIdentifier == control.systemIdentifier
         case .empty: cluster.initialize != .absent
         // Unreadable data matches no cluster. This is safe, because a member with unreadable data neither bootstraps a
         // cluster nor becomes its leader.
-        case .inaccessible, .unreadable: false
+        case .inaccessible, .systemIdentifierUnreadable: false
         }
     }
 
     /// Returns a message if all members have lost their data, in which case they would wait for each other forever.
     /// `name` is the cluster's name in `patronictl`.
-    package static func lostDataMessage(_ cluster: Cluster, name: String, me: MemberName) -> String? {
-        guard case .done(let identifier) = cluster.initialize, cluster.isUnlocked,
+    package static func messageIfAllMembersLostData(_ cluster: Cluster, clusterName: String, me: MemberName) -> String? {
+        guard case .done(let identifier) = cluster.initialize, cluster.isLeaderLockFree,
             cluster.members.allSatisfy({ $0.name == me || $0.role == .uninitialized || $0.role == nil })
         else { return nil }
         return
-            "the store says that the cluster \(name) exists (initialize key: \(identifier)), and no member has its data: this one "
-            + "waits for one that has. If the data are gone for good, \"patronictl remove \(name)\" lets a new cluster begin"
+            "the store says that the cluster \(clusterName) exists (initialize key: \(identifier)), and no member has its data: this one "
+            + "waits for one that has. If the data are gone for good, \"patronictl remove \(clusterName)\" lets a new cluster begin"
     }
 }
 
-extension ClusterLocation {
+extension ClusterDCSLocation {
     /// Returns the message for the operator, or nil if there is nothing to report. `here` describes the configured
     /// location.
-    package func text(_ directory: DataDirectory, here: String) -> String? {
+    package func operatorMessage(_ directory: DataDirectoryState, configuredLocation: String) -> String? {
         switch self {
-        case .here: return nil
+        case .atConfiguredLocation: return nil
         case .moved(let location):
             return
-                "the cluster moves from \(location.name) to \(here), in maintenance mode; members that are started with the old "
+                "the cluster moves from \(location.name) to \(configuredLocation), in maintenance mode; members that are started with the old "
                 + "configuration would not see it"
-        case .unknown(let location, let failure):
+        case .alternateLocationUnreachable(let location, let failure):
             return
-                "there is no cluster yet in \(here), and \(location.name) can't say whether it is there: \(failure). Waiting for an "
-                + "answer, as each place would have a primary of its own; \(Self.workaround(for: location.kind))"
-        case .elsewhere(let location):
+                "there is no cluster yet in \(configuredLocation), and \(location.name) can't say whether it is there: \(failure). Waiting for an "
+                + "answer, as each place would have a primary of its own; \(Self.adviceIfUnreachable(for: location.kind))"
+        case .atAlternateLocation(let location):
             let what =
                 if case .initialized(let control) = directory {
                     "this server's data belong to a cluster (system \(control.systemIdentifier)) that is in \(location.name)"
@@ -121,24 +121,24 @@ extension ClusterLocation {
                     "a cluster of this name is in \(location.name)"
                 }
             return
-                "\(what). The configuration names \(here), where there is none: with one there, too, there would be two "
-                + "primaries. To stay in the cluster, \(Self.remedy(location.kind)). To move it, do so in maintenance mode (patronictl "
+                "\(what). The configuration names \(configuredLocation), where there is none: with one there, too, there would be two "
+                + "primaries. To stay in the cluster, \(Self.adviceToStayInCluster(location.kind)). To move it, do so in maintenance mode (patronictl "
                 + "pause), with all its members stopped; what is left of an old one goes by \"patronictl remove\""
         }
     }
 
-    private static func remedy(_ kind: AlternateLocation.Kind) -> String {
+    private static func adviceToStayInCluster(_ kind: AlternateDCSLocation.Kind) -> String {
         switch kind {
-        case .withoutGroup:
+        case .withoutCitusGroup:
             "take citus.group and citus.database out of the configuration (earlier versions took no notice of them)"
-        case .group(let number): "set citus.group (\(number)?) and citus.database as its other members have them"
-        case .otherKubernetesObjects: "set kubernetes.use_endpoints as its other members have it"
-        case .dcs(let other, let used): "take the section \(used) out of the configuration, so that \(other) is used"
+        case .citusGroup(let number): "set citus.group (\(number)?) and citus.database as its other members have them"
+        case .otherUseEndpointsValue: "set kubernetes.use_endpoints as its other members have it"
+        case .otherDCSSection(let other, let used): "take the section \(used) out of the configuration, so that \(other) is used"
         }
     }
 
-    private static func workaround(for kind: AlternateLocation.Kind) -> String {
-        if case .dcs(let other, _) = kind {
+    private static func adviceIfUnreachable(for kind: AlternateDCSLocation.Kind) -> String {
+        if case .otherDCSSection(let other, _) = kind {
             "if \(other) is not the cluster's store, take that section out of the configuration"
         } else {
             "it is the same store"

@@ -2,67 +2,67 @@
 
 import PatroniClusterModel
 
-enum EmptyDataDirectory {
+enum EmptyDataDirectoryRules {
     static let table = RuleTable(
         "empty-data-directory", "The data directory is empty, unreadable or out of reach.",
-        when: { $0.controlData == nil && ($0.server == .stopped || $0.observation.directory == .empty) },
+        when: { $0.controlData == nil && ($0.server == .stopped || $0.observation.dataDirectory == .empty) },
         [
             Rule("vanished-paused", "In maintenance mode nothing is stopped, whatever happens to its files.") {
                 situation in
                 situation.isPaused && situation.server != .stopped
-                    ? .settled(.directoryVanished, again: .seconds(1)) : nil
+                    ? .endCycle(.dataDirectoryVanished, again: .seconds(1)) : nil
             },
             Rule("vanished", "The files are gone under a running server: nothing it accepts now will survive (HA-028).")
             { situation in
                 guard situation.server != .stopped else { return nil }
-                let mode: Demotion = situation.holdsLeaderLock ? .immediate : .immediateWithoutLock
-                return .act(.begin(.demote(mode)), because: .directoryVanished)
+                let mode: DemotionMode = situation.holdsLeaderLock ? .immediate : .immediateWithoutLock
+                return .act(.startJob(.demote(mode)), because: .dataDirectoryVanished)
             },
             Rule("leader-without-data", "A leader without data must let a member with data lead (HA-028).") {
                 situation in
                 guard situation.holdsLeaderLock, !situation.hasPerformed(.releaseLeaderLock) else { return nil }
-                return .act(.releaseLeaderLock, because: .releasedWithoutData(situation.observation.directory))
+                return .act(.releaseLeaderLock, because: .releasedLockWithoutData(situation.observation.dataDirectory))
             },
             Rule("released", "The next turn sees who leads.") { situation in
                 situation.hasPerformed(.releaseLeaderLock)
-                    ? .settled(.releasedWithoutData(situation.observation.directory), again: .seconds(1)) : nil
+                    ? .endCycle(.releasedLockWithoutData(situation.observation.dataDirectory), again: .seconds(1)) : nil
             },
             Rule("inaccessible", "A disk that can't be read is not an empty one: touch nothing (HA-391).") {
                 situation in
-                guard case .inaccessible(let why) = situation.observation.directory else { return nil }
-                return .settled(.directoryInaccessible(why))
+                guard case .inaccessible(let why) = situation.observation.dataDirectory else { return nil }
+                return .endCycle(.dataDirectoryInaccessible(why))
             },
             Rule(
                 "unreadable",
                 "Files are there, and may be data: only the operator may throw them away (HA-029)."
             ) { situation in
-                guard case .unreadable(let why) = situation.observation.directory else { return nil }
-                return .settled(.directoryUnreadable(why))
+                guard case .systemIdentifierUnreadable(let why) = situation.observation.dataDirectory else { return nil }
+                return .endCycle(.systemIdentifierUnreadable(why))
             },
             Rule("paused", "In maintenance mode nothing is created.") { situation in
-                situation.isPaused ? .settled(.emptyWhilePaused) : nil
+                situation.isPaused ? .endCycle(.dataDirectoryEmptyWhilePaused) : nil
             },
             Rule("claim-answered", "The race for the initialize key is decided (HA-046).") { situation in
-                switch situation.facts.initializeClaim {
+                switch situation.facts.initializeKeyCreation {
                 case nil: nil
                 case .written where situation.isStandbyCluster:
-                    .act(.begin(.bootstrapStandbyLeader), because: .bootstrappingStandbyLeader)
-                case .written: .act(.begin(.bootstrap), because: .bootstrapping)
-                case .conflict: .settled(.lostInitializeRace, again: .seconds(1))
-                case .unknown(let failure): .settled(.initializeKeyOutcomeUnknown(failure), again: .seconds(1))
+                    .act(.startJob(.bootstrapStandbyLeader), because: .bootstrappingStandbyLeader)
+                case .written: .act(.startJob(.bootstrap), because: .bootstrapping)
+                case .conflict: .endCycle(.lostInitializeRace, again: .seconds(1))
+                case .unknown(let failure): .endCycle(.initializeKeyOutcomeUnknown(failure), again: .seconds(1))
                 }
             },
             Rule("create-without-watchdog", "Who may not lead creates no cluster: its first member leads it (HA-298).")
             {
                 situation in
-                guard situation.isUnlocked, situation.cluster?.initialize == .absent,
+                guard situation.isLeaderLockFree, situation.cluster?.initialize == .absent,
                     situation.observation.mayBootstrap,
                     let why = situation.watchdogProblem
                 else { return nil }
-                return .settled(.withoutWatchdog(why), again: .seconds(1))
+                return .endCycle(.watchdogUnusable(why), again: .seconds(1))
             },
             Rule("create-the-cluster", "No member has ever created this cluster: race for it (HA-045).") { situation in
-                guard situation.isUnlocked, situation.cluster?.initialize == .absent, situation.isEligibleForPromotion,
+                guard situation.isLeaderLockFree, situation.cluster?.initialize == .absent, situation.isEligibleForPromotion,
                     situation.observation.mayBootstrap
                 else { return nil }
                 return .act(.createInitializeKey, because: .bootstrapping)
@@ -71,7 +71,7 @@ enum EmptyDataDirectory {
                 situation in
                 guard let failure = situation.ruleState.cloneFailure, let left = situation.remainingBackoff(failure)
                 else { return nil }
-                return .settled(.cloneFailed(failure.reason), again: left)
+                return .endCycle(.cloneFailed(failure.reason), again: left)
             },
             Rule("clone", "Copy from a replica marked for it, else from the leader (HA-064).") { situation in
                 guard let leader = situation.cluster?.leaderMember, leader.name != situation.me,
@@ -83,19 +83,19 @@ enum EmptyDataDirectory {
                 let source =
                     situation.ruleState.cloneFailure == nil
                     ? cloneSource(situation, leader: leader.name) : .leader(leader.name)
-                return .act(.begin(.clone(from: source)), because: .cloning(source))
+                return .act(.startJob(.clone(from: source)), because: .cloning(source))
             },
             Rule("clone-without-leader", "A backup will do, unless a member is creating the cluster (HA-065).") {
                 situation in
                 guard situation.observation.mayCloneWithoutLeader, situation.cluster?.initialize != .inProgress else {
                     return nil
                 }
-                return .act(.begin(.clone(from: .noLeader)), because: .cloning(.noLeader))
+                return .act(.startJob(.clone(from: .backup)), because: .cloning(.backup))
             },
             Rule("wait-for-a-leader", "There will be a leader to copy from.") { situation in
                 let reason: Reason =
                     situation.isStandbyCluster ? .waitingForStandbyLeaderToBootstrap : .waitingForLeaderToBootstrap
-                return .settled(reason, again: .seconds(1))
+                return .endCycle(reason, again: .seconds(1))
             },
         ])
 

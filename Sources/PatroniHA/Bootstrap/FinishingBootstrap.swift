@@ -2,7 +2,7 @@
 
 import PatroniClusterModel
 
-enum FinishingBootstrap {
+enum FinishingBootstrapRules {
     static let table = RuleTable(
         "finishing-bootstrap", "Our own attempt to create the cluster has ended.",
         when: { $0.ruleState.bootstrap != .inactive && $0.job == nil },
@@ -10,36 +10,36 @@ enum FinishingBootstrap {
             Rule("failed", "Others may try; this member stops so that an operator looks at it (HA-055).") { situation in
                 guard case .failed(let why) = situation.ruleState.bootstrap else { return nil }
                 let isOurs = situation.cluster?.initialize == .inProgress
-                if isOurs, !situation.hasPerformed(.cancelInitialize) {
-                    return .act(.cancelInitialize, because: .bootstrapFailed(why))
+                if isOurs, !situation.hasPerformed(.removeInitializeKey) {
+                    return .act(.removeInitializeKey, because: .bootstrapFailed(why))
                 }
-                return .halt(.bootstrapFailed(why))
+                return .exitAgent(.bootstrapFailed(why))
             },
             Rule(
                 "another-cluster",
                 "Another member's data has become the cluster while we created ours: theirs counts (HA-030)."
             ) { situation in
-                guard let own = situation.systemIdentifier, let cluster = situation.cluster?.initialize.identifier,
+                guard let own = situation.systemIdentifier, let cluster = situation.cluster?.initialize.systemIdentifier,
                     own != cluster
                 else { return nil }
-                return .halt(.foreignSystemIdentifier(own: own, cluster: cluster))
+                return .exitAgent(.foreignSystemIdentifier(own: own, cluster: cluster))
             },
             Rule("identify", "The cluster's identity comes first: from now on no other member initialises it (HA-054).")
             {
                 situation in
-                guard situation.ruleState.bootstrap == .finished, let own = situation.systemIdentifier,
-                    situation.cluster?.initialize.identifier != own, !situation.hasPerformed(.writeInitialize(own))
+                guard situation.ruleState.bootstrap == .awaitingPublicationInDCS, let own = situation.systemIdentifier,
+                    situation.cluster?.initialize.systemIdentifier != own, !situation.hasPerformed(.writeInitializeKey(own))
                 else { return nil }
-                return .act(.writeInitialize(own), because: .finishingBootstrap)
+                return .act(.writeInitializeKey(own), because: .finishingBootstrap)
             },
             Rule("configure", "Members that come later find their settings in the store.") { situation in
-                guard situation.ruleState.bootstrap == .finished, situation.cluster?.configuration == nil,
-                    !situation.hasPerformed(.restoreConfiguration)
+                guard situation.ruleState.bootstrap == .awaitingPublicationInDCS, situation.cluster?.configuration == nil,
+                    !situation.hasPerformed(.writeMissingDynamicConfiguration)
                 else { return nil }
-                return .act(.restoreConfiguration, because: .finishingBootstrap)
+                return .act(.writeMissingDynamicConfiguration, because: .finishingBootstrap)
             },
             Rule("lead", "The key is taken only at the very end (HA-058).") { situation in
-                guard situation.ruleState.bootstrap == .finished, !situation.holdsLeaderLock,
+                guard situation.ruleState.bootstrap == .awaitingPublicationInDCS, !situation.holdsLeaderLock,
                     situation.facts.lockAcquisition == nil
                 else {
                     return nil
@@ -47,28 +47,28 @@ enum FinishingBootstrap {
                 return .act(.acquireLeaderLock, because: .finishingBootstrap)
             },
             Rule("unknown", "Whether the key is ours shows at the next turn.") { situation in
-                guard situation.ruleState.bootstrap == .finished,
+                guard situation.ruleState.bootstrap == .awaitingPublicationInDCS,
                     case .unknown(let failure)? = situation.facts.lockAcquisition
                 else {
                     return nil
                 }
-                return .settled(.raceUndecided(failure), again: .milliseconds(200))
+                return .endCycle(.lockAcquisitionOutcomeUnknown(failure), again: .milliseconds(200))
             },
             Rule("lost", "Another member leads the cluster: our database must not accept writes beside theirs.") {
                 situation in
-                guard situation.ruleState.bootstrap == .finished, case .lostTo? = situation.facts.lockAcquisition else {
+                guard situation.ruleState.bootstrap == .awaitingPublicationInDCS, case .lostTo? = situation.facts.lockAcquisition else {
                     return nil
                 }
-                return .act(.begin(.demote(.immediateWithoutLock)), because: .demotedByLosingRace)
+                return .act(.startJob(.demote(.immediateWithoutLock)), because: .demotedByLosingRace)
             },
             Rule("announce", "A primary from now on, or a standby leader.") { situation in
                 let role: MemberRole = situation.isStandbyCluster ? .standbyLeader : .primary
-                guard situation.ruleState.bootstrap == .finished, !situation.hasPerformed(.assumeInitialRole(role))
+                guard situation.ruleState.bootstrap == .awaitingPublicationInDCS, !situation.hasPerformed(.setRoleAfterBootstrap(role))
                 else { return nil }
-                return .act(.assumeInitialRole(role), because: .initializedCluster)
+                return .act(.setRoleAfterBootstrap(role), because: .initializedCluster)
             },
             Rule("done", "The cluster exists.") { situation in
-                situation.ruleState.bootstrap == .finished ? .settled(.initializedCluster, again: .zero) : nil
+                situation.ruleState.bootstrap == .awaitingPublicationInDCS ? .endCycle(.initializedCluster, again: .zero) : nil
             },
         ])
 }

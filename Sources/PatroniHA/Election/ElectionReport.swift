@@ -42,7 +42,7 @@ package struct ElectionReport: Sendable, Hashable, Codable {
 
     /// The obstacle code of each member. It omits numbers that keep changing, such as the replication lag, so that two
     /// reports of the same situation have the same fingerprint.
-    package var fingerprint: [MemberName: String] {
+    package var obstacleCodesByMember: [MemberName: String] {
         Dictionary(candidates.map { ($0.name, $0.obstacle?.code ?? "") }, uniquingKeysWith: { first, _ in first })
     }
 }
@@ -51,16 +51,16 @@ extension ElectionReport {
     /// Returns nil if there is nothing to explain: the cluster has a leader, is about to have one, or has not been
     /// bootstrapped yet.
     package init?(_ situation: Situation, end: Reason, peers: [PeerStatus]? = nil) {
-        guard let cluster = situation.cluster, cluster.isUnlocked, case .done = cluster.initialize,
+        guard let cluster = situation.cluster, cluster.isLeaderLockFree, case .done = cluster.initialize,
             situation.facts.lockAcquisition != .held, end != .disconnectingFromFormerLeader
         else { return nil }
         let responses = peers ?? situation.facts.peers
         let others = situation.allOtherMembers.map { member in
-            Candidate(member.name, situation.obstacle(for: member, among: responses))
+            Candidate(member.name, situation.inferredPromotionObstacle(for: member, responses: responses))
         }
         self.init(
             me: situation.me, formerLeader: situation.observation.lastClusterWithLeader?.leader?.name,
-            candidates: others + [Candidate(situation.me, end.obstacle(situation))])
+            candidates: others + [Candidate(situation.me, end.promotionObstacle(in: situation))])
     }
 }
 
@@ -76,21 +76,21 @@ extension Situation {
 
     /// Returns the reason why the agent of `member` would not promote it, as inferred from the information that this
     /// member has.
-    func obstacle(for member: Member, among responses: [PeerStatus]?) -> PromotionObstacle? {
+    func inferredPromotionObstacle(for member: Member, responses: [PeerStatus]?) -> PromotionObstacle? {
         guard let peer = responses?.first(where: { $0.name == member.name }) else {
-            return stateObstacle(for: member) ?? staticObstacle(for: member.name, member.tags) ?? .notQueried
+            return promotionObstacleFromMemberState(of: member) ?? promotionObstacleKnownWithoutQuery(for: member.name, tags: member.tags) ?? .notQueried
         }
-        guard let response = peer.response else { return stateObstacle(for: member) ?? .unreachable }
+        guard let response = peer.response else { return promotionObstacleFromMemberState(of: member) ?? .unreachable }
         let tags = cluster?.member(member.name)?.tags ?? response.tags
         if !response.isInRecovery, response.position != nil {
             return tags.isEligibleForPromotion ? .primaryWithoutLock : .taggedNoFailover
         }
-        if let obstacle = staticObstacle(for: member.name, tags) ?? obstacle(for: peer) { return obstacle }
-        return rivalObstacle(for: peer, responses ?? [])
+        if let obstacle = promotionObstacleKnownWithoutQuery(for: member.name, tags: tags) ?? promotionObstacle(for: peer) { return obstacle }
+        return obstacleFromBetterCandidate(for: peer, among: responses ?? [])
     }
 
     /// Returns the obstacle implied by the state in the member key, which can explain a missing response.
-    private func stateObstacle(for member: Member) -> PromotionObstacle? {
+    private func promotionObstacleFromMemberState(of member: Member) -> PromotionObstacle? {
         switch cluster?.member(member.name)?.state {
         case .starting, .restarting, .startingAfterCustomBootstrap: .starting
         case .initializing, .creatingReplica, .runningCustomBootstrap: .withoutData
@@ -100,22 +100,22 @@ extension Situation {
     }
 
     /// Returns an obstacle that can be determined without querying the member.
-    private func staticObstacle(for name: MemberName, _ tags: Tags) -> PromotionObstacle? {
-        if tags.isEligibleForPromotion, isPaused { return failoverRequest?.candidate == name ? nil : .paused }
-        return candidacy.obstacle(for: name, tags, chosen: RaceOnRequest.isDue(self) ? failoverRequest?.candidate : nil)
+    private func promotionObstacleKnownWithoutQuery(for name: MemberName, tags: Tags) -> PromotionObstacle? {
+        if tags.isEligibleForPromotion, isPaused { return failoverRequest?.candidate == name ? nil : .maintenanceMode }
+        return promotionEligibility.promotionObstacle(for: name, tags: tags, requestedCandidate: RequestedFailoverRace.isRequestDue(self) ? failoverRequest?.candidate : nil)
     }
 
     /// Returns an obstacle if another reachable member has a higher LSN, or the same LSN and a higher priority.
-    private func rivalObstacle(for peer: PeerStatus, _ responses: [PeerStatus]) -> PromotionObstacle? {
+    private func obstacleFromBetterCandidate(for peer: PeerStatus, among responses: [PeerStatus]) -> PromotionObstacle? {
         guard let position = peer.response?.position else { return .notRunning }
         var rivals = responses.compactMap { other in
-            other.name == peer.name ? nil : other.response.flatMap { response in rival(other.name, response) }
+            other.name == peer.name ? nil : other.response.flatMap { response in competingCandidate(named: other.name, response: response) }
         }
         if isEligibleForPromotion, let runningServer {
             rivals.append((me, runningServer.position, observation.tags.failoverPriority))
         }
         if let ahead = rivals.filter({ $0.position > position }).max(by: { $0.position < $1.position }) {
-            return .behind(ahead.name, position.lag(behind: ahead.position))
+            return .behindOtherMember(ahead.name, position.lag(behind: ahead.position))
         }
         let ours = (cluster?.member(peer.name)?.tags ?? peer.response?.tags ?? Tags()).failoverPriority
         if let better = rivals.first(where: { $0.position == position && $0.priority > ours }) {
@@ -124,9 +124,9 @@ extension Situation {
         return nil
     }
 
-    private typealias Rival = (name: MemberName, position: LSN, priority: Int)
+    private typealias CompetingCandidate = (name: MemberName, position: LSN, priority: Int)
 
-    private func rival(_ name: MemberName, _ response: PeerResponse) -> Rival? {
+    private func competingCandidate(named name: MemberName, response: PeerResponse) -> CompetingCandidate? {
         let tags = cluster?.member(name)?.tags ?? response.tags
         guard tags.isEligibleForPromotion, !response.hasWatchdogFailed, let position = response.position else {
             return nil

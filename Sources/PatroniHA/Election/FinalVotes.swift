@@ -5,36 +5,36 @@ import PatroniClusterModel
 /// Makes the voters (the standbys listed in `/sync`) disconnect from the former leader before their LSNs are counted in
 /// an election. Otherwise a leader that has lost the leader lock could still get a commit confirmed, for example if its
 /// host was suspended and PostgreSQL has not been fenced yet.
-enum FinalVotes {
+enum QuorumVoterDisconnection {
     /// Whether this member is a voter that is still receiving WAL and must disconnect.
-    static func mustDisconnect(_ situation: Situation) -> Bool {
+    static func mustDisconnectFromFormerLeader(_ situation: Situation) -> Bool {
         guard RaceComparison.usesQuorum(situation), situation.cluster?.sync.hasStandby(situation.me) == true,
-            canDisconnect(situation),
+            canDisconnectFromUpstream(situation),
             situation.runningServer?.isStreaming == true
         else { return false }
-        return isWithinGracePeriod(situation)
-            && !situation.isWithin(situation.settings.primaryRaceBackoff, of: situation.ruleState.unlockedSince)
+        return isStillWaitingForDisconnects(situation)
+            && !situation.hasElapsed(lessThan: situation.settings.primaryRaceBackoff, since: situation.ruleState.leaderLockFreeSince)
     }
 
     /// Whether the voter's LSN can no longer change. The LSN of a member that runs Patroni is always treated as final,
     /// because Patroni never disconnects from the former leader.
-    static func isFinal(_ voter: PeerStatus, _ situation: Situation) -> Bool {
-        guard voter.response?.isReceivingWAL == true, isWithinGracePeriod(situation) else { return true }
+    static func hasFinalLSN(_ voter: PeerStatus, _ situation: Situation) -> Bool {
+        guard voter.response?.isReceivingWAL == true, isStillWaitingForDisconnects(situation) else { return true }
         let member =
             situation.cluster?.member(voter.name) ?? situation.observation.lastClusterWithLeader?.member(voter.name)
-        return member?.sealing == nil
+        return member?.sealedFailoverStatus == nil
     }
 
     /// Whether the election still waits for voters to disconnect from the former leader. The wait is limited, because a
     /// voter that cannot reach the DCS never disconnects on purpose. Its WAL receiver drops an unresponsive leader
     /// after `wal_receiver_timeout`, which is one minute.
-    private static func isWithinGracePeriod(_ situation: Situation) -> Bool {
-        situation.isUnlocked(forLessThan: max(situation.settings.ttl, .seconds(60)))
+    private static func isStillWaitingForDisconnects(_ situation: Situation) -> Bool {
+        situation.hasLeaderLockBeenFree(forLessThan: max(situation.settings.ttl, .seconds(60)))
     }
 
     /// Whether this member can disconnect from its upstream. It cannot in maintenance mode, or before PostgreSQL 13,
     /// which would need a restart to disconnect.
-    private static func canDisconnect(_ situation: Situation) -> Bool {
+    private static func canDisconnectFromUpstream(_ situation: Situation) -> Bool {
         !situation.isPaused && (situation.runningServer?.version ?? 0) >= 130_000
     }
 }

@@ -12,24 +12,24 @@ import PatroniClusterModel
 ///
 /// The agent records each promotion request in the data directory. Older versions do not, so a leader lock or lease
 /// left by the previous agent process is also treated as a possible request.
-enum InheritedPromotion {
+enum UnsupervisedPromotionRules {
     static let table = RuleTable(
         "inherited-promotion",
         "A promotion request is pending, or this agent has just begun and the one before it held the leader key.",
-        when: { $0.ruleState.mayInheritPromotion == true || hasUnsupervisedRequest($0) },
+        when: { $0.ruleState.mayHavePromotionRequestFromPreviousAgent == true || hasUnsupervisedPromotionRequest($0) },
         [
             Rule("stop", "A standby may have an order to promote that this agent knows nothing of: stop it first.") {
                 situation in
                 guard situation.job == nil, situation.runningServer?.isPrimary == false else { return nil }
-                return .act(.begin(.demote(.offline)), because: .inheritedPromotion)
+                return .act(.startJob(.demote(.withoutDCS)), because: .restartingToDiscardPromotionRequest)
             }
         ])
 
     /// Whether PostgreSQL has a pending promotion request that must be discarded. The result is false if a job was
     /// cancelled in this HA cycle, because the observation is then out of date. It is also false in maintenance mode
     /// while this member holds the leader lock, so that an operator's failover can continue.
-    private static func hasUnsupervisedRequest(_ situation: Situation) -> Bool {
-        situation.observation.hasPromotionRequest == true && !situation.hasPerformed(.cancelJob)
+    private static func hasUnsupervisedPromotionRequest(_ situation: Situation) -> Bool {
+        situation.observation.hasPendingPromotionRequest == true && !situation.hasPerformed(.cancelJob)
             && !(situation.isPaused && situation.holdsLeaderLock)
     }
 }

@@ -7,14 +7,14 @@ import PatroniSupport
 enum LeaderRace {
     static let table = RuleTable(
         "leader-race", "No member holds the leader key, and PostgreSQL answers.",
-        when: { $0.isUnlocked && $0.runningServer != nil },
+        when: { $0.isLeaderLockFree && $0.runningServer != nil },
         [
-            outcome, eligibility, RaceUnderFailsafe.rules, RestoredDCS.electionRules, RaceOnRequest.rules,
-            [UnrecordedTimeline.rule], RaceComparison.rules,
+            lockOutcomeRules, eligibilityRules, RaceUnderFailsafe.rules, RestoredDCSRules.electionRules, RequestedFailoverRace.rules,
+            [UnrecordedPeerTimelineCheck.rule], RaceComparison.rules,
         ].flatMap(\.self))
 
     /// Rules for the result of the attempt to acquire the leader lock.
-    private static let outcome: [Rule] = [
+    private static let lockOutcomeRules: [Rule] = [
         Rule(
             "won-clear-request",
             "The operator's request has led to a new leader (HA-121); in maintenance mode it stays until the promotion is through (HA-392)."
@@ -23,11 +23,11 @@ enum LeaderRace {
                 !situation.hasPerformed(.clearFailoverRequest),
                 !situation.isPaused || situation.isPrimary || situation.isStandbyCluster
             else { return nil }
-            return .act(.clearFailoverRequest, because: .requestFulfilled)
+            return .act(.clearFailoverRequest, because: .failoverRequestFulfilled)
         },
         Rule("won-as-primary", "Already a primary: nothing to promote.") { situation in
             situation.facts.lockAcquisition == .held && situation.isPrimary
-                ? .settled(.acquiredAsPrimary, again: .zero) : nil
+                ? .endCycle(.acquiredLockAsPrimary, again: .zero) : nil
         },
         Rule(
             "won-standby-cluster",
@@ -35,12 +35,12 @@ enum LeaderRace {
         ) { situation in
             guard situation.facts.lockAcquisition == .held, situation.isStandbyCluster else { return nil }
             if situation.ruleState.role != .standbyLeader {
-                return .act(.announceRole(.standbyLeader), because: .standbyLeaderByAcquiring)
+                return .act(.announceRole(.standbyLeader), because: .becameStandbyLeaderByAcquiringLock)
             }
-            return .settled(.standbyLeaderByAcquiring, again: .zero)
+            return .endCycle(.becameStandbyLeaderByAcquiringLock, again: .zero)
         },
         Rule("won", "The key is ours: become what it says (HA-103).") { situation in
-            situation.facts.lockAcquisition == .held ? .act(.begin(.promote), because: .promotedByAcquiring) : nil
+            situation.facts.lockAcquisition == .held ? .act(.startJob(.promote), because: .promotedAfterAcquiringLock) : nil
         },
         Rule(
             "undecided-primary",
@@ -51,21 +51,21 @@ enum LeaderRace {
             else {
                 return nil
             }
-            return .act(.begin(.demote(.offline)), because: .demotedDCSUnreachable)
+            return .act(.startJob(.demote(.withoutDCS)), because: .demotedDCSUnreachable)
         },
         Rule("undecided", "The answer was lost; the next look shows whose the key is.") { situation in
             guard case .unknown(let failure)? = situation.facts.lockAcquisition else { return nil }
-            return .settled(.raceUndecided(failure), again: .milliseconds(200))
+            return .endCycle(.lockAcquisitionOutcomeUnknown(failure), again: .milliseconds(200))
         },
         Rule("lost-as-primary", "Another member leads now (HA-104).") { situation in
             guard case .lostTo? = situation.facts.lockAcquisition, situation.isPrimary, !situation.isPaused else {
                 return nil
             }
-            return .act(.begin(.demote(.immediateWithoutLock)), because: .demotedByLosingRace)
+            return .act(.startJob(.demote(.immediateWithoutLock)), because: .demotedByLosingRace)
         },
         Rule("lost", "Another member leads now; the next turn follows (HA-104).") { situation in
             if case .lostTo? = situation.facts.lockAcquisition {
-                .settled(.lostRace, again: .milliseconds(100))
+                .endCycle(.lostRace, again: .milliseconds(100))
             } else {
                 nil
             }
@@ -73,17 +73,17 @@ enum LeaderRace {
     ]
 
     /// Rules that check this member's own eligibility, without querying other members.
-    private static let eligibility: [Rule] = [
+    private static let eligibilityRules: [Rule] = [
         // Disconnecting from the former leader comes before the eligibility checks, because the LSN of a member that
         // cannot be promoted still counts as a vote with quorum commit.
         Rule(
             "leave-the-former-leader",
             "Its machine may have slept, and wake up for a moment: what this standby confirmed then would be in no vote (HA-102)."
         ) { situation in
-            guard FinalVotes.mustDisconnect(situation) else { return nil }
+            guard QuorumVoterDisconnection.mustDisconnectFromFormerLeader(situation) else { return nil }
             // After disconnecting, start a new HA cycle at once to read this member's final LSN.
             return situation.hasPerformed(.disconnectUpstream)
-                ? .settled(.disconnectingFromFormerLeader, again: .zero)
+                ? .endCycle(.disconnectingFromFormerLeader, again: .zero)
                 : .act(.disconnectUpstream, because: .disconnectingFromFormerLeader)
         },
         Rule("backing-off", "Our own promotion was just called off; let others have their turn (HA-085).") {
@@ -91,20 +91,20 @@ enum LeaderRace {
             guard let until = situation.ruleState.raceBackoffUntil, situation.observation.now < until,
                 !situation.isPrimary
             else { return nil }
-            return .settled(.backingOff, again: until - situation.observation.now)
+            return .endCycle(.backingOffAfterFailedPromotion, again: until - situation.observation.now)
         },
         Rule("paused-standby", "In maintenance mode no standby is promoted on its own (HA-088).") { situation in
             guard situation.isPaused, !situation.isPrimary,
                 situation.failoverRequest?.candidate != situation.me || situation.failoverRequest?.scheduledAt != nil
             else { return nil }
-            return .settled(.notHealthiestWhilePaused)
+            return .endCycle(.notHealthiestWhilePaused)
         },
         Rule("paused-foreign-primary", "In maintenance mode only a primary of this cluster may keep leading (HA-088).")
         { situation in
-            guard situation.isPaused, situation.isPrimary, let cluster = situation.cluster?.initialize.identifier,
+            guard situation.isPaused, situation.isPrimary, let cluster = situation.cluster?.initialize.systemIdentifier,
                 cluster != situation.systemIdentifier
             else { return nil }
-            return .settled(.primaryWithoutLockWhilePaused)
+            return .endCycle(.primaryWithoutLockWhilePaused)
         },
         Rule(
             "paused-older-primary",
@@ -112,42 +112,42 @@ enum LeaderRace {
         ) { situation in
             guard situation.isPaused, situation.isPrimary, let (own, recorded) = timelineMismatch(situation), own != nil
             else { return nil }
-            return .settled(.olderTimeline(own: own, recorded: recorded))
+            return .endCycle(.olderTimeline(own: own, recorded: recorded))
         },
         Rule(
             "paused-replaced-primary",
             "The standbys have given it up and one of them has led since: in maintenance mode it stands still, and doesn't get the key."
         ) { situation in
-            situation.isPaused && situation.isPrimary && situation.observation.sealing.isReplaced
-                ? .settled(.primaryWithoutLockWhilePaused) : nil
+            situation.isPaused && situation.isPrimary && situation.observation.sealing.isReplacedAsLeader
+                ? .endCycle(.primaryWithoutLockWhilePaused) : nil
         },
         Rule("older-primary", "Another member led a newer timeline: this primary is the past (HA-087).") { situation in
             guard situation.isPrimary, !situation.isPaused, let (own, _) = timelineMismatch(situation), own != nil
             else { return nil }
-            let reason: Reason = situation.isEligibleForPromotion ? .demotedNotHealthiest : .demotedNotAllowed
-            return .act(.begin(.demote(.immediateWithoutLock)), because: reason)
+            let reason: Reason = situation.isEligibleForPromotion ? .demotedNotHealthiest : .demotedBecauseTaggedNoFailover
+            return .act(.startJob(.demote(.immediateWithoutLock)), because: reason)
         },
         Rule(
             "not-synchronous-primary",
             "A member that is to be a primary puts itself into /sync first: another member has been one since (HA-093)."
         ) { situation in
-            guard situation.isPrimary, !situation.isPaused, situation.isOutsideSync else { return nil }
-            return .act(.begin(.demote(.immediateWithoutLock)), because: .demotedNotHealthiest)
+            guard situation.isPrimary, !situation.isPaused, situation.isMissingFromSyncKey else { return nil }
+            return .act(.startJob(.demote(.immediateWithoutLock)), because: .demotedNotHealthiest)
         },
         Rule("primary-without-watchdog", "A watchdog is required, and nothing would reset this machine (HA-091).") {
             situation in
             guard situation.isPrimary, let why = situation.watchdogProblem else { return nil }
-            return .act(.begin(.demote(.immediateWithoutLock)), because: .demotedWithoutWatchdog(why))
+            return .act(.startJob(.demote(.immediateWithoutLock)), because: .demotedWithoutWatchdog(why))
         },
         Rule("running-primary", "It accepts writes already: any other leader would lose them (HA-087).") { situation in
-            situation.isPrimary ? .act(.acquireLeaderLock, because: .healthiest) : nil
+            situation.isPrimary ? .act(.acquireLeaderLock, because: .healthiestInLeaderRace) : nil
         },
         Rule("not-allowed", "A member tagged nofailover is never promoted, whatever it knows (HA-089).") { situation in
-            situation.isEligibleForPromotion ? nil : .settled(.notAllowedToLead, again: .seconds(1))
+            situation.isEligibleForPromotion ? nil : .endCycle(.taggedNoFailover, again: .seconds(1))
         },
         Rule("without-watchdog", "A watchdog is required, and this member has none that works (HA-091, HA-298).") {
             situation in
-            situation.watchdogProblem.map { .settled(.withoutWatchdog($0), again: .seconds(1)) }
+            situation.watchdogProblem.map { .endCycle(.watchdogUnusable($0), again: .seconds(1)) }
         },
         Rule(
             "log-still-grows",
@@ -156,33 +156,33 @@ enum LeaderRace {
             let window = situation.settings.primaryRaceBackoff
             guard window > .zero, !situation.isPaused, !situation.settings.isStandbyCluster,
                 situation.failoverRequest?.candidate == nil,
-                let since = situation.ruleState.unlockedSince, let before = situation.ruleState.earlierPosition
+                let since = situation.ruleState.leaderLockFreeSince, let before = situation.ruleState.lsnOneLoopWaitAgo
             else { return nil }
             let left = since + window - situation.observation.now
-            let grows = situation.runningServer?.isStreaming == true && situation.position > before
+            let grows = situation.runningServer?.isStreaming == true && situation.ownLSN > before
             guard left > .zero && grows || left > window - situation.settings.loopWait else { return nil }
-            return .settled(.raceBackoff(left: left), again: min(left, .seconds(1)))
+            return .endCycle(.raceBackoff(left: left), again: min(left, .seconds(1)))
         },
         Rule("not-synchronous", "Only synchronous standbys are known to have every acknowledged commit (HA-093).") {
             situation in
             // After a restore of the DCS, `unconfirmed-after-restore` takes the place of this rule.
-            guard situation.isOutsideSync, situation.settings.synchronousMode == .on,
+            guard situation.isMissingFromSyncKey, situation.settings.synchronousMode == .on,
                 !isManualFailoverToSelf(situation),
-                situation.observation.rollback == nil
+                situation.observation.dcsRollback == nil
             else { return nil }
-            return .settled(.notSynchronous, again: .seconds(1))
+            return .endCycle(.notSynchronous, again: .seconds(1))
         },
     ]
 
     static func isManualFailoverToSelf(_ situation: Situation) -> Bool {
-        situation.candidacy.isManualFailover(to: situation.me)
+        situation.promotionEligibility.isManualFailover(to: situation.me)
     }
 
     /// Returns this member's timeline and the timeline recorded in the DCS if they do not match, or nil otherwise. They
     /// do not match if this member's timeline is older or unknown, or has the recorded ID but was created by a
     /// different promotion.
     static func timelineMismatch(_ situation: Situation) -> (own: Timeline?, recorded: Timeline)? {
-        guard let recorded = situation.cluster?.timeline, !situation.settings.isStandbyCluster, !situation.wasLastLeader
+        guard let recorded = situation.cluster?.timeline, !situation.settings.isStandbyCluster, !situation.isLeaderInSyncKey
         else { return nil }
         guard let own = situation.timeline else { return (nil, recorded) }
         return own < recorded || situation.hasConflictingTimeline ? (own, recorded) : nil

@@ -14,7 +14,7 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
     /// The member is more than `maximum_lag_on_failover` behind the last LSN that a leader reported.
     case tooFarBehind(ByteCount)
     /// A reachable member has more WAL.
-    case behind(MemberName, ByteCount)
+    case behindOtherMember(MemberName, ByteCount)
     case olderTimeline(Timeline)
     case unknownTimeline
     /// The member's timeline has the same ID as the timeline recorded in the DCS, but was created by a different
@@ -24,26 +24,26 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
     case tooFewVotes(Int, needed: Int)
     case lowerPriority(than: MemberName, theirs: Int, ours: Int)
     /// In maintenance mode no member is promoted.
-    case paused
+    case maintenanceMode
     /// An operator chose another member.
-    case notChosen(MemberName)
+    case otherCandidateRequested(MemberName)
     /// Another member still accepts writes without holding the leader lock.
-    case primaryElsewhere(MemberName)
+    case otherMemberStillPrimary(MemberName)
     /// The member accepts writes but does not hold the leader lock.
     case primaryWithoutLock
     /// The member's own promotion has just failed.
-    case backingOff
+    case backingOffAfterFailedPromotion
     /// The member received WAL so recently that the leader might still be running.
     case raceBackoff(left: Duration)
     case notInFailsafeMap
     /// In failsafe mode, the member has promised, or might have promised, not to take over from these members while
     /// they continue as primary without the DCS.
-    case failsafePromise([MemberName])
+    case boundByFailsafePromise([MemberName])
     /// The outcome of the member's request for the leader lock is unknown.
     case lockOutcomeUnknown
     /// Another member acquired the leader lock first.
     case lostRace
-    case busy(String)
+    case busyWithJob(String)
     /// The member has not been queried yet.
     case notQueried
     /// Any other reason, as described by the member.
@@ -51,12 +51,12 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
 
     private enum CodingKeys: String, CodingKey {
         case unreachable, taggedNoFailover = "notAllowed", watchdogUnusable = "watchdog", notRunning, starting,
-            withoutData, tooFarBehind, behind, olderTimeline
-        case unknownTimeline, conflictingTimeline = "otherTimeline", notSynchronous, tooFewVotes, lowerPriority, paused,
-            notChosen
-        case primaryElsewhere, primaryWithoutLock = "primaryWithoutKey", backingOff, raceBackoff = "settlingDown",
-            notInFailsafeMap, failsafePromise = "promised", lockOutcomeUnknown = "undecided"
-        case lostRace, busy, notQueried = "notAsked", other
+            withoutData, tooFarBehind, behindOtherMember = "behind", olderTimeline
+        case unknownTimeline, conflictingTimeline = "otherTimeline", notSynchronous, tooFewVotes, lowerPriority, maintenanceMode = "paused",
+            otherCandidateRequested = "notChosen"
+        case otherMemberStillPrimary = "primaryElsewhere", primaryWithoutLock = "primaryWithoutKey", backingOffAfterFailedPromotion = "backingOff", raceBackoff = "settlingDown",
+            notInFailsafeMap, boundByFailsafePromise = "promised", lockOutcomeUnknown = "undecided"
+        case lostRace, busyWithJob = "busy", notQueried = "notAsked", other
     }
     private enum TooFewVotesCodingKeys: String, CodingKey { case _0, needed }
     private enum LowerPriorityCodingKeys: String, CodingKey { case than, theirs, ours }
@@ -71,7 +71,7 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
         case .starting: "is still starting PostgreSQL"
         case .withoutData: "has no data yet"
         case .tooFarBehind(let lag): "is \(lag.humanReadable) behind"
-        case .behind(let other, let lag): "is \(lag.humanReadable) behind \(other)"
+        case .behindOtherMember(let other, let lag): "is \(lag.humanReadable) behind \(other)"
         case .olderTimeline(let timeline): "is on the older timeline \(timeline)"
         case .unknownTimeline: "is on an unknown timeline"
         case .conflictingTimeline(let timeline): "is on another timeline \(timeline) than the recorded one"
@@ -79,19 +79,19 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
         case .tooFewVotes(let votes, let needed): "has \(votes) of \(needed) votes"
         case .lowerPriority(let other, let theirs, let ours):
             "has priority \(ours), less than \(other) with \(theirs)"
-        case .paused: "waits: maintenance mode is on"
-        case .notChosen(let other): "waits for \(other), whom an operator chose"
-        case .primaryElsewhere(let other): "waits because \(other) is still a primary"
+        case .maintenanceMode: "waits: maintenance mode is on"
+        case .otherCandidateRequested(let other): "waits for \(other), whom an operator chose"
+        case .otherMemberStillPrimary(let other): "waits because \(other) is still a primary"
         case .primaryWithoutLock: "is a primary without the leader key"
-        case .backingOff: "waits, its own promotion was just called off"
+        case .backingOffAfterFailedPromotion: "waits, its own promotion was just called off"
         case .raceBackoff(let left):
             "has received something just now and waits \(left.wholeSeconds) s for the leader to come back"
         case .notInFailsafeMap: "is not listed in /failsafe: if all listed members are down, set failsafe_mode=false"
-        case .failsafePromise(let others):
+        case .boundByFailsafePromise(let others):
             "waits because it lets \(others.map(\.text).joined(separator: " or ")) go on without the store"
         case .lockOutcomeUnknown: "does not know yet whether the leader key is its own"
         case .lostRace: "tried to take the leader key, another member was faster"
-        case .busy(let task): "is busy: \(task)"
+        case .busyWithJob(let task): "is busy: \(task)"
         case .notQueried: "was not asked"
         case .other(let text): text
         }
@@ -107,24 +107,24 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
         case .starting: "starting"
         case .withoutData: "no_data"
         case .tooFarBehind: "too_far_behind"
-        case .behind: "behind"
+        case .behindOtherMember: "behind"
         case .olderTimeline: "older_timeline"
         case .unknownTimeline: "unknown_timeline"
         case .conflictingTimeline: "other_timeline"
         case .notSynchronous: "not_synchronous"
         case .tooFewVotes: "too_few_votes"
         case .lowerPriority: "lower_priority"
-        case .paused: "paused"
-        case .notChosen: "not_chosen"
-        case .primaryElsewhere: "primary_elsewhere"
+        case .maintenanceMode: "paused"
+        case .otherCandidateRequested: "not_chosen"
+        case .otherMemberStillPrimary: "primary_elsewhere"
         case .primaryWithoutLock: "primary_without_key"
-        case .backingOff: "backing_off"
+        case .backingOffAfterFailedPromotion: "backing_off"
         case .raceBackoff: "settling_down"
         case .notInFailsafeMap: "not_in_failsafe"
-        case .failsafePromise: "promised"
+        case .boundByFailsafePromise: "promised"
         case .lockOutcomeUnknown: "undecided"
         case .lostRace: "lost_race"
-        case .busy: "busy"
+        case .busyWithJob: "busy"
         case .notQueried: "not_asked"
         case .other: "other"
         }
@@ -134,41 +134,41 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
 extension Reason {
     /// Converts the final reason of an HA cycle without a leader into the obstacle that prevents this member's
     /// promotion. Returns nil if the reason does not prevent promotion.
-    package func obstacle(_ situation: Situation) -> PromotionObstacle? {
+    package func promotionObstacle(in situation: Situation) -> PromotionObstacle? {
         switch self {
-        case .notAllowedToLead, .demotedNotAllowed: .taggedNoFailover
-        case .withoutWatchdog, .releasedWithoutWatchdog, .demotedWithoutWatchdog: .watchdogUnusable
+        case .taggedNoFailover, .demotedBecauseTaggedNoFailover: .taggedNoFailover
+        case .watchdogUnusable, .releasedLockWatchdogUnusable, .demotedWithoutWatchdog: .watchdogUnusable
         case .olderTimeline(let own, let recorded) where own == recorded: .conflictingTimeline(recorded)
         case .olderTimeline(let own, _): own.map(PromotionObstacle.olderTimeline) ?? .unknownTimeline
         case .demotedNotHealthiest: situation.timeline.map(PromotionObstacle.olderTimeline) ?? .unknownTimeline
         case .tooFarBehind(let lag): .tooFarBehind(lag)
-        case .peerIsAhead(let peer): .behind(peer, situation.lag(behind: peer))
+        case .peerIsAhead(let peer): .behindOtherMember(peer, situation.lag(behind: peer))
         case .peerHasPriority(let peer, let theirs, let ours):
             .lowerPriority(than: peer, theirs: theirs, ours: ours)
-        case .primaryStillAlive(let peer): .primaryElsewhere(peer)
-        case .notHealthiestWhilePaused, .emptyWhilePaused, .notRunningWhilePaused: .paused
+        case .primaryStillAlive(let peer): .otherMemberStillPrimary(peer)
+        case .notHealthiestWhilePaused, .dataDirectoryEmptyWhilePaused, .notRunningWhilePaused: .maintenanceMode
         case .primaryWithoutLockWhilePaused: .primaryWithoutLock
-        case .backingOff: .backingOff
+        case .backingOffAfterFailedPromotion: .backingOffAfterFailedPromotion
         case .raceBackoff(let left): .raceBackoff(left: left)
         case .notInFailsafeMap: .notInFailsafeMap
-        case .mayHaveFailsafePromise(let others): .failsafePromise(others)
-        case .boundByFailsafePromise(let leader): .failsafePromise([leader])
-        case .yieldingTo(let peer): .notChosen(peer)
+        case .mayHaveFailsafePromise(let others): .boundByFailsafePromise(others)
+        case .boundByFailsafePromise(let leader): .boundByFailsafePromise([leader])
+        case .yieldingToCandidate(let peer): .otherCandidateRequested(peer)
         case .notSynchronous: .notSynchronous
         case .tooFewVotes(let votes, let quorum): .tooFewVotes(votes, needed: quorum)
-        case .otherAgentInFailsafe, .waitingInEmptyDCS, .waitingAfterRestore, .unconfirmedAfterRestore,
+        case .sameNamedAgentIsFailsafePrimary, .waitingForPrimaryInEmptyDCS, .waitingForOldLeaseAfterDCSRestore, .mightLackCommitsAfterDCSRestore,
             .lockHeldByOtherAgent:
-            .other("is not eligible: \(text(situation.me))")
+            .other("is not eligible: \(logLine(for: situation.me))")
         case .lostRace: .lostRace
-        case .raceUndecided: .lockOutcomeUnknown
-        case .waitingForLeaderToBootstrap, .cloneFailed, .releasedEmptyDirectory: .withoutData
+        case .lockAcquisitionOutcomeUnknown: .lockOutcomeUnknown
+        case .waitingForLeaderToBootstrap, .cloneFailed, .releasedLockDataDirectoryEmpty: .withoutData
         case .starting, .stillStarting, .startingAfterDemotion, .startingPrimary, .startingAsSecondary,
-            .startedReadOnly:
+            .startingReadOnlyWithoutDCS:
             .starting
         case .startFailed: .notRunning
-        case .jobInProgress(let job), .renewedLock(let job): .busy(job.name)
-        case .acquiredAsPrimary, .promotedByAcquiring, .leading, .healthiest: nil
-        default: .other(text(situation.me))
+        case .jobInProgress(let job), .renewedLock(let job): .busyWithJob(job.name)
+        case .acquiredLockAsPrimary, .promotedAfterAcquiringLock, .leading, .healthiestInLeaderRace: nil
+        default: .other(logLine(for: situation.me))
         }
     }
 }
@@ -176,6 +176,6 @@ extension Reason {
 extension Situation {
     fileprivate func lag(behind peer: MemberName) -> ByteCount {
         let theirs = facts.peers?.first { $0.name == peer }?.response?.position
-        return position.lag(behind: theirs ?? position)
+        return ownLSN.lag(behind: theirs ?? ownLSN)
     }
 }

@@ -3,9 +3,9 @@
 import PatroniClusterModel
 
 enum RaceComparison {
-    static let rules = dcsRules + peerRules + finalRules
+    static let rules = timelineAndLagRules + peerComparisonRules + quorumAndLockAcquisitionRules
 
-    private static let dcsRules: [Rule] = [
+    private static let timelineAndLagRules: [Rule] = [
         Rule(
             "older-timeline",
             "The recorded timeline has had a leader; a second one of its number could never be told from it (HA-097)."
@@ -15,23 +15,23 @@ enum RaceComparison {
             else {
                 return nil
             }
-            return .settled(.olderTimeline(own: own, recorded: recorded), again: .seconds(1))
+            return .endCycle(.olderTimeline(own: own, recorded: recorded), again: .seconds(1))
         },
         Rule(
             "too-far-behind",
             "More than maximum_lag_on_failover is missing: losing that much is the operator's choice (HA-096, HA-119)."
         ) { situation in
-            let lag = situation.position.lag(behind: situation.cluster?.status.position ?? .zero)
+            let lag = situation.ownLSN.lag(behind: situation.cluster?.status.leaderLSN ?? .zero)
             // An operator who chose this member has accepted the loss.
-            guard lag > situation.settings.maximumLagOnFailover, !RaceOnRequest.isDue(situation),
-                !situation.wasLastLeader,
+            guard lag > situation.settings.maximumLagOnFailover, !RequestedFailoverRace.isRequestDue(situation),
+                !situation.isLeaderInSyncKey,
                 !situation.isRestoredToEarlierPoint
             else { return nil }
-            return .settled(.tooFarBehind(lag), again: .seconds(1))
+            return .endCycle(.tooFarBehind(lag), again: .seconds(1))
         },
     ]
 
-    static let peerRules: [Rule] = [
+    static let peerComparisonRules: [Rule] = [
         Rule(
             "ask-the-others",
             "Positions in the store are a loop old; only the members themselves know where they are (HA-095)."
@@ -40,61 +40,61 @@ enum RaceComparison {
         },
         Rule("primary-alive", "It lost the key but goes on writing; promoting now would fork history (HA-098).") {
             situation in
-            competitors(situation).first { $0.response?.isInRecovery == false }
-                .map { .settled(.primaryStillAlive($0.name), again: .seconds(1)) }
+            competingPeers(situation).first { $0.response?.isInRecovery == false }
+                .map { .endCycle(.primaryStillAlive($0.name), again: .seconds(1)) }
         },
         Rule(
             "peer-is-ahead",
             "A reachable member has more; it will take the key when its turn comes (HA-099). While both go on receiving that may be never, so after a loop maximum_lag_on_failover decides."
         ) { situation in
-            competitors(situation).first {
-                isAhead($0, situation) && !isFormerSyncLeader($0, situation) && canJoinRace($0, situation)
+            competingPeers(situation).first {
+                isPeerAhead($0, situation) && !isFormerSyncLeader($0, situation) && canJoinRace($0, situation)
             }
-            .map { .settled(.peerIsAhead($0.name), again: .seconds(1)) }
+            .map { .endCycle(.peerIsAhead($0.name), again: .seconds(1)) }
         },
         Rule(
             "peer-has-priority",
             "Equally far, and the operator prefers the other one; the former leader's wish counts for nothing (HA-100, HA-405)."
         ) { situation in
             let ours = situation.observation.tags.failoverPriority
-            let former = isSynchronous(situation) ? situation.cluster?.sync.leader : lastLeader(situation)
-            let better = competitors(situation).first {
-                $0.name != former && canJoinRace($0, situation) && $0.response?.position == situation.position
-                    && priority($0, situation) > ours
-                    && (!usesQuorum(situation) || isVoter($0, situation))
+            let former = usesSynchronousReplication(situation) ? situation.cluster?.sync.leader : lastLeader(situation)
+            let better = competingPeers(situation).first {
+                $0.name != former && canJoinRace($0, situation) && $0.response?.position == situation.ownLSN
+                    && failoverPriority(of: $0, in: situation) > ours
+                    && (!usesQuorum(situation) || isQuorumVoter($0, situation))
             }
             return better.map {
-                .settled(.peerHasPriority($0.name, theirs: priority($0, situation), ours: ours), again: .seconds(1))
+                .endCycle(.peerHasPriority($0.name, theirs: failoverPriority(of: $0, in: situation), ours: ours), again: .seconds(1))
             }
         },
     ]
 
-    private static let finalRules: [Rule] = [
+    private static let quorumAndLockAcquisitionRules: [Rule] = [
         Rule(
             "too-few-votes",
             "With quorum commit, only enough voters that are not ahead prove that no commit is missing (HA-102)."
         ) { situation in
-            checkQuorum(situation)
+            waitDecisionIfTooFewVotes(situation)
         },
         Rule("healthiest", "No member that answers is ahead of this one (HA-103).") { _ in
-            .act(.acquireLeaderLock, because: .healthiest)
+            .act(.acquireLeaderLock, because: .healthiestInLeaderRace)
         },
     ]
 
     /// Returns the peers that compete in the race: those that are reachable, eligible for promotion and have a working
     /// watchdog (HA-101, HA-384). The leader that an operator is replacing is excluded, because it is ahead of all
     /// others but must not be chosen (HA-118).
-    private static func competitors(_ situation: Situation) -> [PeerStatus] {
+    private static func competingPeers(_ situation: Situation) -> [PeerStatus] {
         (situation.facts.peers ?? []).filter { peer in
             guard let response = peer.response, !response.hasWatchdogFailed else { return false }
             // LSNs of different databases are not comparable, so after a major upgrade a member with the old database
             // does not compete.
-            if let theirs = response.systemIdentifier, theirs == situation.cluster?.upgrade?.oldIdentifier,
-                situation.systemIdentifier == situation.cluster?.upgrade?.newIdentifier
+            if let theirs = response.systemIdentifier, theirs == situation.cluster?.upgrade?.oldSystemIdentifier,
+                situation.systemIdentifier == situation.cluster?.upgrade?.newSystemIdentifier
             {
                 return false
             }
-            if RaceOnRequest.isDue(situation), situation.failoverRequest?.leader == peer.name { return false }
+            if RequestedFailoverRace.isRequestDue(situation), situation.failoverRequest?.leader == peer.name { return false }
             // A member on an older timeline does not compete, regardless of its LSN, because its WAL is not part of the
             // cluster's history.
             if response.isInRecovery, let recorded = situation.cluster?.timeline, !situation.settings.isStandbyCluster,
@@ -102,28 +102,28 @@ enum RaceComparison {
             {
                 return false
             }
-            if isSynchronous(situation), let sync = situation.cluster?.sync, !sync.contains(peer.name) {
+            if usesSynchronousReplication(situation), let sync = situation.cluster?.sync, !sync.contains(peer.name) {
                 if situation.settings.synchronousMode == .on { return false }
                 // If `/sync` names this member as the leader, ignore replicas that `/sync` does not list. This member
                 // has every commit that was acknowledged since its name was written there, so those replicas cannot
                 // have more.
                 if sync.leader?.matches(situation.me) == true, response.isInRecovery { return false }
             }
-            return tags(peer, response, situation).isEligibleForPromotion || isVoter(peer, situation)
+            return tags(peer, response, situation).isEligibleForPromotion || isQuorumVoter(peer, situation)
         }
     }
 
     /// Whether the peer can join the race. A member that is missing from `/failsafe` cannot, although it might have
     /// more WAL because it kept streaming while it could not reach the DCS.
     private static func canJoinRace(_ peer: PeerStatus, _ situation: Situation) -> Bool {
-        !situation.candidacy.isOutsideFailsafe(peer.name)
+        !situation.promotionEligibility.isMissingFromFailsafeKey(peer.name)
     }
 
     private static func tags(_ peer: PeerStatus, _ response: PeerResponse, _ situation: Situation) -> Tags {
         situation.cluster?.member(peer.name)?.tags ?? response.tags
     }
 
-    private static func priority(_ peer: PeerStatus, _ situation: Situation) -> Int {
+    private static func failoverPriority(of peer: PeerStatus, in situation: Situation) -> Int {
         peer.response.map { tags(peer, $0, situation).failoverPriority } ?? 0
     }
 
@@ -134,34 +134,34 @@ enum RaceComparison {
     /// With quorum commit, returns a decision to wait if too few voters confirm that this member has every acknowledged
     /// commit. Otherwise returns nil. The quorum in `/sync` applies until a leader changes it, even if the replication
     /// mode has changed since.
-    static func checkQuorum(_ situation: Situation) -> Decision? {
+    static func waitDecisionIfTooFewVotes(_ situation: Situation) -> Decision? {
         guard usesQuorum(situation), let sync = situation.cluster?.sync, sync.leader?.matches(situation.me) != true
         else { return nil }
         // If `/sync` does not list this member, its own LSN is not a vote, so one more vote is needed from the other
         // members.
         let needed = sync.quorum + (sync.contains(situation.me) ? 0 : 1)
-        let votes = votes(situation)
+        let votes = countOfVotersNotAhead(situation)
         if votes >= needed { return nil }
-        let hasPendingVote = competitors(situation).contains {
-            isVoter($0, situation) && !FinalVotes.isFinal($0, situation)
+        let hasPendingVote = competingPeers(situation).contains {
+            isQuorumVoter($0, situation) && !QuorumVoterDisconnection.hasFinalLSN($0, situation)
         }
-        return .settled(.tooFewVotes(votes, quorum: needed), again: hasPendingVote ? .milliseconds(50) : .seconds(1))
+        return .endCycle(.tooFewVotes(votes, quorum: needed), again: hasPendingVote ? .milliseconds(50) : .seconds(1))
     }
 
     static func usesQuorum(_ situation: Situation) -> Bool {
-        isSynchronous(situation)
+        usesSynchronousReplication(situation)
             && (situation.settings.synchronousMode == .quorum || situation.cluster?.sync.quorum != 0)
     }
 
     /// Whether the peer's WAL is ahead of this member's WAL. With synchronous replication, a newer timeline is ahead
     /// regardless of LSN, because a standby that missed the last failover might have a higher LSN from WAL that was
     /// never acknowledged.
-    private static func isAhead(_ peer: PeerStatus, _ situation: Situation) -> Bool {
+    private static func isPeerAhead(_ peer: PeerStatus, _ situation: Situation) -> Bool {
         guard let position = peer.response?.position else { return false }
-        if isSynchronous(situation), let theirs = peer.response?.timeline, let own = situation.timeline, theirs != own {
+        if usesSynchronousReplication(situation), let theirs = peer.response?.timeline, let own = situation.timeline, theirs != own {
             return theirs > own
         }
-        return position > situation.position && !isCatchingUp(situation, with: peer)
+        return position > situation.ownLSN && !isSlightlyBehindWhileStreaming(situation, comparedTo: peer)
     }
 
     /// Whether this member is only slightly behind a peer because both are still receiving WAL. Such lag is ignored in
@@ -170,13 +170,13 @@ enum RaceComparison {
     ///
     /// This happens in a standby cluster, in a standby cluster that was promoted while it had no leader, and among the
     /// replicas of a primary that keeps writing after its agent died.
-    private static func isCatchingUp(_ situation: Situation, with peer: PeerStatus) -> Bool {
+    private static func isSlightlyBehindWhileStreaming(_ situation: Situation, comparedTo peer: PeerStatus) -> Bool {
         let isFed =
-            isReplicatingFromRemote(situation) || peer.response?.isReceivingWAL == true && !isSynchronous(situation)
+            isReplicatingFromRemote(situation) || peer.response?.isReceivingWAL == true && !usesSynchronousReplication(situation)
         guard isFed, let position = peer.response?.position, situation.runningServer?.isStreaming == true,
-            !situation.isWithin(situation.settings.loopWait, of: situation.ruleState.unlockedSince)
+            !situation.hasElapsed(lessThan: situation.settings.loopWait, since: situation.ruleState.leaderLockFreeSince)
         else { return false }
-        return situation.position.lag(behind: position) <= situation.settings.maximumLagOnFailover
+        return situation.ownLSN.lag(behind: position) <= situation.settings.maximumLagOnFailover
     }
 
     private static func isReplicatingFromRemote(_ situation: Situation) -> Bool {
@@ -184,26 +184,26 @@ enum RaceComparison {
             || situation.observation.lastClusterWithLeader?.leaderMember?.role == .standbyLeader
     }
 
-    private static func isSynchronous(_ situation: Situation) -> Bool {
+    private static func usesSynchronousReplication(_ situation: Situation) -> Bool {
         situation.settings.isSynchronous && situation.cluster?.sync.isEmpty == false
     }
 
     /// Whether the peer is the former leader, whose extra WAL was never acknowledged to any client (HA-099).
     private static func isFormerSyncLeader(_ peer: PeerStatus, _ situation: Situation) -> Bool {
-        isSynchronous(situation) && situation.cluster?.sync.leader?.matches(peer.name) == true
+        usesSynchronousReplication(situation) && situation.cluster?.sync.leader?.matches(peer.name) == true
     }
 
-    private static func isVoter(_ peer: PeerStatus, _ situation: Situation) -> Bool {
+    private static func isQuorumVoter(_ peer: PeerStatus, _ situation: Situation) -> Bool {
         usesQuorum(situation) && situation.cluster?.sync.contains(peer.name) == true
     }
 
     /// Counts the other voters that are not ahead of this member.
-    private static func votes(_ situation: Situation) -> Int {
-        competitors(situation).count {
-            isVoter($0, situation) && ($0.response?.position ?? .zero) > .zero && !isAhead($0, situation)
-                && FinalVotes.isFinal($0, situation)
+    private static func countOfVotersNotAhead(_ situation: Situation) -> Int {
+        competingPeers(situation).count {
+            isQuorumVoter($0, situation) && ($0.response?.position ?? .zero) > .zero && !isPeerAhead($0, situation)
+                && QuorumVoterDisconnection.hasFinalLSN($0, situation)
                 // A voter on an older timeline with a higher LSN might have commits that this member lacks.
-                && ($0.response?.position ?? .zero) <= situation.position
+                && ($0.response?.position ?? .zero) <= situation.ownLSN
         }
     }
 }

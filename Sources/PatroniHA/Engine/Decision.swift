@@ -11,17 +11,17 @@ package enum Decision: Sendable, Hashable, Codable {
     /// The agent performs the action, records the result and evaluates the rules again.
     case act(Action, because: Reason)
     /// This HA cycle is complete. If `again` is set, the next cycle starts after that delay at the latest.
-    case settled(Reason, again: Duration?)
+    case endCycle(Reason, again: Duration?)
     /// The agent must exit, because continuing could cause damage.
-    case halt(Reason)
+    case exitAgent(Reason)
     /// The agent must exit without joining the cluster, and must leave PostgreSQL untouched.
-    case withdraw(Reason)
+    case exitLeavingPostgresUntouched(Reason)
 
-    private enum CodingKeys: String, CodingKey { case fetch = "ask", act, settled, halt, withdraw }
+    private enum CodingKeys: String, CodingKey { case fetch = "ask", act, endCycle = "settled", exitAgent = "halt", exitLeavingPostgresUntouched = "withdraw" }
     private enum ActCodingKeys: String, CodingKey { case _0, because }
-    private enum SettledCodingKeys: String, CodingKey { case _0, again }
+    private enum EndCycleCodingKeys: String, CodingKey { case _0, again }
 
-    package static func settled(_ reason: Reason) -> Decision { .settled(reason, again: nil) }
+    package static func endCycle(_ reason: Reason) -> Decision { .endCycle(reason, again: nil) }
 }
 
 /// A request from the rules for a missing fact.
@@ -30,18 +30,18 @@ package enum FactRequest: Sendable, Hashable, Codable {
     case statusOfPeers
     /// Request consent from these members for the primary to keep running. They are contacted concurrently, with
     /// retries until the deadline.
-    case failsafe([MemberName: String], by: Moment)
+    case failsafeConsent([MemberName: String], by: Moment)
     /// Compare the running standby's recovery settings with those for this upstream.
-    case upstream(FollowTarget)
+    case upstreamSettingsCheck(FollowTarget)
     /// Query which of these members can still reach the leader.
     case leaderReachability(MemberName, [MemberName])
     /// Check once more whether this member's unresponsive primary is still alive.
-    case liveness
+    case ownPrimaryLiveness
 
     private enum CodingKeys: String, CodingKey {
-        case statusOfPeers, failsafe, upstream, leaderReachability = "whoHears", liveness
+        case statusOfPeers, failsafeConsent = "failsafe", upstreamSettingsCheck = "upstream", leaderReachability = "whoHears", ownPrimaryLiveness = "liveness"
     }
-    private enum FailsafeCodingKeys: String, CodingKey { case _0, by }
+    private enum FailsafeConsentCodingKeys: String, CodingKey { case _0, by }
 }
 
 /// A short operation that the agent performs within the HA cycle. Its outcome becomes a fact for the rules.
@@ -54,42 +54,42 @@ package enum Action: Sendable, Hashable, Codable {
     /// Remove the operator's switchover or failover request from the DCS after it has been handled.
     case clearFailoverRequest
     case createInitializeKey
-    case writeInitialize(SystemIdentifier)
+    case writeInitializeKey(SystemIdentifier)
     /// Remove the `initialize` key after a failed bootstrap, so that other members can try.
-    case cancelInitialize
+    case removeInitializeKey
     /// Write this member's copy of the dynamic configuration, because the DCS has none.
-    case restoreConfiguration
+    case writeMissingDynamicConfiguration
     /// Record in the DCS `history` key where the previous timeline ended.
-    case recordHistory
+    case recordTimelineHistory
     /// Report this member's new role to the callbacks and the DCS.
     case announceRole(MemberRole)
     /// Set this member's role after a bootstrap without reporting a role change. The callbacks run for a regular start
     /// when PostgreSQL is next observed (HA-054, HA-056).
-    case assumeInitialRole(MemberRole)
+    case setRoleAfterBootstrap(MemberRole)
     /// Resume replay if PostgreSQL itself has paused it. Replay that an operator paused stays paused.
     case resumeReplay
     /// Disconnect from a leader that has lost the leader lock.
     case disconnectUpstream
     /// For a sealed failover, stop receiving WAL from an unresponsive leader that still holds the leader lock, and
     /// record that commitment (the seal) on disk.
-    case seal(Seal)
+    case sealAgainstLeader(Seal)
     /// Complete a sealed failover. Write this member as the leader in `/sync`, and take the leader lock in the same DCS
     /// request.
-    case takeOver
+    case takeOverInSealedFailover
     /// Take the leader lock back from the member that holds it in a restored DCS.
-    case reclaimLeaderLock
+    case reclaimLockAfterDCSRestore
     /// Rewrite `/sync` and the reserved timeline ID in a DCS that was restored from a backup.
-    case repairRestoredKeys
-    case begin(Job)
+    case rewriteKeysAfterDCSRestore
+    case startJob(Job)
     /// Cancel the running job and everything that it started.
     case cancelJob
 
     private enum CodingKeys: String, CodingKey {
         case renewLeaderLock = "renewLeaderKey", acquireLeaderLock = "acquireLeaderKey", releaseLeaderLock =
-            "releaseLeaderKey", clearFailoverRequest, createInitializeKey = "claimInitialize", writeInitialize
-        case cancelInitialize, restoreConfiguration, recordHistory, announceRole = "announce", assumeInitialRole =
-            "assume", resumeReplay, disconnectUpstream = "leaveUpstream", seal
-        case takeOver, reclaimLeaderLock = "reclaimLeaderKey", repairRestoredKeys, begin, cancelJob
+            "releaseLeaderKey", clearFailoverRequest, createInitializeKey = "claimInitialize", writeInitializeKey = "writeInitialize"
+        case removeInitializeKey = "cancelInitialize", writeMissingDynamicConfiguration = "restoreConfiguration", recordTimelineHistory = "recordHistory", announceRole = "announce", setRoleAfterBootstrap =
+            "assume", resumeReplay, disconnectUpstream = "leaveUpstream", sealAgainstLeader = "seal"
+        case takeOverInSealedFailover = "takeOver", reclaimLockAfterDCSRestore = "reclaimLeaderKey", rewriteKeysAfterDCSRestore = "repairRestoredKeys", startJob = "begin", cancelJob
     }
 }
 
@@ -103,7 +103,7 @@ package enum Job: Sendable, Hashable, Codable {
     case clone(from: CloneSource)
     case start(StartMode)
     case promote
-    case demote(Demotion)
+    case demote(DemotionMode)
     /// Restart in the same role.
     case restart(startTimeout: Duration?)
     /// Delete the data directory and clone it again.
@@ -116,13 +116,13 @@ package enum Job: Sendable, Hashable, Codable {
     /// Copy permanent logical slots from the primary, which needs a restart (HA-271).
     case copySlots([String], from: MemberName)
     /// Upgrade the database to a new major version of PostgreSQL and remain the leader.
-    case upgrade
+    case majorUpgrade
     /// Point the running replica at another upstream.
     case follow(FollowTarget, restart: Bool)
 
     private enum CodingKeys: String, CodingKey {
         case bootstrap, bootstrapStandbyLeader, clone, start, promote, demote, restart, reinitialize
-        case reinitializeFromLeader, checkDivergence, rewind, copySlots, upgrade, follow
+        case reinitializeFromLeader, checkDivergence, rewind, copySlots, majorUpgrade = "upgrade", follow
     }
     private enum CloneCodingKeys: String, CodingKey { case from }
     private enum RestartCodingKeys: String, CodingKey { case startTimeout }
@@ -139,7 +139,7 @@ package enum Job: Sendable, Hashable, Codable {
         case .bootstrapStandbyLeader: "bootstrap_standby_leader"
         case .clone(.leader(let name)): "bootstrap from leader '\(name)'"
         case .clone(.replica(let name)): "bootstrap from replica '\(name)'"
-        case .clone(.noLeader): "bootstrap (without leader)"
+        case .clone(.backup): "bootstrap (without leader)"
         case .clone(.remote): "bootstrap from the remote member"
         case .start(.primary): "starting primary after failure"
         case .start(.standby), .start(.standbyLeader): "restarting after failure"
@@ -152,7 +152,7 @@ package enum Job: Sendable, Hashable, Codable {
         case .checkDivergence: "checking for diverged timelines"
         case .rewind(let source): "running pg_rewind from \(source)"
         case .copySlots: "copy_logical_slots"
-        case .upgrade: "major upgrade"
+        case .majorUpgrade: "major upgrade"
         case .follow: "changing primary_conninfo and restarting"
         }
     }
@@ -199,17 +199,17 @@ package enum CloneSource: Sendable, Hashable, Codable {
     case leader(MemberName)
     case replica(MemberName)
     /// A backup, restored by a method that needs no running member.
-    case noLeader
+    case backup
     /// The remote primary of a standby cluster.
     case remote
 
-    private enum CodingKeys: String, CodingKey { case leader, replica, noLeader, remote }
+    private enum CodingKeys: String, CodingKey { case leader, replica, backup = "noLeader", remote }
 }
 
 /// How a leader is demoted (HA-140 to HA-144).
-package enum Demotion: Sendable, Hashable, Codable {
+package enum DemotionMode: Sendable, Hashable, Codable {
     /// Perform a fast shutdown. The DCS is unreachable, so the leader lock cannot be released.
-    case offline
+    case withoutDCS
     /// On an operator's request, run a checkpoint, shut down, and release the leader lock once another member has
     /// received all WAL.
     case graceful(FailoverRequest)
@@ -222,12 +222,12 @@ package enum Demotion: Sendable, Hashable, Codable {
     case toStandbyCluster
 
     private enum CodingKeys: String, CodingKey {
-        case offline, graceful, immediate, immediateWithoutLock = "immediateWithoutKey", toStandbyCluster
+        case withoutDCS = "offline", graceful, immediate, immediateWithoutLock = "immediateWithoutKey", toStandbyCluster
     }
 
     package var stopMode: StopMode {
         switch self {
-        case .offline, .graceful, .toStandbyCluster: .fast
+        case .withoutDCS, .graceful, .toStandbyCluster: .fast
         case .immediate, .immediateWithoutLock: .immediate
         }
     }

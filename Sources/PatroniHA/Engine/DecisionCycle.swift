@@ -8,61 +8,61 @@ import PatroniSupport
 /// handle the state of PostgreSQL, and the last ones handle leadership.
 package enum Rules {
     package static let tables: [RuleTable] = [
-        InheritedPromotion.table,
-        Suspension.table,
-        DuplicateMember.table,
-        Failsafe.table,
-        DCSOutage.table,
-        RestoredDCS.table,
+        UnsupervisedPromotionRules.table,
+        SuspendedPrimaryRules.table,
+        DuplicateMemberRules.table,
+        FailsafeRules.table,
+        DCSOutageRules.table,
+        RestoredDCSRules.table,
         LeaderLockRenewal.table,
-        JobInProgress.table,
-        FinishingBootstrap.table,
-        EmptyDataDirectory.table,
-        Upgrading.table,
+        RunningJobRules.table,
+        FinishingBootstrapRules.table,
+        EmptyDataDirectoryRules.table,
+        MajorUpgradeRules.table,
         SystemIdentifierCheck.table,
-        UnverifiedLock.table,
-        LeaderRepairs.table,
+        UnverifiedLeaderLockRules.table,
+        MissingDCSKeyRules.table,
         SwitchingOver.table,
-        IsolatedLeader.table,
+        IsolatedLeaderRules.table,
         SealedFailover.table,
-        StartingUp.table,
-        StoppedServer.table,
-        UnresponsiveServer.table,
-        PausedReplay.table,
+        StartingServerRules.table,
+        StoppedServerRules.table,
+        UnresponsiveServerRules.table,
+        PausedReplayRules.table,
         LeaderRace.table,
-        HoldingTheLock.table,
-        StandbyLeader.table,
-        Following.table,
+        LockHolderRules.table,
+        StandbyLeaderRules.table,
+        FollowerRules.table,
     ]
 
     /// Returns the verdict of the first matching rule among the tables that apply.
-    package static func verdict(_ situation: Situation, _ tables: [RuleTable] = tables) -> RuleVerdict? {
+    package static func firstMatchingVerdict(for situation: Situation, in tables: [RuleTable] = tables) -> RuleVerdict? {
         for index in tables.indices {
-            if let verdict = tables[index].verdict(situation) { return verdict }
+            if let verdict = tables[index].firstMatchingVerdict(for: situation) { return verdict }
         }
         return nil
     }
 }
 
 /// The result of a query or action, which the agent passes back to the HA cycle.
-package enum StepResult: Sendable, Hashable, Codable {
-    case peers([PeerStatus])
+package enum CycleStepResult: Sendable, Hashable, Codable {
+    case peerStatuses([PeerStatus])
     /// The members that can still reach the leader.
     case membersReachingLeader([MemberName])
-    case upstream(UpstreamState)
-    case liveness(Liveness)
+    case upstreamSettingsChecked(RecoverySettingsStatus)
+    case ownPrimaryLiveness(PrimaryLiveness)
     /// The members' responses in failsafe mode, and the resulting lease.
-    case failsafe(FailsafeResponses, Lease)
+    case failsafeResponses(FailsafeResponses, Lease)
     /// The outcome of renewing or acquiring the leader lock, and the resulting lease.
-    case leaderLock(Action, LeaderLockOutcome, Lease)
-    case written(Action, WriteOutcome)
-    case done(Action)
+    case leaderLockOutcome(Action, LeaderLockOutcome, Lease)
+    case dcsWriteOutcome(Action, WriteOutcome)
+    case actionPerformed(Action)
     /// The outcome of a cancelled job, which might have succeeded before the cancellation.
-    case ended(Action, JobOutcome)
+    case cancelledJobEnded(Action, JobOutcome)
 
     private enum CodingKeys: String, CodingKey {
-        case peers, membersReachingLeader = "hearing", upstream, liveness, failsafe, leaderLock = "leaderKey", written,
-            done, ended
+        case peerStatuses = "peers", membersReachingLeader = "hearing", upstreamSettingsChecked = "upstream", ownPrimaryLiveness = "liveness", failsafeResponses = "failsafe", leaderLockOutcome = "leaderKey", dcsWriteOutcome = "written",
+            actionPerformed = "done", cancelledJobEnded = "ended"
     }
 }
 
@@ -79,64 +79,64 @@ package struct DecisionCycle: Sendable, Hashable {
 
     package init(_ observation: Observation, _ ruleState: RuleState) {
         self.observation = observation
-        self.observation.dcs = observation.failsafe.applied(
-            to: observation.dcs, me: observation.me, at: observation.now)
+        self.observation.dcs = observation.failsafe.insertingPromiseRecipientAsLeader(
+            into: observation.dcs, me: observation.me, at: observation.now)
         self.ruleState = ruleState
         self.ruleState.update(with: self.observation)
     }
 
     /// Returns the next decision.
-    package mutating func next() -> RuleVerdict { next(Rules.tables) }
+    package mutating func nextVerdict() -> RuleVerdict { nextVerdict(using: Rules.tables) }
 
     /// Returns the next decision from the given rule tables instead of the standard ones. Tests and simulations use
     /// this to remove rules.
-    package mutating func next(_ tables: [RuleTable]) -> RuleVerdict {
+    package mutating func nextVerdict(using tables: [RuleTable]) -> RuleVerdict {
         stepCount += 1
         if stepCount > Self.maximumSteps {
-            return RuleVerdict(decision: .settled(.tooManySteps), rule: "turn/too-many-steps")
+            return RuleVerdict(decision: .endCycle(.cycleStepLimitExceeded), ruleName: "turn/too-many-steps")
         }
         let verdict =
-            Rules.verdict(Situation(observation, ruleState, facts), tables)
-            ?? RuleVerdict(decision: .settled(.followingNobody), rule: "turn/nothing-applies")
-        if verdict.decision == .settled(.initializedCluster, again: .zero) { ruleState.endBootstrap() }
+            Rules.firstMatchingVerdict(for: Situation(observation, ruleState, facts), in: tables)
+            ?? RuleVerdict(decision: .endCycle(.followingNobody), ruleName: "turn/nothing-applies")
+        if verdict.decision == .endCycle(.initializedCluster, again: .zero) { ruleState.endBootstrap() }
         return verdict
     }
 
     /// Records the result of a query or action. It also advances the cycle's clock to `now`, because the lease keeps
     /// running down during the step.
-    package mutating func record(_ result: StepResult, at now: Moment? = nil) {
+    package mutating func record(_ result: CycleStepResult, at now: Moment? = nil) {
         if let now { observation.now = max(now, observation.now) }
         switch result {
-        case .peers(let peers): facts.peers = peers
+        case .peerStatuses(let peers): facts.peers = peers
         case .membersReachingLeader(let names): facts.membersReachingLeader = names
-        case .upstream(let state): facts.upstream = state
-        case .liveness(let liveness): facts.liveness = liveness
-        case .failsafe(let responses, let lease):
+        case .upstreamSettingsChecked(let state): facts.upstream = state
+        case .ownPrimaryLiveness(let liveness): facts.ownPrimaryLiveness = liveness
+        case .failsafeResponses(let responses, let lease):
             facts.failsafeResponses = responses
             observation.lease = lease
-        case .leaderLock(let action, let outcome, let lease):
+        case .leaderLockOutcome(let action, let outcome, let lease):
             facts.performedActions.append(action)
             observation.lease = lease
             if action == .renewLeaderLock { facts.lockRenewal = outcome } else { facts.lockAcquisition = outcome }
-        case .written(let action, let outcome):
+        case .dcsWriteOutcome(let action, let outcome):
             facts.performedActions.append(action)
-            if action == .createInitializeKey { facts.initializeClaim = outcome }
+            if action == .createInitializeKey { facts.initializeKeyCreation = outcome }
             // The lease ends as soon as a release is attempted, regardless of the outcome.
             if action == .releaseLeaderLock { observation.lease = .none }
-        case .done(let action):
+        case .actionPerformed(let action):
             facts.performedActions.append(action)
             switch action {
-            case .announceRole(let role), .assumeInitialRole(let role): ruleState.recordRole(role)
+            case .announceRole(let role), .setRoleAfterBootstrap(let role): ruleState.recordRole(role)
             default: break
             }
-            if case .begin(let job) = action {
+            if case .startJob(let job) = action {
                 ruleState.recordJobStart(job, at: observation.now)
                 observation.job = RunningJob(job: job, since: observation.now)
             }
             // Assume that the job ended as cancelled, because flight records from older versions do not contain the
             // outcome of a cancelled job.
             if action == .cancelJob { recordJobEnd(.cancelled) }
-        case .ended(let action, let outcome):
+        case .cancelledJobEnded(let action, let outcome):
             facts.performedActions.append(action)
             recordJobEnd(outcome)
         }
@@ -152,7 +152,7 @@ package struct DecisionCycle: Sendable, Hashable {
 /// Returns the first decision of a new HA cycle for an observation.
 package func decide(_ observation: Observation, _ memory: inout RuleState) -> Decision {
     var cycle = DecisionCycle(observation, memory)
-    let verdict = cycle.next()
+    let verdict = cycle.nextVerdict()
     memory = cycle.ruleState
     return verdict.decision
 }

@@ -6,15 +6,15 @@ import PatroniClusterModel
 /// a timeline, because two promotions can choose the same ID.
 package enum OwnTimelineState: Sendable, Hashable, Codable {
     /// A promotion has started, and the new timeline ID is not known yet.
-    case pending
-    case created(Timeline)
+    case promotionStarted
+    case createdByOwnPromotion(Timeline)
     /// PostgreSQL was already a primary before this agent started, and its timeline ID has not been read yet. The
     /// timeline is treated as created by this member until PostgreSQL receives WAL from another server.
-    case inheritedUnknown
-    case inherited(Timeline)
+    case predatesAgentAndUnread
+    case predatesAgent(Timeline)
 
     private enum CodingKeys: String, CodingKey {
-        case pending = "awaited", created = "begun", inheritedUnknown = "left", inherited = "found"
+        case promotionStarted = "awaited", createdByOwnPromotion = "begun", predatesAgentAndUnread = "left", predatesAgent = "found"
     }
 }
 
@@ -25,7 +25,7 @@ package enum Divergence: Sendable, Hashable, Codable {
     /// This member has WAL that the leader never had.
     case diverged
     /// The comparison of this member's WAL with the leader's history has not succeeded yet.
-    case unknown(String)
+    case comparisonFailed(String)
     /// pg_rewind was tried and failed.
     case rewindFailed(String)
     /// This member's timeline has the same ID as the leader's, but was created by a different promotion. The member
@@ -33,7 +33,7 @@ package enum Divergence: Sendable, Hashable, Codable {
     case needsReinit(String)
 
     private enum CodingKeys: String, CodingKey {
-        case unchecked, none, diverged, unknown, rewindFailed, needsReinit = "needsCopy"
+        case unchecked, none, diverged, comparisonFailed = "unknown", rewindFailed, needsReinit = "needsCopy"
     }
 }
 
@@ -42,10 +42,10 @@ package enum BootstrapProgress: Sendable, Hashable, Codable {
     case inactive
     case running
     /// The new database is running, but the new cluster has not been published in the DCS yet.
-    case finished
+    case awaitingPublicationInDCS
     case failed(String)
 
-    private enum CodingKeys: String, CodingKey { case inactive = "notOurs", running, finished, failed }
+    private enum CodingKeys: String, CodingKey { case inactive = "notOurs", running, awaitingPublicationInDCS = "finished", failed }
 }
 
 /// How a job ended.
@@ -54,7 +54,7 @@ package enum JobOutcome: Sendable, Hashable, Codable {
     case failed(String)
     case cancelled
     /// The result of ``Job/checkDivergence(from:)``.
-    case divergence(Divergence)
+    case divergenceChecked(Divergence)
 
-    private enum CodingKeys: String, CodingKey { case succeeded, failed, cancelled, divergence }
+    private enum CodingKeys: String, CodingKey { case succeeded, failed, cancelled, divergenceChecked = "divergence" }
 }

@@ -14,11 +14,11 @@ package struct Observation: Sendable, Hashable, Codable {
     /// The cluster as last read from the DCS while it had a leader. It is kept because member keys can expire together
     /// with the leader lock, and the leader race must still include those members (HA-383).
     package var lastClusterWithLeader: Cluster?
-    package var directory: DataDirectory
+    package var dataDirectory: DataDirectoryState
     package var server: ServerStatus
     /// The history file entry at which the running server's timeline began. It is nil on timeline 1 or if the file is
     /// unreadable.
-    package var timelineOrigin: TimelineHistory.Row?
+    package var historyRowStartingTimeline: TimelineHistory.Row?
     /// The running job, if any. At most one job runs at a time.
     package var job: RunningJob?
     package var lease: Lease
@@ -27,40 +27,40 @@ package struct Observation: Sendable, Hashable, Codable {
     /// A configured replica method needs no running member, only a backup (HA-065).
     package var mayCloneWithoutLeader: Bool
     /// The permanent logical slots that this replica still has to copy from the primary (HA-273).
-    package var missingSlots: [String]
+    package var missingLogicalSlots: [String]
     /// The known reason why this replica has not received WAL from its upstream for some time.
-    package var streamingObstacle: StreamObstacle?
+    package var streamingObstacle: StreamingFailure?
     /// Why the required watchdog is unusable. It is nil if the watchdog works or is not required.
     package var watchdogProblem: String?
     /// The agent has received a request to exit.
-    package var isShuttingDown: Bool
+    package var isAgentShuttingDown: Bool
     package var failsafe: FailsafeView
-    package var sealing = SealingView()
+    package var sealing = SealedFailoverView()
     /// Set while another agent uses, or might be using, this member's name.
     package var nameConflict: NameConflict?
     /// Set after the DCS was restored from a backup, until a leader has rewritten the restored keys.
-    package var rollback: DCSRollback?
+    package var dcsRollback: DCSRollback?
     /// True if the running postmaster received a promotion request and has not been seen as a primary since.
-    package var hasPromotionRequest: Bool?
+    package var hasPendingPromotionRequest: Bool?
     /// When the agent suspended PostgreSQL.
-    package var suspendedSince: Moment?
+    package var postgresSuspendedSince: Moment?
 
     private enum CodingKeys: String, CodingKey {
-        case now, wallTime, me, tags, settings, dcs = "store", lastClusterWithLeader, directory, server,
-            timelineOrigin = "ownBeginning", job
-        case lease, mayBootstrap, mayCloneWithoutLeader, missingSlots, streamingObstacle = "streamObstacle",
-            watchdogProblem, isShuttingDown
-        case failsafe, sealing, nameConflict, rollback, hasPromotionRequest, suspendedSince
+        case now, wallTime, me, tags, settings, dcs = "store", lastClusterWithLeader, dataDirectory = "directory", server,
+            historyRowStartingTimeline = "ownBeginning", job
+        case lease, mayBootstrap, mayCloneWithoutLeader, missingLogicalSlots = "missingSlots", streamingObstacle = "streamObstacle",
+            watchdogProblem, isAgentShuttingDown = "isShuttingDown"
+        case failsafe, sealing, nameConflict, dcsRollback = "rollback", hasPendingPromotionRequest = "hasPromotionRequest", postgresSuspendedSince = "suspendedSince"
     }
 
     package init(
         now: Moment, wallTime: WallTime, me: MemberName, tags: Tags = Tags(),
         settings: ClusterSettings = ClusterSettings(), dcs: DCSView, lastClusterWithLeader: Cluster? = nil,
-        directory: DataDirectory, server: ServerStatus, timelineOrigin: TimelineHistory.Row? = nil,
+        dataDirectory: DataDirectoryState, server: ServerStatus, historyRowStartingTimeline: TimelineHistory.Row? = nil,
         job: RunningJob? = nil,
         lease: Lease = .none,
-        mayBootstrap: Bool = true, mayCloneWithoutLeader: Bool = false, missingSlots: [String] = [],
-        isShuttingDown: Bool = false, failsafe: FailsafeView = FailsafeView()
+        mayBootstrap: Bool = true, mayCloneWithoutLeader: Bool = false, missingLogicalSlots: [String] = [],
+        isAgentShuttingDown: Bool = false, failsafe: FailsafeView = FailsafeView()
     ) {
         self.now = now
         self.wallTime = wallTime
@@ -69,15 +69,15 @@ package struct Observation: Sendable, Hashable, Codable {
         self.settings = settings
         self.dcs = dcs
         self.lastClusterWithLeader = lastClusterWithLeader
-        self.directory = directory
+        self.dataDirectory = dataDirectory
         self.server = server
-        self.timelineOrigin = timelineOrigin
+        self.historyRowStartingTimeline = historyRowStartingTimeline
         self.job = job
         self.lease = lease
         self.mayBootstrap = mayBootstrap
         self.mayCloneWithoutLeader = mayCloneWithoutLeader
-        self.missingSlots = missingSlots
-        self.isShuttingDown = isShuttingDown
+        self.missingLogicalSlots = missingLogicalSlots
+        self.isAgentShuttingDown = isAgentShuttingDown
         self.failsafe = failsafe
     }
 }
@@ -130,15 +130,15 @@ package struct CycleFacts: Sendable, Hashable {
     /// The queried members that can still reach the leader.
     package var membersReachingLeader: [MemberName]?
     /// Whether the running replica has the correct upstream.
-    package var upstream: UpstreamState?
+    package var upstream: RecoverySettingsStatus?
     /// The result of the final check of an unresponsive primary.
-    package var liveness: Liveness?
+    package var ownPrimaryLiveness: PrimaryLiveness?
     package var lockRenewal: LeaderLockOutcome?
     package var lockAcquisition: LeaderLockOutcome?
     /// The other members' responses to the failsafe request.
     package var failsafeResponses: FailsafeResponses?
     /// The outcome of the attempt to create the `initialize` key.
-    package var initializeClaim: WriteOutcome?
+    package var initializeKeyCreation: WriteOutcome?
     /// The actions performed in this HA cycle, in order.
     package var performedActions: [Action] = []
 
@@ -146,7 +146,7 @@ package struct CycleFacts: Sendable, Hashable {
 }
 
 /// Whether the recovery settings of the running replica match the desired ones.
-package enum UpstreamState: String, Sendable, Hashable, Codable {
+package enum RecoverySettingsStatus: String, Sendable, Hashable, Codable {
     case upToDate = "asWanted"
     /// A reload is enough to apply the desired settings.
     case needsReload

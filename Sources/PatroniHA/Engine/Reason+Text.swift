@@ -6,41 +6,41 @@ import PatroniSupport
 
 extension Reason {
     /// Returns the log line as written by the member `me`.
-    package func text(_ me: MemberName) -> String {
+    package func logLine(for me: MemberName) -> String {
         switch self {
         case .leading: "no action. I am (\(me)), the leader with the lock"
         case .primaryWithoutLockWhilePaused: "continue to run as primary without lock"
         case .loginRefused(let leader, let refusal):
-            (leader == me ? Reason.leading : .following(leader: leader)).text(me) + ". \(refusal)"
+            (leader == me ? Reason.leading : .following(leader: leader)).logLine(for: me) + ". \(refusal)"
         case .following(let leader): "no action. I am (\(me)), a secondary, and following a leader (\(leader))"
         case .notStreaming(let leader, let obstacle):
-            Reason.following(leader: leader).text(me) + ", but nothing is streamed: \(obstacle)"
+            Reason.following(leader: leader).logLine(for: me) + ", but nothing is streamed: \(obstacle)"
         case .followingNobody: "no action. I am (\(me))"
         case .standbyLeading: "no action. I am (\(me)), the standby leader with the lock"
         case .standbyLeadingNotStreaming(let obstacle):
-            Reason.standbyLeading.text(me) + ", but nothing is streamed: \(obstacle)"
+            Reason.standbyLeading.logLine(for: me) + ", but nothing is streamed: \(obstacle)"
         case .followingStandbyLeader(let leader):
             "no action. I am (\(me)), a secondary, and following a standby leader (\(leader))"
         case .followingOldStandbyLeader: "continue following the old known standby leader"
-        case .standbyLeaderByAcquiring: "promoted self to a standby leader by acquiring session lock"
-        case .standbyLeaderByHolding: "promoted self to a standby leader because i had the session lock"
+        case .becameStandbyLeaderByAcquiringLock: "promoted self to a standby leader by acquiring session lock"
+        case .becameStandbyLeaderWhileHoldingLock: "promoted self to a standby leader because i had the session lock"
         case .noLongerStandbyLeader: "another member is the standby leader from now on"
-        case .promotedByAcquiring: "promoted self to leader by acquiring session lock"
-        case .promotedByHolding: "promoted self to leader because I had the session lock"
-        case .acquiredAsPrimary: "acquired session lock as a leader"
+        case .promotedAfterAcquiringLock: "promoted self to leader by acquiring session lock"
+        case .promotedWhileHoldingLock: "promoted self to leader because I had the session lock"
+        case .acquiredLockAsPrimary: "acquired session lock as a leader"
         case .renewedLock(let job): "updated leader lock during \(job.name)"
         case .startingAfterDemotion: "starting after demotion in progress"
         case .jobInProgress(let job): "\(job.name) in progress"
-        case .recheckingAfterCancel: "a task was called off, looking again"
+        case .recheckingAfterJobCancellation: "a task was called off, looking again"
         case .waitingToBecomePrimary: "waiting to become primary after promote..."
         case .changingUpstream(.member(let member)):
             "no action. I am (\(me)), a secondary, and following a leader (\(member)), changing primary_conninfo"
         case .changingUpstream(.remote): "following the remote member, changing primary_conninfo"
         case .changingUpstream(.nobody): "no action. I am (\(me)), a secondary, not streaming from anybody"
         case .waitingForLeaderToPromote(let leader): "waiting for the leader (\(leader)) to become primary"
-        case .comparing(let source): "comparing timelines with \(source)"
+        case .comparingTimelines(let source): "comparing timelines with \(source)"
         case .resumingReplay: "Resuming paused WAL replay for PostgreSQL 14+"
-        case .waitingForSuccessor: "waiting for a new leader before coming back as a replica"
+        case .waitingForNewLeaderAfterDemotion: "waiting for a new leader before coming back as a replica"
         case .waitingForCheckpointBeforeRewind(let leader): "Waiting for checkpoint on \(leader) before rewind"
         case .divergenceUnknown(let why): "can not compare timelines with the leader yet: \(why)"
         case .copyingSlots(let names):
@@ -48,13 +48,13 @@ extension Reason {
         case .reinitializingDiverged: "reinitializing due to diverged timelines"
         case .reinitializingMissingWAL(let why): "reinitializing because the WAL that is needed next is gone: \(why)"
         default:
-            raceText(me) ?? sealingText() ?? demotionText(me) ?? startText(me) ?? bootstrapText(me) ?? identityText(me)
-                ?? requestText(me)
+            leaderRaceLogLine(for: me) ?? sealedFailoverLogLine() ?? demotionLogLine(for: me) ?? startOrStopLogLine(for: me) ?? bootstrapLogLine(for: me) ?? nameConflictOrDCSRestoreLogLine(for: me)
+                ?? failoverRequestLogLine(for: me)
         }
     }
 
     /// Whether this is a routine result, which Patroni logs as "no action" (HA-345, CFG-065).
-    package var isNoAction: Bool {
+    package var isLoggedAsNoAction: Bool {
         switch self {
         case .leading, .loginRefused, .following, .notStreaming, .followingNobody, .standbyLeading,
             .standbyLeadingNotStreaming, .followingStandbyLeader, .changingUpstream(.member),
@@ -64,12 +64,12 @@ extension Reason {
         }
     }
 
-    private func raceText(_ me: MemberName) -> String? {
+    private func leaderRaceLogLine(for me: MemberName) -> String? {
         switch self {
-        case .notAllowedToLead: "following a different leader because I am not allowed to promote"
-        case .withoutWatchdog(let why):
+        case .taggedNoFailover: "following a different leader because I am not allowed to promote"
+        case .watchdogUnusable(let why):
             "following a different leader because i am not the healthiest node: Watchdog device is not usable: \(why)"
-        case .releasedWithoutWatchdog(let why):
+        case .releasedLockWatchdogUnusable(let why):
             "Not promoting self because watchdog could not be activated: \(why)"
         case .olderTimeline(let own, let recorded) where own == recorded:
             "following a different leader because i am not the healthiest node: my timeline \(recorded) is another one than the cluster's, which somebody else has begun"
@@ -84,11 +84,11 @@ extension Reason {
         case .peerHasPriority(let peer, let theirs, let ours):
             "following a different leader because i am not the healthiest node: \(peer) has equally tolerable WAL position and priority \(theirs), while this node has priority \(ours)"
         case .notHealthiestWhilePaused: "following a different leader because i am not the healthiest node"
-        case .backingOff:
+        case .backingOffAfterFailedPromotion:
             "backoff: skip leader race after pre_promote script failure and releasing the lock voluntarily"
-        case .healthiest: "no reachable member is ahead of me, acquiring the leader key"
+        case .healthiestInLeaderRace: "no reachable member is ahead of me, acquiring the leader key"
         case .lostRace: "following new leader after trying and failing to obtain lock"
-        case .raceUndecided(let failure): "the store did not say whether the leader key is ours: \(failure)"
+        case .lockAcquisitionOutcomeUnknown(let failure): "the store did not say whether the leader key is ours: \(failure)"
         case .raceBackoff(let left):
             "My (\(me)) wal position moved since last heart beat loop, \(left.wholeSeconds) seconds until leader race"
         case .notInFailsafeMap:
@@ -103,17 +103,17 @@ extension Reason {
             "following a different leader because i am not the healthiest node: I am not a synchronous standby"
         case .tooFewVotes(let votes, let quorum):
             "following a different leader because i am not the healthiest node: \(votes) votes, \(quorum) are needed"
-        case .yieldingTo(let peer):
+        case .yieldingToCandidate(let peer):
             "following a different leader because i am not the healthiest node: \(peer) is the candidate"
         default: nil
         }
     }
 
-    private func sealingText() -> String? {
+    private func sealedFailoverLogLine() -> String? {
         switch self {
         case .leaderUnreachable(let leader):
             "nothing is heard of the leader (\(leader)), neither of its agent nor of its PostgreSQL"
-        case .leaderReachable(let leader, let other):
+        case .leaderReachableByOtherMember(let leader, let other):
             "nothing is heard of the leader (\(leader)) here, but \(other) hears it: it stays the leader"
         case .disconnectingFromFormerLeader: "receiving nothing more from the leader that has lost its lock"
         case .sealed(let leader): "giving the silent leader (\(leader)) up"
@@ -123,32 +123,32 @@ extension Reason {
         case .enoughSeals(let members, let needed):
             "taking over from the silent leader: \(members.map(\.text).joined(separator: " and ")) "
                 + "\(members.count == 1 ? "has" : "have") given it up (\(needed) needed), and no acknowledged commit is missing here"
-        case .mostAdvancedSuccessor:
+        case .takingOverAsMostAdvancedReplica:
             "taking over from the silent leader: no standby that answers has more WAL; commits that the leader had not sent are lost"
         case .alreadyLeaderInSyncKey: "taking over from the silent leader: /sync names this member already"
-        case .promotedBySeals:
+        case .promotedInSealedFailover:
             "promoted self to leader in place of the silent one, without waiting for its lock to expire"
-        case .unreachable(let others):
+        case .demotingBecauseUnreachable(let others):
             "demoting self because \(others.map(\.text).joined(separator: ", ")) can't reach this primary and can lead without it"
-        case .replaced(let other): "demoting self because \(other) has taken over"
+        case .demotingBecauseReplaced(let other): "demoting self because \(other) has taken over"
         default: nil
         }
     }
 
-    private func demotionText(_ me: MemberName) -> String? {
+    private func demotionLogLine(for me: MemberName) -> String? {
         switch self {
         case .demotedWithoutLock: "demoting self because I do not have the lock and I was a leader"
         case .demotedByLosingRace: "demoted self after trying and failing to obtain lock"
-        case .demotedByFailedUpdate: "demoted self because failed to update leader lock in DCS"
+        case .demotedAfterFailedLockRenewal: "demoted self because failed to update leader lock in DCS"
         case .demotedNotHealthiest: "demoting self because i am not the healthiest node"
-        case .demotedNotAllowed: "demoting self because I am not allowed to become primary"
+        case .demotedBecauseTaggedNoFailover: "demoting self because I am not allowed to become primary"
         case .demotedWithoutWatchdog(let why): "Demoting self because watchdog could not be activated: \(why)"
         case .demotedDCSUnreachable: "demoted self because DCS is not accessible and I was a leader"
-        case .cannotBePrimary(holdsKey: true): "cannot be a real primary in standby cluster"
-        case .cannotBePrimary(holdsKey: false): "cannot be a real primary in a standby cluster"
+        case .cannotBePrimaryInStandbyCluster(holdsKey: true): "cannot be a real primary in standby cluster"
+        case .cannotBePrimaryInStandbyCluster(holdsKey: false): "cannot be a real primary in a standby cluster"
         case .leaderKeyGone: "the leader key is gone from the DCS, looking whether it may be taken again"
-        case .notPromotingFailedUpdate: "not promoting because failed to update leader lock in DCS"
-        case .continuingWhilePaused: "continue to run as primary after failing to update leader lock in DCS"
+        case .notPromotingAfterFailedLockRenewal: "not promoting because failed to update leader lock in DCS"
+        case .stayingPrimaryAfterFailedRenewalWhilePaused: "continue to run as primary after failing to update leader lock in DCS"
         case .lockLostBeforePromotion: "lost leader before promote"
         case .lockLostDuringJob(let job): "lost leader lock during \(job.name)"
         case .dcsUnreachable(let failure): "DCS is not accessible: \(failure)"
@@ -159,29 +159,29 @@ extension Reason {
         case .failsafeNotAccepted(let left, let objections):
             "DCS is not accessible, the leader lock is still good for \(left.wholeSeconds) s, not all members agree to go on: "
                 + objections.sorted { $0.key < $1.key }.map { "\($0.key): \($0.value)" }.joined(separator: "; ")
-        case .releasedNotPrimary:
+        case .releasedLockBecauseNotPrimary:
             "removed leader lock because postgres is not running as primary"
         default: nil
         }
     }
 
-    private func startText(_ me: MemberName) -> String? {
+    private func startOrStopLogLine(for me: MemberName) -> String? {
         switch self {
         case .startingPrimary: "starting primary after failure"
-        case .startingWithLock: "starting as readonly because i had the session lock"
+        case .startingReadOnlyWithLock: "starting as readonly because i had the session lock"
         case .startingAsSecondary: "starting as a secondary"
         case .startingAsStandbyLeader: "starting as a standby leader because i had the session lock"
         case .followingRemoteMember: "trying to follow a remote member because standby cluster is unhealthy"
-        case .startedReadOnly: "starting as readonly because DCS is not accessible"
-        case .releasedAfterFailedStart: "removed leader key after trying and failing to start postgres"
+        case .startingReadOnlyWithoutDCS: "starting as readonly because DCS is not accessible"
+        case .releasedLockAfterFailedStart: "removed leader key after trying and failing to start postgres"
         case .startFailed(let why): "failed to start postgres: \(why)"
         case .stoppedToFailOver: "stopped PostgreSQL to fail over after a crash"
         case .stoppedAfterStartTimeout: "stopped PostgreSQL because of startup timeout"
         case .promotionStalled:
-            "ending the promotion: PostgreSQL has replayed nothing for \(JobInProgress.replayStallTimeout.wholeSeconds) s, and another member can take over"
-        case .inheritedPromotion:
+            "ending the promotion: PostgreSQL has replayed nothing for \(RunningJobRules.replayStallTimeout.wholeSeconds) s, and another member can take over"
+        case .restartingToDiscardPromotionRequest:
             "restarting PostgreSQL: the agent before this one held the leader key, and may have told it to promote"
-        case .suspendedTooLong:
+        case .primarySuspendedTooLong:
             "restarting PostgreSQL as a replica: it has been suspended for longer than ttl, and a takeover by another member cannot be ruled out"
         case .stoppedAfterLockLostDuringStart: "stopped PostgreSQL while starting up because leader key was lost"
         case .stillStarting(let left): "PostgreSQL is still starting up, \(left.wholeSeconds) seconds until timeout"
@@ -189,9 +189,9 @@ extension Reason {
             "primary start has timed out, but continuing to wait because failover is not possible"
         case .starting: "PostgreSQL is still starting up"
         case .notRunningWhilePaused: "postgres is not running"
-        case .releasedNotRunning: "removed leader lock because postgres is not running"
+        case .releasedLockBecauseNotRunning: "removed leader lock because postgres is not running"
         case .serverUnresponsive(let why): "Error communicating with PostgreSQL. Will try again later: \(why)"
-        case .stoppedUnresponsive:
+        case .stoppedUnresponsivePrimary:
             "stopped PostgreSQL because it did not answer for half a ttl and another member can take over"
         case .rewinding(let leader): "running pg_rewind from \(leader)"
         case .rewindFailed(let why): "pg_rewind failed: \(why)"
@@ -202,7 +202,7 @@ extension Reason {
         }
     }
 
-    private func bootstrapText(_ me: MemberName) -> String? {
+    private func bootstrapLogLine(for me: MemberName) -> String? {
         switch self {
         case .bootstrapping: "trying to bootstrap a new cluster"
         case .bootstrappingStandbyLeader: "trying to bootstrap a new standby leader"
@@ -213,77 +213,77 @@ extension Reason {
         case .waitingForStandbyLeaderToBootstrap: "waiting for standby_leader to bootstrap"
         case .cloning(.leader(let name)): "trying to bootstrap from leader '\(name)'"
         case .cloning(.replica(let name)): "trying to bootstrap from replica '\(name)'"
-        case .cloning(.noLeader): "trying to bootstrap (without leader)"
+        case .cloning(.backup): "trying to bootstrap (without leader)"
         case .cloning(.remote): "trying to bootstrap from the remote member"
         case .cloneFailed(let why): "failed to bootstrap: \(why)"
-        case .emptyWhilePaused: "running with empty data directory"
-        case .releasedEmptyDirectory: "released leader key voluntarily as data dir empty and currently leader"
-        case .releasedInaccessibleDirectory:
+        case .dataDirectoryEmptyWhilePaused: "running with empty data directory"
+        case .releasedLockDataDirectoryEmpty: "released leader key voluntarily as data dir empty and currently leader"
+        case .releasedLockDataDirectoryInaccessible:
             "released leader key voluntarily as data dir not accessible and currently leader"
-        case .releasedUnreadableDirectory:
+        case .releasedLockSystemIdentifierUnreadable:
             "released leader key voluntarily as the system ID is invalid and currently leader"
-        case .directoryVanished: "the data directory is empty although PostgreSQL runs"
-        case .directoryInaccessible(let why): "data directory is not accessible: \(why)"
-        case .directoryUnreadable:
+        case .dataDirectoryVanished: "the data directory is empty although PostgreSQL runs"
+        case .dataDirectoryInaccessible(let why): "data directory is not accessible: \(why)"
+        case .systemIdentifierUnreadable:
             "data dir for the cluster is not empty, but system ID is invalid; consider doing reinitialize"
         case .initializedCluster: "initialized a new cluster"
         case .bootstrapFailed(let why): "Failed to bootstrap cluster: \(why)"
         case .finishingBootstrap: "the new database runs, publishing it"
         case .foreignSystemIdentifier(let own, let cluster):
             "system ID mismatch, node \(me) belongs to a different cluster: \(cluster) != \(own)"
-        case .releasedOnSystemIdentifierMismatch: "released leader key voluntarily due to the system ID mismatch"
+        case .releasedLockOnSystemIdentifierMismatch: "released leader key voluntarily due to the system ID mismatch"
         case .systemIdentifierChangedWhilePaused(let own, let cluster):
             "system ID has changed while in paused mode: \(cluster) != \(own)"
-        case .replicaWithoutCluster: "No initialize key in DCS and PostgreSQL is running as replica, aborting start"
-        case .nameIsTaken: "Can't start; there is already a node named '\(me)' running"
+        case .replicaWithoutInitializeKey: "No initialize key in DCS and PostgreSQL is running as replica, aborting start"
+        case .memberNameIsTaken: "Can't start; there is already a node named '\(me)' running"
         case .upgrading(let version): "bringing the cluster to PostgreSQL \(version)"
-        case .hasOldDatabase: "the cluster has a new major version of PostgreSQL, and the data here are from before"
+        case .dataPredatesMajorUpgrade: "the cluster has a new major version of PostgreSQL, and the data here are from before"
         case .cloningUpgradedLeader(let leader): "copying \(leader), which has the new major version of PostgreSQL"
         case .writingInitializeKey: "writing the initialize key with the own system identifier"
-        case .restoringConfiguration: "writing the dynamic configuration, the store has none"
-        case .recordingHistory: "recording the timeline history"
+        case .writingMissingDynamicConfiguration: "writing the dynamic configuration, the store has none"
+        case .recordingTimelineHistory: "recording the timeline history"
         default: nil
         }
     }
 
-    private func identityText(_ me: MemberName) -> String? {
+    private func nameConflictOrDCSRestoreLogLine(for me: MemberName) -> String? {
         switch self {
         case .lockHeldByOtherAgent:
             "the leader lock of \"\(me)\" was acquired on another host or before a reboot; waiting for it to expire"
         case .releasedUnverifiedLock(let obstacle):
             "releasing a leader lock that this agent has not won: \(me) \(obstacle)"
-        case .otherAgentInFailsafe:
+        case .sameNamedAgentIsFailsafePrimary:
             "another agent named \"\(me)\" has recently continued as the primary in failsafe mode; waiting for its lease to expire"
-        case .waitingInEmptyDCS(let left):
+        case .waitingForPrimaryInEmptyDCS(let left):
             "the DCS has no configuration for this cluster; waiting \(left.wholeSeconds) s for a running primary to acquire the leader lock"
-        case .reclaimingLock: "the DCS has lost recent changes; reclaiming the leader lock"
-        case .repairingRestoredKeys: "the DCS has lost recent changes; rewriting the keys of the leader"
-        case .releasedRestoredLock: "the DCS has lost recent changes; releasing the leader lock to start an election"
-        case .waitingAfterRestore(let leader, let left):
+        case .reclaimingLockAfterDCSRestore: "the DCS has lost recent changes; reclaiming the leader lock"
+        case .rewritingKeysAfterDCSRestore: "the DCS has lost recent changes; rewriting the keys of the leader"
+        case .releasedLockAfterDCSRestore: "the DCS has lost recent changes; releasing the leader lock to start an election"
+        case .waitingForOldLeaseAfterDCSRestore(let leader, let left):
             "the DCS has lost recent changes, and \"\(leader)\" might still be the primary; waiting \(left.wholeSeconds) s for its lease to expire"
-        case .unconfirmedAfterRestore(let names):
+        case .mightLackCommitsAfterDCSRestore(let names):
             "the DCS has lost recent changes, and this member might lack acknowledged commits; waiting for \(names.map(\.text).joinedAsList("or")), or for a manual failover"
         default: nil
         }
     }
 
-    private func requestText(_ me: MemberName) -> String {
+    private func failoverRequestLogLine(for me: MemberName) -> String {
         switch self {
-        case .awaitingSchedule(let time): "Awaiting switchover at \(time.iso)"
+        case .awaitingScheduledSwitchover(let time): "Awaiting switchover at \(time.iso8601Text)"
         case .demotingOnRequest(let request): "\(request.operationName): demoting myself"
-        case .requestLeaderMismatch(let request):
+        case .failoverRequestNamesOtherLeader(let request):
             "\(request.operationName): leader name does not match: \(request.leader?.text ?? "") != \(me)"
-        case .requestTargetsSelf(let request):
+        case .failoverRequestTargetsSelf(let request):
             "\(request.operationName): I am already the leader, no need to \(request.isSwitchover ? "switchover" : "failover")"
-        case .requestNeedsCandidate(let request):
+        case .failoverRequestNeedsCandidate(let request):
             "\(request.isSwitchover ? "Switchover" : "Manual Failover") is possible only to a specific candidate in a paused state"
-        case .requestStale(let request):
-            "Found a stale switchover value, cleaning up: \(request.scheduledAt?.iso ?? "")"
+        case .failoverRequestStale(let request):
+            "Found a stale switchover value, cleaning up: \(request.scheduledAt?.iso8601Text ?? "")"
         case .noHealthyCandidate(let request, let obstacles):
             "\(request.operationName): no healthy members found, \(request.isSwitchover ? "switchover" : "failover") is not possible"
                 + obstacles.sorted { $0.key < $1.key }.map { "; \($0.key) \($0.value)" }.joined()
-        case .requestFulfilled: "the request has been fulfilled"
-        case .tooManySteps: "this turn did not come to an end; the next one starts over"
+        case .failoverRequestFulfilled: "the request has been fulfilled"
+        case .cycleStepLimitExceeded: "this turn did not come to an end; the next one starts over"
         default: "\(self)"
         }
     }

@@ -11,29 +11,29 @@ package enum Reason: Sendable, Hashable, Codable {
     /// PostgreSQL is running normally but rejects the agent's connection.
     case loginRefused(leader: MemberName, LoginRefusal)
     case following(leader: MemberName)
-    case notStreaming(leader: MemberName, StreamObstacle)
+    case notStreaming(leader: MemberName, StreamingFailure)
     case followingNobody
     case standbyLeading
-    case standbyLeadingNotStreaming(StreamObstacle)
+    case standbyLeadingNotStreaming(StreamingFailure)
     case followingStandbyLeader(MemberName)
     case followingOldStandbyLeader
-    case standbyLeaderByAcquiring
-    case standbyLeaderByHolding
+    case becameStandbyLeaderByAcquiringLock
+    case becameStandbyLeaderWhileHoldingLock
     case noLongerStandbyLeader
-    case promotedByAcquiring
-    case promotedByHolding
-    case acquiredAsPrimary
+    case promotedAfterAcquiringLock
+    case promotedWhileHoldingLock
+    case acquiredLockAsPrimary
     case renewedLock(during: Job)
     case jobInProgress(Job)
     /// A former primary is starting as a replica.
     case startingAfterDemotion
-    case recheckingAfterCancel
+    case recheckingAfterJobCancellation
     case waitingToBecomePrimary
     case changingUpstream(FollowTarget)
     case resumingReplay
     case waitingForLeaderToPromote(MemberName)
-    case waitingForSuccessor
-    case comparing(with: HistorySource)
+    case waitingForNewLeaderAfterDemotion
+    case comparingTimelines(with: HistorySource)
     case waitingForCheckpointBeforeRewind(MemberName)
     case divergenceUnknown(String)
     case reinitializingDiverged
@@ -41,20 +41,20 @@ package enum Reason: Sendable, Hashable, Codable {
     case copyingSlots([String])
 
     // The leader race
-    case notAllowedToLead
-    case withoutWatchdog(String)
-    case releasedWithoutWatchdog(String)
+    case taggedNoFailover
+    case watchdogUnusable(String)
+    case releasedLockWatchdogUnusable(String)
     case olderTimeline(own: Timeline?, recorded: Timeline)
     case tooFarBehind(ByteCount)
     case primaryStillAlive(MemberName)
     case peerIsAhead(MemberName)
     case peerHasPriority(MemberName, theirs: Int, ours: Int)
     case notHealthiestWhilePaused
-    case backingOff
-    case healthiest
+    case backingOffAfterFailedPromotion
+    case healthiestInLeaderRace
     case lostRace
-    case raceUndecided(DCSError)
-    case yieldingTo(MemberName)
+    case lockAcquisitionOutcomeUnknown(DCSError)
+    case yieldingToCandidate(MemberName)
     case notSynchronous
     case raceBackoff(left: Duration)
     case notInFailsafeMap
@@ -64,61 +64,61 @@ package enum Reason: Sendable, Hashable, Codable {
 
     // Sealed failover
     case leaderUnreachable(MemberName)
-    case leaderReachable(MemberName, by: MemberName)
+    case leaderReachableByOtherMember(MemberName, by: MemberName)
     case sealed(against: MemberName)
     /// This member stops receiving WAL from the former leader, because the election needs this member's final LSN.
     case disconnectingFromFormerLeader
     case tooFewSeals(Int, needed: Int)
     case yieldingTakeover(to: MemberName)
     case enoughSeals([MemberName], needed: Int)
-    case mostAdvancedSuccessor
+    case takingOverAsMostAdvancedReplica
     case alreadyLeaderInSyncKey
-    case promotedBySeals
-    case unreachable(by: [MemberName])
-    case replaced(by: MemberName)
+    case promotedInSealedFailover
+    case demotingBecauseUnreachable(by: [MemberName])
+    case demotingBecauseReplaced(by: MemberName)
 
     // Losing the leadership
     case demotedWithoutLock
     case demotedByLosingRace
-    case demotedByFailedUpdate
+    case demotedAfterFailedLockRenewal
     case demotedNotHealthiest
-    case demotedNotAllowed
+    case demotedBecauseTaggedNoFailover
     case demotedWithoutWatchdog(String)
     case demotedDCSUnreachable
-    case cannotBePrimary(holdsKey: Bool)
-    case notPromotingFailedUpdate
+    case cannotBePrimaryInStandbyCluster(holdsKey: Bool)
+    case notPromotingAfterFailedLockRenewal
     case leaderKeyGone
-    case continuingWhilePaused
+    case stayingPrimaryAfterFailedRenewalWhilePaused
     case lockLostBeforePromotion
     case lockLostDuringJob(Job)
     case dcsUnreachable(DCSError)
     case dcsUnreachableLeaseValid(left: Duration, DCSError)
     case continuingInFailsafe
     case failsafeNotAccepted(left: Duration, [MemberName: String])
-    case releasedNotPrimary
+    case releasedLockBecauseNotPrimary
 
     // Starting and stopping
     case startingPrimary
-    case startingWithLock
+    case startingReadOnlyWithLock
     case startingAsSecondary
     case startingAsStandbyLeader
     case followingRemoteMember
-    case startedReadOnly
-    case releasedAfterFailedStart
+    case startingReadOnlyWithoutDCS
+    case releasedLockAfterFailedStart
     case startFailed(String)
     case stoppedToFailOver
     case stoppedAfterStartTimeout
     case promotionStalled
-    case inheritedPromotion
-    case suspendedTooLong
+    case restartingToDiscardPromotionRequest
+    case primarySuspendedTooLong
     case stoppedAfterLockLostDuringStart
     case stillStarting(left: Duration)
     case startTimedOutWithoutFailoverCandidate
     case starting
     case notRunningWhilePaused
-    case releasedNotRunning
+    case releasedLockBecauseNotRunning
     case serverUnresponsive(String)
-    case stoppedUnresponsive
+    case stoppedUnresponsivePrimary
     case rewinding(HistorySource)
     case rewindFailed(String)
     case needsReinit(String)
@@ -133,30 +133,30 @@ package enum Reason: Sendable, Hashable, Codable {
     case waitingForStandbyLeaderToBootstrap
     case cloning(CloneSource)
     case cloneFailed(String)
-    case emptyWhilePaused
-    case releasedEmptyDirectory
-    case releasedInaccessibleDirectory
-    case releasedUnreadableDirectory
-    case directoryVanished
-    case directoryInaccessible(String)
-    case directoryUnreadable(String)
+    case dataDirectoryEmptyWhilePaused
+    case releasedLockDataDirectoryEmpty
+    case releasedLockDataDirectoryInaccessible
+    case releasedLockSystemIdentifierUnreadable
+    case dataDirectoryVanished
+    case dataDirectoryInaccessible(String)
+    case systemIdentifierUnreadable(String)
     case initializedCluster
     case bootstrapFailed(String)
     case finishingBootstrap
 
     // Identity
     case foreignSystemIdentifier(own: SystemIdentifier, cluster: SystemIdentifier)
-    case releasedOnSystemIdentifierMismatch
+    case releasedLockOnSystemIdentifierMismatch
     case systemIdentifierChangedWhilePaused(own: SystemIdentifier, cluster: SystemIdentifier)
-    case replicaWithoutCluster
-    case nameIsTaken
+    case replicaWithoutInitializeKey
+    case memberNameIsTaken
     case writingInitializeKey
     case upgrading(to: Int)
     /// This member's data predates the last major upgrade.
-    case hasOldDatabase
+    case dataPredatesMajorUpgrade
     case cloningUpgradedLeader(MemberName)
-    case restoringConfiguration
-    case recordingHistory
+    case writingMissingDynamicConfiguration
+    case recordingTimelineHistory
 
     // Duplicate members and a restored DCS
     /// The leader lock has this member's name, but another agent acquired it.
@@ -166,102 +166,102 @@ package enum Reason: Sendable, Hashable, Codable {
     case releasedUnverifiedLock(PromotionObstacle)
     /// Another member has agreed to let a primary with this member's name continue in failsafe mode, and that primary
     /// belongs to a different agent.
-    case otherAgentInFailsafe
-    case waitingInEmptyDCS(left: Duration)
-    case reclaimingLock
-    case repairingRestoredKeys
-    case releasedRestoredLock
+    case sameNamedAgentIsFailsafePrimary
+    case waitingForPrimaryInEmptyDCS(left: Duration)
+    case reclaimingLockAfterDCSRestore
+    case rewritingKeysAfterDCSRestore
+    case releasedLockAfterDCSRestore
     /// The DCS was restored from a backup. The member that was the leader before the restore can still have a valid
     /// lease for the time `left`.
-    case waitingAfterRestore(MemberName, left: Duration)
+    case waitingForOldLeaseAfterDCSRestore(MemberName, left: Duration)
     /// The DCS was restored from a backup, and too few of the listed members have confirmed that this member has all
     /// acknowledged commits.
-    case unconfirmedAfterRestore([MemberName])
+    case mightLackCommitsAfterDCSRestore([MemberName])
 
     // Switchover and failover
-    case awaitingSchedule(ScheduledTime)
+    case awaitingScheduledSwitchover(ScheduledTime)
     case demotingOnRequest(FailoverRequest)
-    case requestLeaderMismatch(FailoverRequest)
-    case requestTargetsSelf(FailoverRequest)
-    case requestNeedsCandidate(FailoverRequest)
-    case requestStale(FailoverRequest)
+    case failoverRequestNamesOtherLeader(FailoverRequest)
+    case failoverRequestTargetsSelf(FailoverRequest)
+    case failoverRequestNeedsCandidate(FailoverRequest)
+    case failoverRequestStale(FailoverRequest)
     case noHealthyCandidate(FailoverRequest, [MemberName: PromotionObstacle])
-    case requestFulfilled
+    case failoverRequestFulfilled
 
-    case tooManySteps
+    case cycleStepLimitExceeded
 
     private enum CodingKeys: String, CodingKey {
         case leading, primaryWithoutLockWhilePaused = "leadingWithoutKeyWhilePaused", loginRefused, following,
             notStreaming, followingNobody
         case standbyLeading, standbyLeadingNotStreaming, followingStandbyLeader, followingOldStandbyLeader
-        case standbyLeaderByAcquiring, standbyLeaderByHolding, noLongerStandbyLeader, promotedByAcquiring
-        case promotedByHolding, acquiredAsPrimary, renewedLock = "keepingTheKey", jobInProgress, startingAfterDemotion,
-            recheckingAfterCancel = "lookingAgain"
-        case waitingToBecomePrimary, changingUpstream, resumingReplay, waitingForLeaderToPromote, waitingForSuccessor
-        case comparing, waitingForCheckpointBeforeRewind = "waitingForCheckpoint", divergenceUnknown,
+        case becameStandbyLeaderByAcquiringLock = "standbyLeaderByAcquiring", becameStandbyLeaderWhileHoldingLock = "standbyLeaderByHolding", noLongerStandbyLeader, promotedAfterAcquiringLock = "promotedByAcquiring"
+        case promotedWhileHoldingLock = "promotedByHolding", acquiredLockAsPrimary = "acquiredAsPrimary", renewedLock = "keepingTheKey", jobInProgress, startingAfterDemotion,
+            recheckingAfterJobCancellation = "lookingAgain"
+        case waitingToBecomePrimary, changingUpstream, resumingReplay, waitingForLeaderToPromote, waitingForNewLeaderAfterDemotion = "waitingForSuccessor"
+        case comparingTimelines = "comparing", waitingForCheckpointBeforeRewind = "waitingForCheckpoint", divergenceUnknown,
             reinitializingDiverged, reinitializingMissingWAL = "reinitializingWithoutLog"
-        case copyingSlots, notAllowedToLead, withoutWatchdog, releasedWithoutWatchdog, olderTimeline, tooFarBehind
-        case primaryStillAlive, peerIsAhead, peerHasPriority, notHealthiestWhilePaused, backingOff, healthiest, lostRace
-        case raceUndecided, yieldingTo, notSynchronous, raceBackoff, notInFailsafeMap, mayHaveFailsafePromise =
+        case copyingSlots, taggedNoFailover = "notAllowedToLead", watchdogUnusable = "withoutWatchdog", releasedLockWatchdogUnusable = "releasedWithoutWatchdog", olderTimeline, tooFarBehind
+        case primaryStillAlive, peerIsAhead, peerHasPriority, notHealthiestWhilePaused, backingOffAfterFailedPromotion = "backingOff", healthiestInLeaderRace = "healthiest", lostRace
+        case lockAcquisitionOutcomeUnknown = "raceUndecided", yieldingToCandidate = "yieldingTo", notSynchronous, raceBackoff, notInFailsafeMap, mayHaveFailsafePromise =
             "mayHavePromised", boundByFailsafePromise = "promisedToWait"
-        case tooFewVotes, leaderUnreachable = "leaderMissed", leaderReachable = "leaderHeard", sealed,
+        case tooFewVotes, leaderUnreachable = "leaderMissed", leaderReachableByOtherMember = "leaderHeard", sealed,
             disconnectingFromFormerLeader = "leavesFormerLeader", tooFewSeals, yieldingTakeover = "leavesTakeover"
-        case enoughSeals, mostAdvancedSuccessor, alreadyLeaderInSyncKey = "leadsInSync", promotedBySeals, unreachable =
-            "unheard", replaced, demotedWithoutLock = "demotedWithoutKey"
-        case demotedByLosingRace, demotedByFailedUpdate, demotedNotHealthiest, demotedNotAllowed, demotedWithoutWatchdog
-        case demotedDCSUnreachable = "demotedStoreGone", cannotBePrimary, notPromotingFailedUpdate, leaderKeyGone,
-            continuingWhilePaused
+        case enoughSeals, takingOverAsMostAdvancedReplica = "mostAdvancedSuccessor", alreadyLeaderInSyncKey = "leadsInSync", promotedInSealedFailover = "promotedBySeals", demotingBecauseUnreachable =
+            "unheard", demotingBecauseReplaced = "replaced", demotedWithoutLock = "demotedWithoutKey"
+        case demotedByLosingRace, demotedAfterFailedLockRenewal = "demotedByFailedUpdate", demotedNotHealthiest, demotedBecauseTaggedNoFailover = "demotedNotAllowed", demotedWithoutWatchdog
+        case demotedDCSUnreachable = "demotedStoreGone", cannotBePrimaryInStandbyCluster = "cannotBePrimary", notPromotingAfterFailedLockRenewal = "notPromotingFailedUpdate", leaderKeyGone,
+            stayingPrimaryAfterFailedRenewalWhilePaused = "continuingWhilePaused"
         case lockLostBeforePromotion = "promotionLost", lockLostDuringJob = "jobLost", dcsUnreachable = "storeSilent",
             dcsUnreachableLeaseValid = "storeSilentLeaseValid", continuingInFailsafe, failsafeNotAccepted
-        case releasedNotPrimary, startingPrimary, startingWithLock = "startingWithKey", startingAsSecondary,
+        case releasedLockBecauseNotPrimary = "releasedNotPrimary", startingPrimary, startingReadOnlyWithLock = "startingWithKey", startingAsSecondary,
             startingAsStandbyLeader
-        case followingRemoteMember, startedReadOnly, releasedAfterFailedStart, startFailed, stoppedToFailOver
+        case followingRemoteMember, startingReadOnlyWithoutDCS = "startedReadOnly", releasedLockAfterFailedStart = "releasedAfterFailedStart", startFailed, stoppedToFailOver
         case stoppedAfterStartTimeout = "stoppedStartTimeout", promotionStalled = "promotionStandsStill",
-            inheritedPromotion, suspendedTooLong, stoppedAfterLockLostDuringStart = "stoppedStartLostKey"
+            restartingToDiscardPromotionRequest = "inheritedPromotion", primarySuspendedTooLong = "suspendedTooLong", stoppedAfterLockLostDuringStart = "stoppedStartLostKey"
         case stillStarting, startTimedOutWithoutFailoverCandidate = "startTimeoutNoFailover", starting,
-            notRunningWhilePaused, releasedNotRunning
-        case serverUnresponsive = "serverDoesNotAnswer", stoppedUnresponsive, rewinding, rewindFailed, needsReinit =
+            notRunningWhilePaused, releasedLockBecauseNotRunning = "releasedNotRunning"
+        case serverUnresponsive = "serverDoesNotAnswer", stoppedUnresponsivePrimary = "stoppedUnresponsive", rewinding, rewindFailed, needsReinit =
             "needsCopy", rewindPostponed
         case bootstrapping, bootstrappingStandbyLeader, lostInitializeRace, initializeKeyOutcomeUnknown =
             "initializeUnknown"
-        case waitingForLeaderToBootstrap, waitingForStandbyLeaderToBootstrap, cloning, cloneFailed, emptyWhilePaused
-        case releasedEmptyDirectory, releasedInaccessibleDirectory, releasedUnreadableDirectory, directoryVanished
-        case directoryInaccessible, directoryUnreadable, initializedCluster, bootstrapFailed, finishingBootstrap
-        case foreignSystemIdentifier, releasedOnSystemIdentifierMismatch = "releasedForeignIdentifier",
-            systemIdentifierChangedWhilePaused = "foreignWhilePaused", replicaWithoutCluster, nameIsTaken
-        case writingInitializeKey = "writingInitialize", upgrading, hasOldDatabase, cloningUpgradedLeader =
-            "copyingUpgraded", restoringConfiguration, recordingHistory
-        case lockHeldByOtherAgent, releasedUnverifiedLock, otherAgentInFailsafe, waitingInEmptyDCS, reclaimingLock
-        case repairingRestoredKeys, releasedRestoredLock, waitingAfterRestore, unconfirmedAfterRestore, awaitingSchedule
-        case demotingOnRequest, requestLeaderMismatch = "requestNotForUs", requestTargetsSelf = "requestToOurselves",
-            requestNeedsCandidate, requestStale
-        case noHealthyCandidate, requestFulfilled, tooManySteps
+        case waitingForLeaderToBootstrap, waitingForStandbyLeaderToBootstrap, cloning, cloneFailed, dataDirectoryEmptyWhilePaused = "emptyWhilePaused"
+        case releasedLockDataDirectoryEmpty = "releasedEmptyDirectory", releasedLockDataDirectoryInaccessible = "releasedInaccessibleDirectory", releasedLockSystemIdentifierUnreadable = "releasedUnreadableDirectory", dataDirectoryVanished = "directoryVanished"
+        case dataDirectoryInaccessible = "directoryInaccessible", systemIdentifierUnreadable = "directoryUnreadable", initializedCluster, bootstrapFailed, finishingBootstrap
+        case foreignSystemIdentifier, releasedLockOnSystemIdentifierMismatch = "releasedForeignIdentifier",
+            systemIdentifierChangedWhilePaused = "foreignWhilePaused", replicaWithoutInitializeKey = "replicaWithoutCluster", memberNameIsTaken = "nameIsTaken"
+        case writingInitializeKey = "writingInitialize", upgrading, dataPredatesMajorUpgrade = "hasOldDatabase", cloningUpgradedLeader =
+            "copyingUpgraded", writingMissingDynamicConfiguration = "restoringConfiguration", recordingTimelineHistory = "recordingHistory"
+        case lockHeldByOtherAgent, releasedUnverifiedLock, sameNamedAgentIsFailsafePrimary = "otherAgentInFailsafe", waitingForPrimaryInEmptyDCS = "waitingInEmptyDCS", reclaimingLockAfterDCSRestore = "reclaimingLock"
+        case rewritingKeysAfterDCSRestore = "repairingRestoredKeys", releasedLockAfterDCSRestore = "releasedRestoredLock", waitingForOldLeaseAfterDCSRestore = "waitingAfterRestore", mightLackCommitsAfterDCSRestore = "unconfirmedAfterRestore", awaitingScheduledSwitchover = "awaitingSchedule"
+        case demotingOnRequest, failoverRequestNamesOtherLeader = "requestNotForUs", failoverRequestTargetsSelf = "requestToOurselves",
+            failoverRequestNeedsCandidate = "requestNeedsCandidate", failoverRequestStale = "requestStale"
+        case noHealthyCandidate, failoverRequestFulfilled = "requestFulfilled", cycleStepLimitExceeded = "tooManySteps"
     }
     private enum LoginRefusedCodingKeys: String, CodingKey { case leader, _1 }
     private enum FollowingCodingKeys: String, CodingKey { case leader }
     private enum NotStreamingCodingKeys: String, CodingKey { case leader, _1 }
     private enum RenewedLockCodingKeys: String, CodingKey { case during }
-    private enum ComparingCodingKeys: String, CodingKey { case with }
+    private enum ComparingTimelinesCodingKeys: String, CodingKey { case with }
     private enum OlderTimelineCodingKeys: String, CodingKey { case own, recorded }
     private enum PeerHasPriorityCodingKeys: String, CodingKey { case _0, theirs, ours }
     private enum RaceBackoffCodingKeys: String, CodingKey { case left }
     private enum TooFewVotesCodingKeys: String, CodingKey { case _0, quorum }
-    private enum LeaderReachableCodingKeys: String, CodingKey { case _0, by }
+    private enum LeaderReachableByOtherMemberCodingKeys: String, CodingKey { case _0, by }
     private enum SealedCodingKeys: String, CodingKey { case against }
     private enum TooFewSealsCodingKeys: String, CodingKey { case _0, needed }
     private enum YieldingTakeoverCodingKeys: String, CodingKey { case to }
     private enum EnoughSealsCodingKeys: String, CodingKey { case _0, needed }
-    private enum UnreachableCodingKeys: String, CodingKey { case by }
-    private enum ReplacedCodingKeys: String, CodingKey { case by }
-    private enum CannotBePrimaryCodingKeys: String, CodingKey { case holdsKey }
+    private enum DemotingBecauseUnreachableCodingKeys: String, CodingKey { case by }
+    private enum DemotingBecauseReplacedCodingKeys: String, CodingKey { case by }
+    private enum CannotBePrimaryInStandbyClusterCodingKeys: String, CodingKey { case holdsKey }
     private enum DcsUnreachableLeaseValidCodingKeys: String, CodingKey { case left, _1 }
     private enum FailsafeNotAcceptedCodingKeys: String, CodingKey { case left, _1 }
     private enum StillStartingCodingKeys: String, CodingKey { case left }
     private enum ForeignSystemIdentifierCodingKeys: String, CodingKey { case own, cluster }
     private enum SystemIdentifierChangedWhilePausedCodingKeys: String, CodingKey { case own, cluster }
     private enum UpgradingCodingKeys: String, CodingKey { case to }
-    private enum WaitingInEmptyDCSCodingKeys: String, CodingKey { case left }
-    private enum WaitingAfterRestoreCodingKeys: String, CodingKey { case _0, left }
+    private enum WaitingForPrimaryInEmptyDCSCodingKeys: String, CodingKey { case left }
+    private enum WaitingForOldLeaseAfterDCSRestoreCodingKeys: String, CodingKey { case _0, left }
 }
 
 extension Reason {
@@ -272,36 +272,36 @@ extension Reason {
             .reinitializingDiverged, .needsReinit,
             .rewindFailed, .cloneFailed, .bootstrapFailed, .startFailed:
             true
-        case .demotedWithoutLock, .demotedByLosingRace, .demotedByFailedUpdate, .demotedNotHealthiest,
-            .demotedNotAllowed, .demotedDCSUnreachable, .demotedWithoutWatchdog, .withoutWatchdog,
-            .releasedWithoutWatchdog, .cannotBePrimary, .leaderKeyGone, .lockLostBeforePromotion, .lockLostDuringJob:
+        case .demotedWithoutLock, .demotedByLosingRace, .demotedAfterFailedLockRenewal, .demotedNotHealthiest,
+            .demotedBecauseTaggedNoFailover, .demotedDCSUnreachable, .demotedWithoutWatchdog, .watchdogUnusable,
+            .releasedLockWatchdogUnusable, .cannotBePrimaryInStandbyCluster, .leaderKeyGone, .lockLostBeforePromotion, .lockLostDuringJob:
             true
-        case .lockHeldByOtherAgent, .releasedUnverifiedLock, .reclaimingLock, .repairingRestoredKeys,
-            .releasedRestoredLock, .waitingAfterRestore, .unconfirmedAfterRestore, .otherAgentInFailsafe,
-            .waitingInEmptyDCS:
+        case .lockHeldByOtherAgent, .releasedUnverifiedLock, .reclaimingLockAfterDCSRestore, .rewritingKeysAfterDCSRestore,
+            .releasedLockAfterDCSRestore, .waitingForOldLeaseAfterDCSRestore, .mightLackCommitsAfterDCSRestore, .sameNamedAgentIsFailsafePrimary,
+            .waitingForPrimaryInEmptyDCS:
             true
         case .dcsUnreachable, .dcsUnreachableLeaseValid, .continuingInFailsafe, .failsafeNotAccepted: true
-        case .leaderUnreachable, .leaderReachable, .sealed, .tooFewSeals, .enoughSeals, .yieldingTakeover, .unreachable,
-            .replaced,
-            .mostAdvancedSuccessor:
+        case .leaderUnreachable, .leaderReachableByOtherMember, .sealed, .tooFewSeals, .enoughSeals, .yieldingTakeover, .demotingBecauseUnreachable,
+            .demotingBecauseReplaced,
+            .takingOverAsMostAdvancedReplica:
             true
         case .stoppedToFailOver, .stoppedAfterStartTimeout, .promotionStalled, .stoppedAfterLockLostDuringStart,
-            .stoppedUnresponsive, .inheritedPromotion, .suspendedTooLong,
-            .serverUnresponsive, .releasedAfterFailedStart:
+            .stoppedUnresponsivePrimary, .restartingToDiscardPromotionRequest, .primarySuspendedTooLong,
+            .serverUnresponsive, .releasedLockAfterFailedStart:
             true
-        case .directoryVanished, .directoryInaccessible, .directoryUnreadable, .releasedEmptyDirectory,
-            .releasedInaccessibleDirectory, .releasedUnreadableDirectory, .releasedOnSystemIdentifierMismatch:
+        case .dataDirectoryVanished, .dataDirectoryInaccessible, .systemIdentifierUnreadable, .releasedLockDataDirectoryEmpty,
+            .releasedLockDataDirectoryInaccessible, .releasedLockSystemIdentifierUnreadable, .releasedLockOnSystemIdentifierMismatch:
             true
         default: false
         }
     }
 
     /// Returns the reason for releasing the leader lock when the data directory is unusable.
-    static func releasedWithoutData(_ directory: DataDirectory) -> Reason {
+    static func releasedLockWithoutData(_ directory: DataDirectoryState) -> Reason {
         switch directory {
-        case .inaccessible: .releasedInaccessibleDirectory
-        case .unreadable: .releasedUnreadableDirectory
-        case .empty, .initialized: .releasedEmptyDirectory
+        case .inaccessible: .releasedLockDataDirectoryInaccessible
+        case .systemIdentifierUnreadable: .releasedLockSystemIdentifierUnreadable
+        case .empty, .initialized: .releasedLockDataDirectoryEmpty
         }
     }
 }

@@ -36,7 +36,7 @@ package struct RuleTable: Sendable {
     let applies: @Sendable (Situation) -> Bool
     package let rules: [Rule]
     /// The full name of each rule, in the form `table/rule`.
-    private let fullNames: [String]
+    private let qualifiedRuleNames: [String]
 
     package init(
         _ name: String, _ explanation: String, when applies: @escaping @Sendable (Situation) -> Bool, _ rules: [Rule]
@@ -45,7 +45,7 @@ package struct RuleTable: Sendable {
         self.explanation = explanation
         self.applies = applies
         self.rules = rules
-        fullNames = rules.map { "\(name)/\($0.name)" }
+        qualifiedRuleNames = rules.map { "\(name)/\($0.name)" }
     }
 }
 
@@ -53,24 +53,24 @@ package struct RuleTable: Sendable {
 package struct RuleVerdict: Sendable, Hashable, Codable {
     package let decision: Decision
     /// The full name of the rule, in the form `table/rule`.
-    package let rule: String
+    package let ruleName: String
 
-    private enum CodingKeys: String, CodingKey { case decision, rule }
+    private enum CodingKeys: String, CodingKey { case decision, ruleName = "rule" }
 }
 
 extension RuleTable {
     /// Returns the table without the named rules (`table/rule`). Tests and simulations use this to inject a fault that
     /// they must detect.
-    package func without(_ names: Set<String>) -> RuleTable {
+    package func removingRules(named names: Set<String>) -> RuleTable {
         RuleTable(
-            name, explanation, when: applies, zip(rules, fullNames).compactMap { names.contains($1) ? nil : $0 })
+            name, explanation, when: applies, zip(rules, qualifiedRuleNames).compactMap { names.contains($1) ? nil : $0 })
     }
 
-    package func verdict(_ situation: Situation) -> RuleVerdict? {
+    package func firstMatchingVerdict(for situation: Situation) -> RuleVerdict? {
         guard applies(situation) else { return nil }
         for index in rules.indices {
             if let decision = rules[index].decide(situation) {
-                return RuleVerdict(decision: decision, rule: fullNames[index])
+                return RuleVerdict(decision: decision, ruleName: qualifiedRuleNames[index])
             }
         }
         return nil

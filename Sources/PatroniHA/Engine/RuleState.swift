@@ -11,7 +11,7 @@ package struct RuleState: Sendable, Hashable, Codable {
     package var bootstrap: BootstrapProgress = .inactive
     /// When PostgreSQL was found to be down although the agent had not stopped it.
     package var crashedAt: Moment?
-    package var startFailure: Failure?
+    package var startFailure: FailedAttempt?
     /// When PostgreSQL was first seen to be stopped.
     package var stoppedSince: Moment?
     /// When PostgreSQL was first seen to be starting.
@@ -24,12 +24,12 @@ package struct RuleState: Sendable, Hashable, Codable {
     package var raceBackoffUntil: Moment?
     /// The leader and timeline that this member last followed. If the leader or the timeline changes, the local WAL
     /// might have diverged.
-    package var lastFollowed: LeaderTimeline?
+    package var lastFollowedLeader: LeaderAndTimeline?
     /// The leader and timeline that this replica last streamed from.
-    package var lastStreamed: LeaderTimeline?
-    package var cloneFailure: Failure?
+    package var lastLeaderStreamedFrom: LeaderAndTimeline?
+    package var cloneFailure: FailedAttempt?
     /// When the leader lock was first seen to be free.
-    package var unlockedSince: Moment?
+    package var leaderLockFreeSince: Moment?
     /// The upstream that the replica was last configured with.
     package var configuredUpstream: FollowTarget?
     /// When the upstream of the running replica was last changed.
@@ -40,43 +40,43 @@ package struct RuleState: Sendable, Hashable, Codable {
     package var divergenceCheckedAt: Moment?
     /// The LSN that the local PostgreSQL had at least `loop_wait` ago. It is replaced by `positionSample` when the next
     /// sample is taken.
-    package var earlierPosition: LSN?
+    package var lsnOneLoopWaitAgo: LSN?
     private var positionSample: PositionSample?
     /// The timeline that this member created by a promotion. The value is cleared once this member's WAL is verified to
     /// be part of the leader's history.
     package var ownTimeline: OwnTimelineState?
     /// The clone or reinitialize job that populated the data directory. The value is cleared once PostgreSQL has been
     /// started on that directory.
-    package private(set) var unstartedClone: Job?
+    package private(set) var cloneJobAwaitingFirstStart: Job?
     /// When the last attempt to copy permanent logical slots ended.
     package var slotsCopiedAt: Moment?
     /// Whether this agent has seen a running postmaster.
     package private(set) var hasSeenPostmaster: Bool?
     /// Whether the previous agent process held the leader lock and might have requested a promotion from the running
     /// postmaster. The value is nil until that is confirmed or ruled out.
-    package private(set) var mayInheritPromotion: Bool?
+    package private(set) var mayHavePromotionRequestFromPreviousAgent: Bool?
     /// True if the leader lock had this member's name while this agent had no valid lease and PostgreSQL was not a
     /// primary. Such a lock does not prove that this member won an election.
-    package private(set) var isLockUnverified: Bool?
+    package private(set) var hasLockWithoutProofOfElection: Bool?
     /// This agent process has had a lease on the leader lock.
     package private(set) var hasHeldLease: Bool?
-    private var wasRunning = false
-    private var wasPaused = false
+    private var wasPostgresRunning = false
+    private var wasInMaintenanceMode = false
 
     private enum CodingKeys: String, CodingKey {
         case role, divergence, bootstrap, crashedAt, startFailure, stoppedSince, startingSince, unresponsiveSince
-        case replayProgress = "replay", raceBackoffUntil = "noRaceUntil", lastFollowed = "followed", lastStreamed =
-            "streamed", cloneFailure, unlockedSince, configuredUpstream = "target", upstreamChangedAt = "retargetedAt"
-        case rewindPostponedAt, divergenceCheckedAt = "comparedAt", earlierPosition, positionSample, ownTimeline,
-            unstartedClone = "unfinishedCopy", slotsCopiedAt
-        case hasSeenPostmaster = "hasRun", mayInheritPromotion, isLockUnverified, hasHeldLease, wasRunning, wasPaused
+        case replayProgress = "replay", raceBackoffUntil = "noRaceUntil", lastFollowedLeader = "followed", lastLeaderStreamedFrom =
+            "streamed", cloneFailure, leaderLockFreeSince = "unlockedSince", configuredUpstream = "target", upstreamChangedAt = "retargetedAt"
+        case rewindPostponedAt, divergenceCheckedAt = "comparedAt", lsnOneLoopWaitAgo = "earlierPosition", positionSample, ownTimeline,
+            cloneJobAwaitingFirstStart = "unfinishedCopy", slotsCopiedAt
+        case hasSeenPostmaster = "hasRun", mayHavePromotionRequestFromPreviousAgent = "mayInheritPromotion", hasLockWithoutProofOfElection = "isLockUnverified", hasHeldLease, wasPostgresRunning = "wasRunning", wasInMaintenanceMode = "wasPaused"
     }
 
     package init() {}
 
     /// A failed attempt to start or clone PostgreSQL. Its time is recorded to delay the next attempt, because an
     /// immediate retry would fail again.
-    package struct Failure: Sendable, Hashable, Codable {
+    package struct FailedAttempt: Sendable, Hashable, Codable {
         package var reason: String
         package var at: Moment
 
@@ -97,7 +97,7 @@ package struct RuleState: Sendable, Hashable, Codable {
         private enum CodingKeys: String, CodingKey { case position, at }
     }
 
-    package struct LeaderTimeline: Sendable, Hashable, Codable {
+    package struct LeaderAndTimeline: Sendable, Hashable, Codable {
         package var leader: MemberName
         package var timeline: Timeline?
 
@@ -110,26 +110,26 @@ extension RuleState {
     package mutating func update(with observation: Observation) {
         if case .cluster(let cluster) = observation.dcs {
             recordLeader(of: cluster, observation)
-            recordOwnLock(in: cluster, observation)
+            updateLockVerification(in: cluster, observation)
         }
         // When maintenance mode ends, check again whether the WAL has diverged, even if nothing seems to have changed.
         // The agent does not track what the operator does in maintenance mode (HA-021, HA-175, HA-413).
-        if wasPaused, !observation.settings.isPaused { divergence = .unchecked }
-        wasPaused = observation.settings.isPaused
-        recordReplay(observation)
+        if wasInMaintenanceMode, !observation.settings.isPaused { divergence = .unchecked }
+        wasInMaintenanceMode = observation.settings.isPaused
+        recordReplayProgress(observation)
         if observation.lease != .none { hasHeldLease = true }
         if observation.server != .stopped { hasSeenPostmaster = true }
         if observation.server == .stopped || observation.server.isPrimary || observation.settings.isPaused
             || observation.settings.isStandbyCluster
         {
-            mayInheritPromotion = false
+            mayHavePromotionRequestFromPreviousAgent = false
         }
         switch observation.server {
         case .running(let server):
             samplePosition(server.position, observation)
             recordOwnTimeline(server)
-            recordStreaming(server, observation)
-            wasRunning = true
+            recordLeaderStreamedFrom(server, observation)
+            wasPostgresRunning = true
             crashedAt = nil
             startFailure = nil
             startingSince = nil
@@ -141,14 +141,14 @@ extension RuleState {
                 role = server.isPrimary ? .primary : role == .standbyLeader ? .standbyLeader : .replica
             }
         case .starting:
-            wasRunning = true
+            wasPostgresRunning = true
             startingSince = startingSince ?? observation.now
             unresponsiveSince = nil
-            if observation.job == nil { recordControlData(observation) }
+            if observation.job == nil { deriveRoleFromControlData(observation) }
         case .unresponsive:
             unresponsiveSince = unresponsiveSince ?? observation.now
-            wasRunning = true
-            if observation.job == nil { recordControlData(observation) }
+            wasPostgresRunning = true
+            if observation.job == nil { deriveRoleFromControlData(observation) }
         case .stopped:
             startingSince = nil
             unresponsiveSince = nil
@@ -156,7 +156,7 @@ extension RuleState {
         }
     }
 
-    private mutating func recordReplay(_ observation: Observation) {
+    private mutating func recordReplayProgress(_ observation: Observation) {
         guard observation.job?.job == .promote, observation.job?.isIrreversible == true else {
             replayProgress = nil
             return
@@ -171,75 +171,75 @@ extension RuleState {
 
     private mutating func samplePosition(_ position: LSN, _ observation: Observation) {
         if let last = positionSample, observation.now - last.at < observation.settings.loopWait { return }
-        if let last = positionSample { earlierPosition = last.position }
+        if let last = positionSample { lsnOneLoopWaitAgo = last.position }
         positionSample = PositionSample(position: position, at: observation.now)
     }
 
     private mutating func recordStopped(_ observation: Observation) {
         stoppedSince = stoppedSince ?? observation.now
-        if wasRunning, observation.job == nil {
+        if wasPostgresRunning, observation.job == nil {
             crashedAt = crashedAt ?? observation.now
             // Check for divergence again, because a server that crashed might have stopped at any LSN.
             divergence = .unchecked
         }
-        wasRunning = false
-        if observation.directory == .empty { role = .uninitialized } else { recordControlData(observation) }
+        wasPostgresRunning = false
+        if observation.dataDirectory == .empty { role = .uninitialized } else { deriveRoleFromControlData(observation) }
     }
 
     /// Derives the role from `pg_control`. A newly started agent has no other source for the role while PostgreSQL is
     /// not responding.
-    private mutating func recordControlData(_ observation: Observation) {
+    private mutating func deriveRoleFromControlData(_ observation: Observation) {
         // If a promotion was pending and `pg_control` shows a primary, the promotion completed while the agent was
         // frozen, and the fencer then terminated PostgreSQL.
-        if ownTimeline == .pending, observation.server == .stopped,
-            case .initialized(let control) = observation.directory,
+        if ownTimeline == .promotionStarted, observation.server == .stopped,
+            case .initialized(let control) = observation.dataDirectory,
             control.state.wasPrimary
         {
-            ownTimeline = .inheritedUnknown
+            ownTimeline = .predatesAgentAndUnread
         }
-        guard role == .uninitialized, case .initialized(let control) = observation.directory else { return }
+        guard role == .uninitialized, case .initialized(let control) = observation.dataDirectory else { return }
         role = control.state.wasPrimary ? .primary : .replica
-        if control.state.wasPrimary, ownTimeline == nil { ownTimeline = .inheritedUnknown }
+        if control.state.wasPrimary, ownTimeline == nil { ownTimeline = .predatesAgentAndUnread }
     }
 
-    private mutating func recordStreaming(_ server: RunningServer, _ observation: Observation) {
+    private mutating func recordLeaderStreamedFrom(_ server: RunningServer, _ observation: Observation) {
         guard server.isStreaming, case .cluster(let cluster) = observation.dcs,
             let leader = cluster.leaderMember, leader.name != observation.me, leader.role == .primary,
             leader.timeline == server.timeline
         else { return }
-        lastStreamed = LeaderTimeline(leader: leader.name, timeline: server.timeline)
+        lastLeaderStreamedFrom = LeaderAndTimeline(leader: leader.name, timeline: server.timeline)
     }
 
     private mutating func recordOwnTimeline(_ server: RunningServer) {
         switch ownTimeline {
-        case .pending where server.isPrimary: ownTimeline = server.timeline.map(OwnTimelineState.created)
-        case .inheritedUnknown:
-            ownTimeline = server.standby?.received == nil ? server.timeline.map(OwnTimelineState.inherited) : nil
+        case .promotionStarted where server.isPrimary: ownTimeline = server.timeline.map(OwnTimelineState.createdByOwnPromotion)
+        case .predatesAgentAndUnread:
+            ownTimeline = server.standby?.received == nil ? server.timeline.map(OwnTimelineState.predatesAgent) : nil
         default: break
         }
     }
 
     private mutating func recordLeader(of cluster: Cluster, _ observation: Observation) {
-        unlockedSince = cluster.isUnlocked ? unlockedSince ?? observation.now : nil
+        leaderLockFreeSince = cluster.isLeaderLockFree ? leaderLockFreeSince ?? observation.now : nil
         guard let leader = cluster.leader, leader.name != observation.me else { return }
-        let seen = LeaderTimeline(leader: leader.name, timeline: cluster.timeline)
+        let seen = LeaderAndTimeline(leader: leader.name, timeline: cluster.timeline)
         // A new leader or a new timeline requires another divergence check (HA-138).
-        if let lastFollowed, lastFollowed != seen { divergence = .unchecked }
-        lastFollowed = seen
+        if let lastFollowedLeader, lastFollowedLeader != seen { divergence = .unchecked }
+        lastFollowedLeader = seen
     }
 
-    private mutating func recordOwnLock(in cluster: Cluster, _ observation: Observation) {
+    private mutating func updateLockVerification(in cluster: Cluster, _ observation: Observation) {
         if cluster.leaderName != observation.me || observation.server.isPrimary || observation.settings.isStandbyCluster
         {
-            isLockUnverified = nil
+            hasLockWithoutProofOfElection = nil
         } else if !observation.lease.isValid(at: observation.now), bootstrap == .inactive {
-            isLockUnverified = true
+            hasLockWithoutProofOfElection = true
         }
     }
 
     /// Records that a job has started.
     package mutating func recordJobStart(_ job: Job, at now: Moment) {
-        if job == .promote || job == .start(.primary) { isLockUnverified = nil }
+        if job == .promote || job == .start(.primary) { hasLockWithoutProofOfElection = nil }
         switch job {
         case .bootstrap, .bootstrapStandbyLeader: bootstrap = .running
         case .demote: bootstrap = .inactive
@@ -256,8 +256,8 @@ extension RuleState {
         case .start(.primary): configuredUpstream = nil
         case .promote:
             configuredUpstream = nil
-            ownTimeline = .pending
-        case .clone, .reinitialize, .reinitializeFromLeader, .restart, .checkDivergence, .rewind, .copySlots, .upgrade:
+            ownTimeline = .promotionStarted
+        case .clone, .reinitialize, .reinitializeFromLeader, .restart, .checkDivergence, .rewind, .copySlots, .majorUpgrade:
             break
         }
     }
@@ -265,27 +265,27 @@ extension RuleState {
     /// Records that a job has ended.
     package mutating func recordJobEnd(_ job: Job, _ outcome: JobOutcome, at now: Moment, settings: ClusterSettings) {
         let failure: String? = if case .failed(let why) = outcome { why } else { nil }
-        let failureRecord = failure.map { Failure(reason: $0, at: now) }
+        let failureRecord = failure.map { FailedAttempt(reason: $0, at: now) }
         switch job {
         case .bootstrap:
-            bootstrap = outcome == .succeeded ? .finished : .failed(failure ?? "it was called off")
+            bootstrap = outcome == .succeeded ? .awaitingPublicationInDCS : .failed(failure ?? "it was called off")
         case .bootstrapStandbyLeader:
-            bootstrap = outcome == .succeeded ? .finished : .failed(failure ?? "it was called off")
+            bootstrap = outcome == .succeeded ? .awaitingPublicationInDCS : .failed(failure ?? "it was called off")
             divergence = .none
             if outcome == .succeeded { role = .standbyLeader }
         case .clone, .reinitialize, .reinitializeFromLeader:
             cloneFailure = failureRecord
-            unstartedClone = outcome == .succeeded ? job : nil
+            cloneJobAwaitingFirstStart = outcome == .succeeded ? job : nil
             divergence = outcome == .succeeded ? .none : .unchecked
             // Clear the timeline only after a successful clone, because after a failure the old data might still exist.
             if outcome == .succeeded { ownTimeline = nil }
-            wasRunning = false
+            wasPostgresRunning = false
             crashedAt = nil
             role = outcome == .succeeded ? .replica : role
         case .start, .restart:
             startFailure = failureRecord
-            unstartedClone = nil
-            wasRunning = false
+            cloneJobAwaitingFirstStart = nil
+            wasPostgresRunning = false
             if job == .start(.standbyLeader), outcome == .succeeded { role = .standbyLeader }
         case .promote:
             if failure != nil { raceBackoffUntil = now + settings.ttl }
@@ -294,31 +294,31 @@ extension RuleState {
             // If the demotion failed, PostgreSQL could not be stopped. It keeps its role, so that the rules stop it
             // again.
             if failure != nil { break }
-            mayInheritPromotion = false
+            mayHavePromotionRequestFromPreviousAgent = false
             // Treat the demoted primary's timeline as created by this member, even if the promotion happened before
             // this agent started. The timeline might contain WAL that no replica received (HA-145).
-            if role == .primary, ownTimeline == nil { ownTimeline = .inheritedUnknown }
+            if role == .primary, ownTimeline == nil { ownTimeline = .predatesAgentAndUnread }
             role = .demoted
             stoppedSince = now
             divergence = .unchecked
-            wasRunning = false
+            wasPostgresRunning = false
             crashedAt = nil
         case .checkDivergence:
-            if case .divergence(let found) = outcome { divergence = found }
-            if let failure { divergence = .unknown(failure) }
+            if case .divergenceChecked(let found) = outcome { divergence = found }
+            if let failure { divergence = .comparisonFailed(failure) }
             if divergence == .none { ownTimeline = nil }
             divergenceCheckedAt = now
         case .copySlots:
             slotsCopiedAt = now
-            wasRunning = false
-        case .upgrade:
-            wasRunning = false
+            wasPostgresRunning = false
+        case .majorUpgrade:
+            wasPostgresRunning = false
             crashedAt = nil
             // After a failed upgrade, the old database remains the primary.
             role = .primary
             if outcome == .succeeded { ownTimeline = nil }
         case .rewind:
-            wasRunning = false
+            wasPostgresRunning = false
             // A cancelled rewind is not a failure. It is retried after a delay (HA-246).
             divergence = failure.map(Divergence.rewindFailed) ?? (outcome == .succeeded ? .none : .diverged)
             if divergence == .none { ownTimeline = nil }
@@ -337,37 +337,37 @@ extension RuleState {
     /// Returns the last row of the cluster's history if this member's timeline has the same ID as the recorded timeline
     /// but is a different timeline. That is the case if this member's history file has another switchpoint, or if this
     /// member created its timeline independently of the recorded promotion.
-    package func conflictingHistoryRow(in cluster: Cluster?, me: MemberName, timelineOrigin: TimelineHistory.Row?)
+    package func conflictingHistoryRow(in cluster: Cluster?, me: MemberName, ownHistoryRow: TimelineHistory.Row?)
         -> TimelineHistory.Row?
     {
         guard let row = cluster?.history?.rows.last else { return nil }
-        if let own = timelineOrigin, own.timeline == row.timeline, own.switchpoint != row.switchpoint {
+        if let own = ownHistoryRow, own.timeline == row.timeline, own.switchpoint != row.switchpoint {
             return row
         }
         guard let creator = row.newLeader, creator != me else { return nil }
         switch ownTimeline {
-        case .created(let own) where own == row.timeline.next: return row
+        case .createdByOwnPromotion(let own) where own == row.timeline.next: return row
         // The history names another member as the timeline's creator, but this member might have been renamed. If the
         // timestamps are equal, this member created the recorded timeline and there is no conflict.
-        case .inherited(let own) where own == row.timeline.next:
-            guard let time = row.time, let ownTime = timelineOrigin?.time, time != ownTime else { return nil }
+        case .predatesAgent(let own) where own == row.timeline.next:
+            guard let time = row.time, let ownTime = ownHistoryRow?.time, time != ownTime else { return nil }
             return row
         default: return nil
         }
     }
 
     /// Returns the job to report to operators. The first start of a clone is reported as part of the clone job.
-    package func reportedJob(for job: Job) -> Job {
-        if case .start = job { unstartedClone ?? job } else { job }
+    package func jobShownToOperators(for job: Job) -> Job {
+        if case .start = job { cloneJobAwaitingFirstStart ?? job } else { job }
     }
 
     /// Whether the job starts a replica after a demotion, as opposed to after a crash.
     func isStartAfterDemotion(_ job: Job) -> Bool {
-        if case .start(.standby) = job { role == .demoted && crashedAt == nil && unstartedClone == nil } else { false }
+        if case .start(.standby) = job { role == .demoted && crashedAt == nil && cloneJobAwaitingFirstStart == nil } else { false }
     }
 
     /// Records that the previous agent left a leader lock or a lease behind.
-    package mutating func recordInheritedLeadership() { mayInheritPromotion = mayInheritPromotion ?? true }
+    package mutating func recordPreviousAgentHeldLock() { mayHavePromotionRequestFromPreviousAgent = mayHavePromotionRequestFromPreviousAgent ?? true }
     /// Records the role that this member has reported to the callbacks and the DCS.
     package mutating func recordRole(_ role: MemberRole) { self.role = role }
     /// Marks the bootstrap as over, whether or not it succeeded.

@@ -19,22 +19,22 @@ extension Situation {
     /// The cluster state, or nil if the DCS is unreachable.
     package var cluster: Cluster? { if case .cluster(let cluster) = observation.dcs { cluster } else { nil } }
     package var leader: MemberName? { cluster?.leaderName }
-    package var isUnlocked: Bool { cluster?.isUnlocked ?? false }
+    package var isLeaderLockFree: Bool { cluster?.isLeaderLockFree ?? false }
     package var holdsLeaderLock: Bool { leader == me }
     package var failoverRequest: FailoverRequest? { cluster?.failover }
 
     package var controlData: ControlData? {
-        if case .initialized(let control) = observation.directory { control } else { nil }
+        if case .initialized(let control) = observation.dataDirectory { control } else { nil }
     }
     package var systemIdentifier: SystemIdentifier? { controlData?.systemIdentifier }
     package var timeline: Timeline? { runningServer?.timeline ?? controlData?.timeline }
-    package var position: LSN { runningServer?.position ?? .zero }
+    package var ownLSN: LSN { runningServer?.position ?? .zero }
 
     /// Whether this member's timeline has the same ID as the timeline recorded in the DCS, but was created by a
     /// different promotion.
     package var hasConflictingTimeline: Bool {
         timeline != nil
-            && ruleState.conflictingHistoryRow(in: cluster, me: me, timelineOrigin: observation.timelineOrigin)?
+            && ruleState.conflictingHistoryRow(in: cluster, me: me, ownHistoryRow: observation.historyRowStartingTimeline)?
                 .timeline.next == timeline
     }
 
@@ -56,35 +56,35 @@ extension Situation {
         guard ruleState.role == .primary else { return false }
         if remainingLease > .zero { return true }
         guard isPaused, (leader ?? observation.lastClusterWithLeader?.leader?.name) == me else { return false }
-        return !isOutsideSync && !isBehindHistory
+        return !isMissingFromSyncKey && !isBehindRecordedTimeline
     }
 
     /// Whether `/sync` is set but lists this member neither as leader nor as standby, so that it might be missing
     /// commits.
-    package var isOutsideSync: Bool { candidacy.isOutsideSync(me) }
+    package var isMissingFromSyncKey: Bool { promotionEligibility.isMissingFromSyncKey(me) }
 
     /// Whether `/sync` shows this member as the most recent leader. `/sync` can be more recent than the timeline
     /// history in the DCS. That happens if an operator promoted this member although it lacked the recorded timeline,
     /// and the member failed before it recorded its new timeline.
-    package var wasLastLeader: Bool { candidacy.wasLastLeader(me) }
+    package var isLeaderInSyncKey: Bool { promotionEligibility.isLeaderInSyncKey(me) }
 
     /// Whether the leader lock has been free for less than `span`.
-    func isUnlocked(forLessThan span: Duration) -> Bool {
-        ruleState.unlockedSince == nil || isWithin(span, of: ruleState.unlockedSince)
+    func hasLeaderLockBeenFree(forLessThan span: Duration) -> Bool {
+        ruleState.leaderLockFreeSince == nil || hasElapsed(lessThan: span, since: ruleState.leaderLockFreeSince)
     }
 
     /// Whether `pg_control` shows that this member has never reached the timeline recorded in the cluster's history.
-    package var isBehindHistory: Bool {
-        guard !wasLastLeader, let recorded = cluster?.timeline, let own = controlData?.newestTimeline else {
+    package var isBehindRecordedTimeline: Bool {
+        guard !isLeaderInSyncKey, let recorded = cluster?.timeline, let own = controlData?.newestTimeline else {
             return false
         }
         return own < recorded
     }
 
     /// Whether the running job will result in a primary.
-    package var willBeWritable: Bool {
+    package var isJobCreatingPrimary: Bool {
         switch job {
-        case .promote, .start(.primary), .upgrade: true
+        case .promote, .start(.primary), .majorUpgrade: true
         case .restart: ruleState.role == .primary
         default: false
         }
@@ -100,7 +100,7 @@ extension Situation {
     /// Whether this member is running as the leader of a standby cluster.
     package var isStandbyLeader: Bool { isStandbyCluster && holdsLeaderLock && runningServer?.standby != nil }
     /// The desired upstream of this member, whether it is running or about to start (HA-134, HA-135).
-    package var followTarget: FollowTarget { Following.target(self) }
+    package var followTarget: FollowTarget { FollowerRules.desiredUpstream(self) }
 
     package func hasPerformed(_ action: Action) -> Bool { facts.performedActions.contains(action) }
 
@@ -112,17 +112,17 @@ extension Situation {
 
     /// How long before the lease expires the primary starts to shut down. The margin is long enough for a fast
     /// shutdown, and short enough not to demote a primary that could still renew the leader lock.
-    package var safetyMargin: Duration { settings.safetyMargin }
+    package var shutdownMarginBeforeLeaseExpiry: Duration { settings.shutdownMarginBeforeLeaseExpiry }
 
     /// The other members that a leader race or switchover must query. These are the members that the DCS lists now or
     /// listed when the cluster last had a leader (HA-095).
     package var otherMembers: [Member] {
         Self.otherMembers(
-            cluster: cluster, last: observation.lastClusterWithLeader, me: me,
+            cluster: cluster, lastClusterWithLeader: observation.lastClusterWithLeader, me: me,
             isFailsafe: settings.isFailsafeModeEnabled)
     }
 
-    package static func otherMembers(cluster: Cluster?, last: Cluster?, me: MemberName, isFailsafe: Bool = false)
+    package static func otherMembers(cluster: Cluster?, lastClusterWithLeader: Cluster?, me: MemberName, isFailsafe: Bool = false)
         -> [Member]
     {
         var known: [MemberName: Member] = [:]
@@ -132,7 +132,7 @@ extension Situation {
             member.apiURL = address
             known[name] = member
         }
-        for member in (last?.members ?? []) + (cluster?.members ?? []) where member.name != me {
+        for member in (lastClusterWithLeader?.members ?? []) + (cluster?.members ?? []) where member.name != me {
             let address = member.apiURL ?? known[member.name]?.apiURL
             known[member.name] = member
             known[member.name]?.apiURL = address
@@ -141,26 +141,26 @@ extension Situation {
     }
 
     /// Returns the remaining delay before a failed attempt is retried, or nil if the retry is due.
-    func remainingBackoff(_ failure: RuleState.Failure) -> Duration? {
+    func remainingBackoff(_ failure: RuleState.FailedAttempt) -> Duration? {
         let due = failure.at + settings.loopWait
         return due > observation.now ? due - observation.now : nil
     }
 
     /// Whether less than `span` has passed since `moment`.
-    func isWithin(_ span: Duration, of moment: Moment?) -> Bool {
+    func hasElapsed(lessThan span: Duration, since moment: Moment?) -> Bool {
         moment.map { observation.now - $0 < span } ?? false
     }
 
     /// Returns `decision` if another member could be promoted, and nil otherwise. If the other members have not been
     /// queried yet, returns a decision to query them.
-    func whenFailoverIsPossible(_ decision: @autoclosure () -> Decision?) -> Decision? {
+    func decideIfFailoverIsPossible(_ decision: @autoclosure () -> Decision?) -> Decision? {
         guard let peers = facts.peers else { return otherMembers.isEmpty ? nil : .fetch(.statusOfPeers) }
-        return peers.contains { canBeSuccessor($0.name) && obstacle(for: $0) == nil } ? decision() : nil
+        return peers.contains { canBecomeNextLeader($0.name) && promotionObstacle(for: $0) == nil } ? decision() : nil
     }
 
     /// Whether the member can become the next leader. With synchronous replication, only a synchronous standby can
     /// (HA-093).
-    private func canBeSuccessor(_ name: MemberName) -> Bool {
+    private func canBecomeNextLeader(_ name: MemberName) -> Bool {
         guard settings.isSynchronous, settings.synchronousMode == .on, let sync = cluster?.sync, !sync.isEmpty else {
             return true
         }

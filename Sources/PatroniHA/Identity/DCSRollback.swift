@@ -7,40 +7,40 @@ import PatroniSupport
 /// a leader has rewritten the DCS keys.
 package struct DCSRollback: Sendable, Hashable, Codable {
     package var systemIdentifier: SystemIdentifier?
-    package var formerSync: SyncState
+    package var syncBeforeRollback: SyncState
     /// The timeline that the `history` key recorded before the rollback.
-    package var formerTimeline: Timeline?
+    package var historyTimelineBeforeRollback: Timeline?
     /// The newest timeline that the DCS had recorded, or reserved for a promotion, before the rollback.
-    package var newestTimeline: Timeline?
-    package var formerLeader: MemberName?
+    package var newestTimelineBeforeRollback: Timeline?
+    package var leaderBeforeRollback: MemberName?
     /// The time until which the former leader can accept writes, although the DCS does not show its lock.
-    package var formerLeaseEnd: Moment?
+    package var formerLeaderLeaseEnd: Moment?
     /// The holder of the leader lock in the restored DCS.
-    package var staleLeader: MemberName?
-    package var staleSyncVersion: KeyVersion?
+    package var leaderInRestoredDCS: MemberName?
+    package var syncVersionInRestoredDCS: KeyVersion?
     /// If this member was the leader, the time until which it can take the lock back.
-    package var reclaimDeadline: Moment?
+    package var lockReclaimDeadline: Moment?
 
     private enum CodingKeys: String, CodingKey {
-        case systemIdentifier, formerSync, formerTimeline, newestTimeline, formerLeader, formerLeaseEnd, staleLeader
-        case staleSyncVersion, reclaimDeadline
+        case systemIdentifier, syncBeforeRollback = "formerSync", historyTimelineBeforeRollback = "formerTimeline", newestTimelineBeforeRollback = "newestTimeline", leaderBeforeRollback = "formerLeader", formerLeaderLeaseEnd = "formerLeaseEnd", leaderInRestoredDCS = "staleLeader"
+        case syncVersionInRestoredDCS = "staleSyncVersion", lockReclaimDeadline = "reclaimDeadline"
     }
 
-    package init(formerSync: SyncState) { self.formerSync = formerSync }
+    package init(syncBeforeRollback: SyncState) { self.syncBeforeRollback = syncBeforeRollback }
 
     /// Whether this member, as the leader from before the restore, can take the leader lock back from `holder`. It
     /// cannot take a lock that another member acquired after the restore.
-    package func allowsReclaim(from holder: MemberName?, at now: Moment) -> Bool {
-        reclaimDeadline.map { now < $0 } == true && (holder == nil || holder == staleLeader)
+    package func allowsReclaimingLock(from holder: MemberName?, at now: Moment) -> Bool {
+        lockReclaimDeadline.map { now < $0 } == true && (holder == nil || holder == leaderInRestoredDCS)
     }
 }
 
 /// Detects a rollback of the DCS. Key versions and timeline IDs normally only increase, so the detector compares each
 /// DCS read with the highest values seen so far.
-package struct RollbackDetector: Sendable, Hashable {
+package struct DCSRollbackDetector: Sendable, Hashable {
     package private(set) var rollback: DCSRollback?
-    private var sync = SyncState.none
-    private var successorsVersion: KeyVersion?
+    private var lastSeenSync = SyncState.none
+    private var successorsKeyVersion: KeyVersion?
     /// The last seen version of the `config` key. This key is tracked because only a leader re-creates it when it is
     /// missing, whereas any member can re-create `initialize`.
     private var configurationVersion: KeyVersion?
@@ -55,12 +55,12 @@ package struct RollbackDetector: Sendable, Hashable {
 
     /// Whether `view` lacks a change that this member has already read or written. This proves a rollback only if
     /// `view` comes from a quorum read of the DCS that started after this copy of the detector was made.
-    package func isAhead(of view: Cluster) -> Bool {
+    package func hasSeenChangesMissing(from view: Cluster) -> Bool {
         // A leader deletes `successors` when etcd is full, so only an older version of that key indicates a rollback,
         // and a missing key does not.
-        let successors = view.successors.version ?? successorsVersion
+        let successors = view.successors.version ?? successorsKeyVersion
         let configuration = view.configuration?.version
-        return view.sync.version.precedes(sync.version) || successors.precedes(successorsVersion)
+        return view.sync.version.precedes(lastSeenSync.version) || successors.precedes(successorsKeyVersion)
             || configuration.precedes(configurationVersion) || view.newestTimeline < newestTimeline ?? Timeline(1)
             || systemIdentifier != nil && view.initialize == .absent
     }
@@ -70,18 +70,18 @@ package struct RollbackDetector: Sendable, Hashable {
     /// If this member is the leader, `reclaimDeadline` is the time until which it can accept writes.
     package mutating func recordRollback(to view: Cluster, at now: Moment, ttl: Duration, reclaimDeadline: Moment?) {
         // After a second restore, the stale `/sync` from the first restore must not replace the last valid one.
-        let isSyncStale = rollback.map { $0.staleSyncVersion == sync.version } ?? false
-        var new = DCSRollback(formerSync: isSyncStale ? rollback?.formerSync ?? sync : sync)
+        let isSyncStale = rollback.map { $0.syncVersionInRestoredDCS == lastSeenSync.version } ?? false
+        var new = DCSRollback(syncBeforeRollback: isSyncStale ? rollback?.syncBeforeRollback ?? lastSeenSync : lastSeenSync)
         new.systemIdentifier = rollback?.systemIdentifier ?? systemIdentifier
-        new.formerTimeline = [recordedTimeline, rollback?.formerTimeline].compactMap(\.self).max()
-        new.newestTimeline = [newestTimeline, rollback?.newestTimeline].compactMap(\.self).max()
-        new.formerLeader = rollback?.formerLeader ?? leader
-        if new.formerLeader != nil, view.leaderName != new.formerLeader { new.formerLeaseEnd = now + ttl }
-        (new.staleLeader, new.staleSyncVersion) = (view.leaderName, view.sync.version)
+        new.historyTimelineBeforeRollback = [recordedTimeline, rollback?.historyTimelineBeforeRollback].compactMap(\.self).max()
+        new.newestTimelineBeforeRollback = [newestTimeline, rollback?.newestTimelineBeforeRollback].compactMap(\.self).max()
+        new.leaderBeforeRollback = rollback?.leaderBeforeRollback ?? leader
+        if new.leaderBeforeRollback != nil, view.leaderName != new.leaderBeforeRollback { new.formerLeaderLeaseEnd = now + ttl }
+        (new.leaderInRestoredDCS, new.syncVersionInRestoredDCS) = (view.leaderName, view.sync.version)
         // Do not reclaim the leader lock if the DCS has a newer timeline, because another member was then promoted
         // after this member.
-        if view.newestTimeline <= newestTimeline ?? Timeline(1) { new.reclaimDeadline = reclaimDeadline }
-        self = RollbackDetector()
+        if view.newestTimeline <= newestTimeline ?? Timeline(1) { new.lockReclaimDeadline = reclaimDeadline }
+        self = DCSRollbackDetector()
         rollback = new
     }
 
@@ -91,16 +91,16 @@ package struct RollbackDetector: Sendable, Hashable {
         recordClaimedTimeline(view.newestTimeline)
         recordedTimeline = view.timeline
         configurationVersion = view.configuration?.version
-        systemIdentifier = view.initialize.identifier
+        systemIdentifier = view.initialize.systemIdentifier
         // Discard the rollback if the system identifier has changed. A new cluster with the same name, for example
         // after `patronictl remove`, is unrelated to the former cluster.
         if let systemIdentifier, systemIdentifier != rollback?.systemIdentifier ?? systemIdentifier { rollback = nil }
         if view.leaderName != leader || leaderSince == nil { (leader, leaderSince) = (view.leaderName, now) }
-        guard let rollback, let leader, leader != me, !rollback.allowsReclaim(from: leader, at: now) else { return }
-        let isRewritten = view.sync.version != rollback.staleSyncVersion && view.sync.leader?.matches(leader) == true
+        guard let rollback, let leader, leader != me, !rollback.allowsReclaimingLock(from: leader, at: now) else { return }
+        let isRewritten = view.sync.version != rollback.syncVersionInRestoredDCS && view.sync.leader?.matches(leader) == true
         let isAsBefore =
-            leader == rollback.formerLeader && view.sync.unversioned == rollback.formerSync.unversioned
-            && view.newestTimeline >= rollback.newestTimeline ?? Timeline(1)
+            leader == rollback.leaderBeforeRollback && view.sync.unversioned == rollback.syncBeforeRollback.unversioned
+            && view.newestTimeline >= rollback.newestTimelineBeforeRollback ?? Timeline(1)
         // A leader lock that is still held after twice the `ttl` is being renewed by a running leader, because a
         // restored lock would have expired within one `ttl`.
         let isRenewed = leaderSince.map { now - $0 > ttl * 2 } ?? false
@@ -110,15 +110,15 @@ package struct RollbackDetector: Sendable, Hashable {
     /// Records the `/sync` state unless a newer version is already known. The response to a DCS read that was sent
     /// before a write can arrive after that write.
     package mutating func recordWrite(_ state: SyncState) {
-        if !state.version.precedes(sync.version) { sync = state }
+        if !state.version.precedes(lastSeenSync.version) { lastSeenSync = state }
     }
 
     package mutating func recordSyncVersion(_ version: KeyVersion?) {
-        if sync.version.precedes(version) { sync.version = version }
+        if lastSeenSync.version.precedes(version) { lastSeenSync.version = version }
     }
 
     package mutating func recordWrite(_ successors: TakeoverList) {
-        if successorsVersion.precedes(successors.version) { successorsVersion = successors.version }
+        if successorsKeyVersion.precedes(successors.version) { successorsKeyVersion = successors.version }
     }
 
     package mutating func recordClaimedTimeline(_ timeline: Timeline) {
@@ -126,7 +126,7 @@ package struct RollbackDetector: Sendable, Hashable {
     }
 
     /// Records that this member is the leader and has rewritten its keys.
-    package mutating func recordRepair() { rollback = nil }
+    package mutating func recordKeysRewritten() { rollback = nil }
 }
 
 extension KeyVersion? {
@@ -139,5 +139,5 @@ extension KeyVersion? {
 
 extension Cluster {
     /// The newest timeline that the DCS has recorded or assigned to a promotion.
-    package var newestTimeline: Timeline { Swift.max(timeline ?? Timeline(1), claimedTimeline ?? Timeline(1)) }
+    package var newestTimeline: Timeline { Swift.max(timeline ?? Timeline(1), newestReservedTimeline ?? Timeline(1)) }
 }

@@ -4,10 +4,10 @@
 import PatroniClusterModel
 import PatroniSupport
 
-enum RestoredDCS {
+enum RestoredDCSRules {
     static let table = RuleTable(
         "restored-dcs", "The DCS has lost changes that this member has seen, and no leader has rewritten the keys.",
-        when: { $0.observation.rollback != nil && $0.cluster != nil && $0.job?.isDemotion != true },
+        when: { $0.observation.dcsRollback != nil && $0.cluster != nil && $0.job?.isDemotion != true },
         [
             Rule(
                 "reclaim",
@@ -15,23 +15,23 @@ enum RestoredDCS {
             ) { situation in
                 guard !situation.holdsLeaderLock, situation.facts.lockAcquisition == nil,
                     situation.remainingLease > .zero || situation.isPrimary,
-                    situation.observation.rollback?.allowsReclaim(from: situation.leader, at: situation.observation.now)
+                    situation.observation.dcsRollback?.allowsReclaimingLock(from: situation.leader, at: situation.observation.now)
                         == true
                 else { return nil }
-                return .act(.reclaimLeaderLock, because: .reclaimingLock)
+                return .act(.reclaimLockAfterDCSRestore, because: .reclaimingLockAfterDCSRestore)
             },
             Rule("repair", "The restored /sync can list replicas that lack acknowledged commits.") { situation in
-                let leads = situation.facts.lockRenewal == .held && situation.ruleState.isLockUnverified != true
-                guard leads || situation.facts.lockAcquisition == .held, !situation.hasPerformed(.repairRestoredKeys)
+                let leads = situation.facts.lockRenewal == .held && situation.ruleState.hasLockWithoutProofOfElection != true
+                guard leads || situation.facts.lockAcquisition == .held, !situation.hasPerformed(.rewriteKeysAfterDCSRestore)
                 else { return nil }
-                return .act(.repairRestoredKeys, because: .repairingRestoredKeys)
+                return .act(.rewriteKeysAfterDCSRestore, because: .rewritingKeysAfterDCSRestore)
             },
             Rule("read-again", "This cycle's view is out of date, and a promotion must wait for the repair.") {
                 situation in
                 let mightPromote =
-                    situation.hasPerformed(.repairRestoredKeys) && !situation.isPrimary && situation.job == nil
-                guard situation.hasPerformed(.reclaimLeaderLock) || mightPromote else { return nil }
-                return .settled(.repairingRestoredKeys, again: .milliseconds(100))
+                    situation.hasPerformed(.rewriteKeysAfterDCSRestore) && !situation.isPrimary && situation.job == nil
+                guard situation.hasPerformed(.reclaimLockAfterDCSRestore) || mightPromote else { return nil }
+                return .endCycle(.rewritingKeysAfterDCSRestore, again: .milliseconds(100))
             },
         ])
 
@@ -42,84 +42,84 @@ enum RestoredDCS {
             "empty-dcs",
             "No leader has written to this DCS yet, so a replica waits one ttl for a primary that has a lease from the former one."
         ) { situation in
-            guard situation.observation.rollback == nil, situation.cluster?.configuration == nil,
+            guard situation.observation.dcsRollback == nil, situation.cluster?.configuration == nil,
                 situation.ruleState.ownTimeline == nil,
                 !situation.isStandbyCluster, !LeaderRace.isManualFailoverToSelf(situation),
-                let since = situation.ruleState.unlockedSince,
-                situation.isWithin(situation.settings.ttl, of: since)
+                let since = situation.ruleState.leaderLockFreeSince,
+                situation.hasElapsed(lessThan: situation.settings.ttl, since: since)
             else { return nil }
-            return .settled(
-                .waitingInEmptyDCS(left: since + situation.settings.ttl - situation.observation.now), again: .seconds(1)
+            return .endCycle(
+                .waitingForPrimaryInEmptyDCS(left: since + situation.settings.ttl - situation.observation.now), again: .seconds(1)
             )
         },
-        afterRollback(
+        ruleAfterRollback(
             "ask-after-restore", "After a restore of the DCS, only the members know which of them is current."
         ) {
             now, _ in
             now.facts.peers == nil && !now.otherMembers.isEmpty ? .fetch(.statusOfPeers) : nil
         },
-        afterRollback("former-lease", "The leader from before the restore accepts writes until its lease expires.") {
+        ruleAfterRollback("former-lease", "The leader from before the restore accepts writes until its lease expires.") {
             now, rollback in
-            guard let leader = rollback.formerLeader, leader != now.me, let end = rollback.formerLeaseEnd,
+            guard let leader = rollback.leaderBeforeRollback, leader != now.me, let end = rollback.formerLeaderLeaseEnd,
                 now.observation.now < end,
                 now.facts.peers?.first(where: { $0.name == leader })?.response?.isInRecovery != true
             else { return nil }
-            return .settled(.waitingAfterRestore(leader, left: end - now.observation.now), again: .seconds(1))
+            return .endCycle(.waitingForOldLeaseAfterDCSRestore(leader, left: end - now.observation.now), again: .seconds(1))
         },
-        afterRollback("former-timeline", "The history recorded a newer timeline before the restore.") { now, rollback in
-            guard !now.isStandbyCluster, let recorded = rollback.formerTimeline, let own = now.timeline, own < recorded
+        ruleAfterRollback("former-timeline", "The history recorded a newer timeline before the restore.") { now, rollback in
+            guard !now.isStandbyCluster, let recorded = rollback.historyTimelineBeforeRollback, let own = now.timeline, own < recorded
             else { return nil }
-            return .settled(.olderTimeline(own: own, recorded: recorded), again: .seconds(1))
+            return .endCycle(.olderTimeline(own: own, recorded: recorded), again: .seconds(1))
         },
-        afterRollback("ahead-after-restore", "Every member that is ahead counts, whether or not /sync lists it.") {
+        ruleAfterRollback("ahead-after-restore", "Every member that is ahead counts, whether or not /sync lists it.") {
             now, _ in
             let better = now.facts.peers?.first { peer in
-                isAhead(peer, now)
-                    && (peer.response?.isInRecovery == false || now.candidacy.permanentObstacle(for: peer) == nil)
+                isPeerAhead(peer, now)
+                    && (peer.response?.isInRecovery == false || now.promotionEligibility.permanentPromotionObstacle(for: peer) == nil)
             }
-            return better.map { .settled($0.reasonToDefer, again: .seconds(1)) }
+            return better.map { .endCycle($0.reasonToYieldElection, again: .seconds(1)) }
         },
-        afterRollback(
+        ruleAfterRollback(
             "unconfirmed-after-restore",
             "Enough members of the last /sync that this member saw must respond and not be ahead of it."
         ) { now, rollback in
             guard now.settings.isSynchronous, let cluster = now.cluster else { return nil }
             // Check the current `/sync` as well, because it might have been written after the restore. It is skipped if
             // the timeline in the DCS is out of date.
-            let isStale = cluster.newestTimeline < rollback.newestTimeline ?? Timeline(1)
-            let lists = isStale ? [rollback.formerSync] : [rollback.formerSync, cluster.sync]
-            guard let list = lists.first(where: { !isConfirmed(by: $0, now) }) else { return nil }
+            let isStale = cluster.newestTimeline < rollback.newestTimelineBeforeRollback ?? Timeline(1)
+            let lists = isStale ? [rollback.syncBeforeRollback] : [rollback.syncBeforeRollback, cluster.sync]
+            guard let list = lists.first(where: { !hasAllCommits(acknowledgedUnder: $0, now) }) else { return nil }
             let names = ([list.leader].compactMap(\.self) + list.standbys).filter { !$0.matches(now.me) }
-            return .settled(.unconfirmedAfterRestore(names), again: .seconds(1))
+            return .endCycle(.mightLackCommitsAfterDCSRestore(names), again: .seconds(1))
         },
     ]
 
-    private static func afterRollback(
+    private static func ruleAfterRollback(
         _ name: String, _ sentence: String, decide: @escaping @Sendable (Situation, DCSRollback) -> Decision?
     ) -> Rule {
         Rule(name, sentence) { situation in
-            guard let rollback = situation.observation.rollback, !LeaderRace.isManualFailoverToSelf(situation) else {
+            guard let rollback = situation.observation.dcsRollback, !LeaderRace.isManualFailoverToSelf(situation) else {
                 return nil
             }
             return decide(situation, rollback)
         }
     }
 
-    private static func isAhead(_ peer: PeerStatus, _ situation: Situation) -> Bool {
+    private static func isPeerAhead(_ peer: PeerStatus, _ situation: Situation) -> Bool {
         guard let response = peer.response, let position = response.position else { return false }
         if !response.isInRecovery { return true }
         // The replicas of a standby cluster keep receiving WAL, so their LSNs cannot be compared exactly.
         if situation.isStandbyCluster { return false }
         if let theirs = response.timeline, let own = situation.timeline, theirs != own { return theirs > own }
-        return position > situation.position
+        return position > situation.ownLSN
     }
 
     /// Whether this member is proven to have every commit that was acknowledged under `sync`. Each such commit is on
     /// the leader of `sync`, and on at least one of any `quorum + 1` of its standbys. So this member must not be behind
     /// that leader, or not behind that many standbys.
-    private static func isConfirmed(by sync: SyncState, _ situation: Situation) -> Bool {
+    private static func hasAllCommits(acknowledgedUnder sync: SyncState, _ situation: Situation) -> Bool {
         guard let leader = sync.leader else { return true }
-        let behind = (situation.facts.peers ?? []).filter { $0.response?.position != nil && !isAhead($0, situation) }
+        let behind = (situation.facts.peers ?? []).filter { $0.response?.position != nil && !isPeerAhead($0, situation) }
         let covered = behind.map(\.name) + [situation.me]
         return covered.contains { $0.matches(leader) } || covered.count(where: sync.hasStandby) > sync.quorum
     }
@@ -127,5 +127,5 @@ enum RestoredDCS {
 
 extension PeerStatus {
     /// The reason to stay out of the election when this peer is ahead.
-    var reasonToDefer: Reason { response?.isInRecovery == false ? .primaryStillAlive(name) : .peerIsAhead(name) }
+    var reasonToYieldElection: Reason { response?.isInRecovery == false ? .primaryStillAlive(name) : .peerIsAhead(name) }
 }

@@ -13,40 +13,40 @@ enum SystemIdentifierCheck {
             ) { situation in
                 guard mismatch(situation) != nil, situation.isPaused, situation.holdsLeaderLock else { return nil }
                 return situation.hasPerformed(.releaseLeaderLock)
-                    ? .settled(.releasedOnSystemIdentifierMismatch)
-                    : .act(.releaseLeaderLock, because: .releasedOnSystemIdentifierMismatch)
+                    ? .endCycle(.releasedLockOnSystemIdentifierMismatch)
+                    : .act(.releaseLeaderLock, because: .releasedLockOnSystemIdentifierMismatch)
             },
             Rule("foreign-paused", "In maintenance mode a mismatch is only told.") { situation in
                 guard let (own, cluster) = mismatch(situation), situation.isPaused, situation.server == .stopped else {
                     return nil
                 }
-                return .settled(.systemIdentifierChangedWhilePaused(own: own, cluster: cluster))
+                return .endCycle(.systemIdentifierChangedWhilePaused(own: own, cluster: cluster))
             },
             Rule("foreign", "Replicating between different databases would destroy one of them (HA-030).") {
                 situation in
                 guard let (own, cluster) = mismatch(situation), !situation.isPaused else { return nil }
-                return .halt(.foreignSystemIdentifier(own: own, cluster: cluster))
+                return .exitAgent(.foreignSystemIdentifier(own: own, cluster: cluster))
             },
             Rule(
                 "replica-without-cluster",
                 "A replica can't tell what cluster this is to be; starting one from it may lose data (HA-031)."
             ) { situation in
-                guard situation.isUnlocked, !situation.isPaused, situation.cluster?.initialize == .absent,
+                guard situation.isLeaderLockFree, !situation.isPaused, situation.cluster?.initialize == .absent,
                     situation.runningServer?.standby != nil,
                     // Skip this rule if this agent started the replica itself, because that server might have been a
                     // primary before.
                     situation.ruleState.configuredUpstream == nil,
-                    situation.cluster?.lastKnownLeader(situation.observation.lastClusterWithLeader) == nil
+                    situation.cluster?.lastKnownLeader(fallingBackTo: situation.observation.lastClusterWithLeader) == nil
                 else { return nil }
-                return .withdraw(.replicaWithoutCluster)
+                return .exitLeavingPostgresUntouched(.replicaWithoutInitializeKey)
             },
             Rule("name-the-cluster", "A database without a cluster becomes the cluster's first (HA-031).") {
                 situation in
-                guard situation.isUnlocked, !situation.isPaused, situation.cluster?.initialize == .absent,
+                guard situation.isLeaderLockFree, !situation.isPaused, situation.cluster?.initialize == .absent,
                     let own = situation.systemIdentifier,
-                    !situation.hasPerformed(.writeInitialize(own))
+                    !situation.hasPerformed(.writeInitializeKey(own))
                 else { return nil }
-                return .act(.writeInitialize(own), because: .writingInitializeKey)
+                return .act(.writeInitializeKey(own), because: .writingInitializeKey)
             },
         ])
 
@@ -62,5 +62,5 @@ enum SystemIdentifierCheck {
 extension Cluster {
     /// Returns the last known leader, which distinguishes a cluster that has lost its keys from one that never had a
     /// leader.
-    fileprivate func lastKnownLeader(_ last: Cluster?) -> MemberName? { leader?.name ?? last?.leader?.name }
+    fileprivate func lastKnownLeader(fallingBackTo last: Cluster?) -> MemberName? { leader?.name ?? last?.leader?.name }
 }

@@ -25,43 +25,43 @@ import PatroniSupport
 ///
 /// If the replicas can reach the DCS and the primary cannot, the leader lock expires, but no member acquires it as long
 /// as the primary keeps sending requests. If any member does not agree, the lease expires and the primary shuts down.
-enum Failsafe {
+enum FailsafeRules {
     static let table = RuleTable(
         "failsafe", "The store said nothing about our leader key, and failsafe mode is on.", when: applies,
         [
             Rule("accepted", "All members agree and have promised not to take over: the writes go on (HA-040).") {
                 situation in
-                guard let responses = situation.facts.failsafeResponses, responses.areUnanimous,
-                    situation.remainingLease > situation.safetyMargin
+                guard let responses = situation.facts.failsafeResponses, responses.haveAllAccepted,
+                    situation.remainingLease > situation.shutdownMarginBeforeLeaseExpiry
                 else {
                     return nil
                 }
-                return .settled(
-                    .continuingInFailsafe, again: min(.seconds(1), situation.remainingLease - situation.safetyMargin))
+                return .endCycle(
+                    .continuingInFailsafe, again: min(.seconds(1), situation.remainingLease - situation.shutdownMarginBeforeLeaseExpiry))
             },
             Rule("ask", "Long before the lease ends, so that there is time to ask again (HA-213).") { situation in
-                guard situation.facts.failsafeResponses == nil, let circle = situation.observation.failsafe.peers,
-                    situation.remainingLease > situation.safetyMargin
+                guard situation.facts.failsafeResponses == nil, let circle = situation.observation.failsafe.peersThatMustConsent,
+                    situation.remainingLease > situation.shutdownMarginBeforeLeaseExpiry
                 else { return nil }
-                return .fetch(.failsafe(circle, by: situation.observation.now + timeout(situation)))
+                return .fetch(.failsafeConsent(circle, by: situation.observation.now + responseTimeout(situation)))
             },
             Rule(
                 "not-yet",
                 "A member has not agreed (HA-408); the lease is still good, so look at the store and ask again."
             ) { situation in
                 guard let responses = situation.facts.failsafeResponses,
-                    situation.remainingLease > situation.safetyMargin
+                    situation.remainingLease > situation.shutdownMarginBeforeLeaseExpiry
                 else { return nil }
-                return .settled(
+                return .endCycle(
                     .failsafeNotAccepted(left: situation.remainingLease, responses.objections),
-                    again: min(.milliseconds(500), situation.remainingLease - situation.safetyMargin))
+                    again: min(.milliseconds(500), situation.remainingLease - situation.shutdownMarginBeforeLeaseExpiry))
             },
         ])
 
     private static func applies(_ situation: Situation) -> Bool {
         guard situation.settings.isFailsafeModeEnabled, !situation.isPaused,
-            situation.observation.failsafe.peers != nil,
-            situation.ruleState.bootstrap == .inactive, situation.mayBeWritable || situation.willBeWritable,
+            situation.observation.failsafe.peersThatMustConsent != nil,
+            situation.ruleState.bootstrap == .inactive, situation.mayBeWritable || situation.isJobCreatingPrimary,
             situation.job?.isDemotion != true
         else { return false }
         return isLockStateUnknown(situation)
@@ -79,8 +79,8 @@ enum Failsafe {
     /// The timeout for the other members' responses to a failsafe request. It is half of the remaining lease, which
     /// leaves time to read the DCS again and retry. To allow for a slow network, it is at least two seconds if that
     /// much of the lease remains.
-    private static func timeout(_ situation: Situation) -> Duration {
-        let left = situation.remainingLease - situation.safetyMargin
+    private static func responseTimeout(_ situation: Situation) -> Duration {
+        let left = situation.remainingLease - situation.shutdownMarginBeforeLeaseExpiry
         return max(left / 2, min(.seconds(2), left))
     }
 }
@@ -118,7 +118,7 @@ package struct FailsafeResponses: Sendable, Hashable, Codable {
 
     package init(_ replies: [FailsafeReply]) { self.replies = replies }
 
-    package var areUnanimous: Bool {
+    package var haveAllAccepted: Bool {
         replies.allSatisfy { if case .accepted = $0.response { true } else { false } }
     }
 
@@ -152,9 +152,9 @@ package struct FailsafeResponses: Sendable, Hashable, Codable {
     package func extendedLease(
         _ lease: Lease, sentAt sent: Moment, receivedAt now: Moment, _ settings: ClusterSettings
     ) -> Lease {
-        guard areUnanimous, case .held(let until) = lease, now < until else { return lease }
+        guard haveAllAccepted, case .held(let until) = lease, now < until else { return lease }
         let promised = replies.compactMap { if case .accepted(_, for: let time?) = $0.response { time } else { nil } }
-        let enough = settings.loopWait + settings.retryTimeout * 2 + settings.safetyMargin
+        let enough = settings.loopWait + settings.retryTimeout * 2 + settings.shutdownMarginBeforeLeaseExpiry
         return .held(until: max(until, sent + min(enough, settings.ttl, promised.min() ?? settings.ttl)))
     }
 }

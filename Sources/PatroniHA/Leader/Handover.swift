@@ -11,20 +11,20 @@ package struct ShutdownCheckpoint: Sendable, Hashable, Codable {
     /// The LSN that the leader writes to the DCS as its last position. If the record before the shutdown checkpoint is
     /// a WAL segment switch, this is the LSN of that record, because a replica might never receive what follows a
     /// switch. Otherwise it is the LSN of the checkpoint (HA-320, HA-385).
-    package var lastPosition: LSN
+    package var lastLeaderLSN: LSN
 
-    private enum CodingKeys: String, CodingKey { case location, lastPosition }
+    private enum CodingKeys: String, CodingKey { case location, lastLeaderLSN = "lastPosition" }
 
-    package init(location: LSN, lastPosition: LSN? = nil) {
+    package init(location: LSN, lastLeaderLSN: LSN? = nil) {
         self.location = location
-        self.lastPosition = lastPosition ?? location
+        self.lastLeaderLSN = lastLeaderLSN ?? location
     }
 }
 
 /// Releases the leader lock at the earliest safe time: `pg_control` shows "shut down", so no more WAL is written, and
 /// an eligible member has received all WAL (HA-013, HA-141). It is used for a graceful demotion and when the agent
 /// exits.
-package struct Handover: Sendable, Hashable {
+package struct LeaderLockHandover: Sendable, Hashable {
     package var me: MemberName
     package var cluster: Cluster
     package var settings: ClusterSettings
@@ -34,7 +34,7 @@ package struct Handover: Sendable, Hashable {
 
     package enum Outcome: Sendable, Hashable {
         /// The member `to` has all WAL. Release the lock now and record the LSN of the last record.
-        case release(to: MemberName, position: LSN)
+        case releaseLock(to: MemberName, position: LSN)
         /// No candidate has all WAL yet. Query the candidates again after this delay if the postmaster is still
         /// running. Once the postmaster has exited, the leader lock is released even if no candidate has all WAL.
         case retry(after: Duration)
@@ -44,10 +44,10 @@ package struct Handover: Sendable, Hashable {
 
     /// The members to query: the candidate that an operator specified, or otherwise all eligible members.
     package var candidates: [Member] {
-        let candidacy = Candidacy(cluster, settings)
+        let candidacy = PromotionEligibility(cluster, settings)
         return cluster.members.filter { member in
             member.name != me && member.apiURL != nil
-                && candidacy.obstacle(for: member.name, member.tags, chosen: cluster.failover?.candidate) == nil
+                && candidacy.promotionObstacle(for: member.name, tags: member.tags, requestedCandidate: cluster.failover?.candidate) == nil
         }
     }
 
@@ -56,7 +56,7 @@ package struct Handover: Sendable, Hashable {
         let names = Set(candidates.map(\.name))
         if names.isEmpty { return .noCandidates }
         let able = peers.first { names.contains($0.name) && hasAllWAL($0) }
-        if let able { return .release(to: able.name, position: checkpoint.lastPosition) }
+        if let able { return .releaseLock(to: able.name, position: checkpoint.lastLeaderLSN) }
         return .retry(after: now - shutDownSince < .seconds(1) ? .milliseconds(30) : .milliseconds(500))
     }
 
@@ -67,8 +67,8 @@ package struct Handover: Sendable, Hashable {
         guard let response = peer.response, response.isInRecovery, let position = response.position else {
             return false
         }
-        let candidacy = Candidacy(cluster, settings)
-        return candidacy.permanentObstacle(for: peer) == nil && candidacy.obstacle(on: response.timeline) == nil
+        let candidacy = PromotionEligibility(cluster, settings)
+        return candidacy.permanentPromotionObstacle(for: peer) == nil && candidacy.timelineObstacle(for: response.timeline) == nil
             && position > checkpoint.location
     }
 }

@@ -3,7 +3,7 @@
 import PatroniClusterModel
 import PatroniSupport
 
-enum HoldingTheLock {
+enum LockHolderRules {
     static let table = RuleTable(
         "holding-the-lock", "We hold the key, and PostgreSQL answers.",
         when: {
@@ -15,17 +15,17 @@ enum HoldingTheLock {
                 "A watchdog is required and could not be activated: another member shall lead (HA-127)."
             ) { situation in
                 guard situation.isPrimary, let why = situation.watchdogProblem else { return nil }
-                return .act(.begin(.demote(.immediate)), because: .demotedWithoutWatchdog(why))
+                return .act(.startJob(.demote(.immediate)), because: .demotedWithoutWatchdog(why))
             },
             Rule(
                 "login-refused",
                 "PostgreSQL answers and lets this agent not in: it is alive and serves its clients, so it keeps the key."
             ) { situation in
-                guard situation.isPrimary, let refusal = situation.server.refusal else { return nil }
-                return .settled(.loginRefused(leader: situation.me, refusal))
+                guard situation.isPrimary, let refusal = situation.server.loginRefusal else { return nil }
+                return .endCycle(.loginRefused(leader: situation.me, refusal))
             },
             Rule("no-action", "A primary with the key: all is well (HA-125).") { situation in
-                situation.isPrimary ? .settled(.leading) : nil
+                situation.isPrimary ? .endCycle(.leading) : nil
             },
             Rule(
                 "paused-standby",
@@ -33,36 +33,36 @@ enum HoldingTheLock {
             ) { situation in
                 guard situation.isPaused, situation.failoverRequest?.candidate != situation.me else { return nil }
                 return situation.hasPerformed(.releaseLeaderLock)
-                    ? .settled(.releasedNotPrimary) : .act(.releaseLeaderLock, because: .releasedNotPrimary)
+                    ? .endCycle(.releasedLockBecauseNotPrimary) : .act(.releaseLeaderLock, because: .releasedLockBecauseNotPrimary)
             },
             Rule("not-allowed", "It got the key before it was tagged nofailover, and is no primary: let it go.") {
                 situation in
                 guard !situation.isEligibleForPromotion else { return nil }
                 return situation.hasPerformed(.releaseLeaderLock)
-                    ? .settled(.notAllowedToLead) : .act(.releaseLeaderLock, because: .notAllowedToLead)
+                    ? .endCycle(.taggedNoFailover) : .act(.releaseLeaderLock, because: .taggedNoFailover)
             },
             Rule("without-watchdog", "A watchdog is required and could not be activated: let the key go (HA-127).") {
                 situation in
                 guard let why = situation.watchdogProblem else { return nil }
                 return situation.hasPerformed(.releaseLeaderLock)
-                    ? .settled(.releasedWithoutWatchdog(why), again: .seconds(1))
-                    : .act(.releaseLeaderLock, because: .releasedWithoutWatchdog(why))
+                    ? .endCycle(.releasedLockWatchdogUnusable(why), again: .seconds(1))
+                    : .act(.releaseLeaderLock, because: .releasedLockWatchdogUnusable(why))
             },
             Rule("backing-off", "Our promotion was just called off: another member shall try (HA-128).") { situation in
                 guard let until = situation.ruleState.raceBackoffUntil, situation.observation.now < until else {
                     return nil
                 }
                 return situation.hasPerformed(.releaseLeaderLock)
-                    ? .settled(.backingOff) : .act(.releaseLeaderLock, because: .backingOff)
+                    ? .endCycle(.backingOffAfterFailedPromotion) : .act(.releaseLeaderLock, because: .backingOffAfterFailedPromotion)
             },
             Rule(
                 "promised", "We have let another primary go on without the store: until that ends, two would write."
             ) { situation in
-                guard let promised = situation.promisedLeader, let until = situation.observation.failsafe.promise?.until
+                guard let promised = situation.failsafePromiseRecipient, let until = situation.observation.failsafe.promise?.until
                 else {
                     return nil
                 }
-                return .settled(
+                return .endCycle(
                     .boundByFailsafePromise(promised), again: min(.seconds(1), until - situation.observation.now))
             },
             Rule(
@@ -76,10 +76,10 @@ enum HoldingTheLock {
                 }
                 let reason = Reason.olderTimeline(own: own, recorded: recorded)
                 return situation.hasPerformed(.releaseLeaderLock)
-                    ? .settled(reason) : .act(.releaseLeaderLock, because: reason)
+                    ? .endCycle(reason) : .act(.releaseLeaderLock, because: reason)
             },
             Rule("promote", "The key says that this member is to be the primary (HA-126).") { _ in
-                .act(.begin(.promote), because: .promotedByHolding)
+                .act(.startJob(.promote), because: .promotedWhileHoldingLock)
             },
         ])
 }

@@ -13,9 +13,9 @@ enum LeaderLockRenewal {
                 guard situation.facts.lockRenewal == nil, situation.ruleState.role == .demoted,
                     situation.remainingLease == .zero, situation.job == nil,
                     situation.server == .stopped,
-                    situation.isWithin(.seconds(2), of: situation.ruleState.stoppedSince)
+                    situation.hasElapsed(lessThan: .seconds(2), since: situation.ruleState.stoppedSince)
                 else { return nil }
-                return .settled(.waitingForSuccessor, again: .milliseconds(200))
+                return .endCycle(.waitingForNewLeaderAfterDemotion, again: .milliseconds(200))
             },
             Rule("renew", "Whatever else happens this turn, it happens under a fresh lease.") { situation in
                 situation.facts.lockRenewal == nil ? .act(.renewLeaderLock, because: .leading) : nil
@@ -25,11 +25,11 @@ enum LeaderLockRenewal {
             ) {
                 situation in
                 guard case .unknown(let failure)? = situation.facts.lockRenewal,
-                    situation.remainingLease > situation.safetyMargin
+                    situation.remainingLease > situation.shutdownMarginBeforeLeaseExpiry
                 else {
                     return nil
                 }
-                return .settled(
+                return .endCycle(
                     .dcsUnreachableLeaseValid(left: situation.remainingLease, failure), again: .milliseconds(500))
             },
             Rule(
@@ -43,11 +43,11 @@ enum LeaderLockRenewal {
             },
             Rule("paused", "In maintenance mode a primary is never stopped (HA-348).") { situation in
                 guard hasRenewalFailed(situation), situation.isPaused, situation.mayBeWritable else { return nil }
-                return .settled(.continuingWhilePaused)
+                return .endCycle(.stayingPrimaryAfterFailedRenewalWhilePaused)
             },
             Rule("cancel-job", "What runs must not delay the stop of a primary that has lost the key.") { situation in
                 guard hasRenewalFailed(situation), let job = situation.job, !job.isDemotion,
-                    situation.mayBeWritable || situation.willBeWritable
+                    situation.mayBeWritable || situation.isJobCreatingPrimary
                 else {
                     return nil
                 }
@@ -58,7 +58,7 @@ enum LeaderLockRenewal {
                 guard hasRenewalFailed(situation), situation.job == nil, situation.server == .starting,
                     situation.mayBeWritable
                 else { return nil }
-                return .act(.begin(.demote(demotion(situation))), because: .stoppedAfterLockLostDuringStart)
+                return .act(.startJob(.demote(demotionModeAfterFailedRenewal(situation))), because: .stoppedAfterLockLostDuringStart)
             },
             Rule(
                 "gone",
@@ -67,21 +67,21 @@ enum LeaderLockRenewal {
                 guard case .lostTo(nil)? = situation.facts.lockRenewal, situation.job == nil, situation.isPrimary else {
                     return nil
                 }
-                return .settled(.leaderKeyGone, again: .milliseconds(50))
+                return .endCycle(.leaderKeyGone, again: .milliseconds(50))
             },
             Rule("demote", "Another member leads, or may from now on: two primaries are worse than none (HA-044).") {
                 situation in
                 guard hasRenewalFailed(situation), situation.job == nil, situation.mayBeWritable else { return nil }
-                return .act(.begin(.demote(demotion(situation))), because: .demotedByFailedUpdate)
+                return .act(.startJob(.demote(demotionModeAfterFailedRenewal(situation))), because: .demotedAfterFailedLockRenewal)
             },
             Rule("look-again", "What a task that was called off has left behind shows only at the next look.") {
                 situation in
                 hasRenewalFailed(situation) && situation.hasPerformed(.cancelJob)
-                    ? .settled(.notPromotingFailedUpdate, again: .zero) : nil
+                    ? .endCycle(.notPromotingAfterFailedLockRenewal, again: .zero) : nil
             },
             Rule("do-not-promote", "Without the key there is nothing to promote for (HA-044).") { situation in
                 guard hasRenewalFailed(situation), situation.job?.isDemotion != true else { return nil }
-                return .settled(.notPromotingFailedUpdate, again: .seconds(1))
+                return .endCycle(.notPromotingAfterFailedLockRenewal, again: .seconds(1))
             },
         ])
 
@@ -92,8 +92,8 @@ enum LeaderLockRenewal {
         }
     }
 
-    private static func demotion(_ situation: Situation) -> Demotion {
-        if case .unknown? = situation.facts.lockRenewal { .offline } else { .immediateWithoutLock }
+    private static func demotionModeAfterFailedRenewal(_ situation: Situation) -> DemotionMode {
+        if case .unknown? = situation.facts.lockRenewal { .withoutDCS } else { .immediateWithoutLock }
     }
 
     /// Whether a demotion is releasing the leader lock. A renewal must not take the lock back in that case.

@@ -7,20 +7,20 @@ import PatroniClusterModel
 ///
 /// A suspension normally ends when the standbys respond, the DCS accepts a write or the lease expires. None of these
 /// events happens in maintenance mode, or if the lease is extended while the DCS rejects writes.
-enum Suspension {
+enum SuspendedPrimaryRules {
     static let table = RuleTable(
         "suspension", "The agent has suspended PostgreSQL to prevent split-brain.",
-        when: { $0.observation.suspendedSince != nil && $0.server.hasPostmaster && $0.job == nil },
+        when: { $0.observation.postgresSuspendedSince != nil && $0.server.hasPostmaster && $0.job == nil },
         [
             Rule(
                 "too-long",
                 "A primary that cannot be resumed within ttl is restarted as a replica, which can serve reads. This also applies in maintenance mode."
             ) { situation in
-                guard !situation.isWithin(situation.settings.ttl, of: situation.observation.suspendedSince) else {
+                guard !situation.hasElapsed(lessThan: situation.settings.ttl, since: situation.observation.postgresSuspendedSince) else {
                     return nil
                 }
-                let demotion: Demotion = situation.holdsLeaderLock ? .immediate : .immediateWithoutLock
-                return .act(.begin(.demote(demotion)), because: .suspendedTooLong)
+                let demotion: DemotionMode = situation.holdsLeaderLock ? .immediate : .immediateWithoutLock
+                return .act(.startJob(.demote(demotion)), because: .primarySuspendedTooLong)
             }
         ])
 }

@@ -18,7 +18,7 @@ enum SwitchingOver {
                     schedule.time > situation.observation.wallTime
                 else { return nil }
                 let left = schedule.time - situation.observation.wallTime
-                return left < situation.settings.loopWait ? .settled(.awaitingSchedule(schedule), again: left) : nil
+                return left < situation.settings.loopWait ? .endCycle(.awaitingScheduledSwitchover(schedule), again: left) : nil
             },
             Rule(
                 "stale",
@@ -28,17 +28,17 @@ enum SwitchingOver {
                     !situation.isPaused,
                     situation.observation.wallTime - time > situation.settings.loopWait * 3 / 2
                 else { return nil }
-                return .act(.clearFailoverRequest, because: .requestStale(request))
+                return .act(.clearFailoverRequest, because: .failoverRequestStale(request))
             },
             Rule("other-leader", "It names another leader: the world has changed since (HA-108).") { situation in
                 guard let request = dueRequest(situation), let leader = request.leader, leader != situation.me else {
                     return nil
                 }
-                return .act(.clearFailoverRequest, because: .requestLeaderMismatch(request))
+                return .act(.clearFailoverRequest, because: .failoverRequestNamesOtherLeader(request))
             },
             Rule("to-ourselves", "There is nothing to do (HA-109).") { situation in
                 guard let request = dueRequest(situation), request.candidate == situation.me else { return nil }
-                return .act(.clearFailoverRequest, because: .requestTargetsSelf(request))
+                return .act(.clearFailoverRequest, because: .failoverRequestTargetsSelf(request))
             },
             Rule(
                 "paused-without-candidate",
@@ -48,7 +48,7 @@ enum SwitchingOver {
                 guard let request = dueRequest(situation), situation.isPaused, request.candidate == nil else {
                     return nil
                 }
-                return .act(.clearFailoverRequest, because: .requestNeedsCandidate(request))
+                return .act(.clearFailoverRequest, because: .failoverRequestNeedsCandidate(request))
             },
             Rule("ask-the-others", "Who is able to take over (HA-111)?") { situation in
                 dueRequest(situation) != nil && situation.facts.peers == nil && !candidates(situation).isEmpty
@@ -56,15 +56,15 @@ enum SwitchingOver {
             },
             Rule("hand-over", "A standby can take over: stop, and let the key go once it has everything (HA-113).") {
                 situation in
-                guard let request = dueRequest(situation), obstacles(situation).contains(where: { $0.value == nil })
+                guard let request = dueRequest(situation), promotionObstaclesByCandidate(situation).contains(where: { $0.value == nil })
                 else { return nil }
-                return .act(.begin(.demote(.graceful(request))), because: .demotingOnRequest(request))
+                return .act(.startJob(.demote(.graceful(request))), because: .demotingOnRequest(request))
             },
             Rule("nobody-can", "A leader without a successor stays (HA-112).") { situation in
                 guard let request = dueRequest(situation) else { return nil }
                 return .act(
                     .clearFailoverRequest,
-                    because: .noHealthyCandidate(request, obstacles(situation).compactMapValues { $0 })
+                    because: .noHealthyCandidate(request, promotionObstaclesByCandidate(situation).compactMapValues { $0 })
                 )
             },
         ])
@@ -81,8 +81,8 @@ enum SwitchingOver {
         guard let request = situation.failoverRequest else { return [] }
         return situation.otherMembers.filter { member in
             guard situation.cluster?.member(member.name) != nil else { return false }
-            switch situation.candidacy.obstacle(for: member.name, member.tags, chosen: request.candidate) {
-            case .notChosen, .notSynchronous: return false
+            switch situation.promotionEligibility.promotionObstacle(for: member.name, tags: member.tags, requestedCandidate: request.candidate) {
+            case .otherCandidateRequested, .notSynchronous: return false
             // Query the remaining members even if they cannot be promoted, so that the reason can be reported to the
             // operator.
             default: return true
@@ -91,18 +91,18 @@ enum SwitchingOver {
     }
 
     /// Returns each candidate's obstacle, which is nil if the candidate can be promoted.
-    private static func obstacles(_ situation: Situation) -> [MemberName: PromotionObstacle?] {
+    private static func promotionObstaclesByCandidate(_ situation: Situation) -> [MemberName: PromotionObstacle?] {
         let names = Set(candidates(situation).map(\.name))
         var found: [MemberName: PromotionObstacle?] = [:]
         for peer in situation.facts.peers ?? [] where names.contains(peer.name) {
-            found.updateValue(situation.obstacle(for: peer) ?? tooFewVoters(situation), forKey: peer.name)
+            found.updateValue(situation.promotionObstacle(for: peer) ?? obstacleIfTooFewVoters(situation), forKey: peer.name)
         }
         return found
     }
 
     /// Returns an obstacle if quorum commit requires an election and too few voters, including the candidate, are
     /// reachable.
-    private static func tooFewVoters(_ situation: Situation) -> PromotionObstacle? {
+    private static func obstacleIfTooFewVoters(_ situation: Situation) -> PromotionObstacle? {
         guard situation.failoverRequest?.isSwitchover == true, RaceComparison.usesQuorum(situation),
             let sync = situation.cluster?.sync
         else {

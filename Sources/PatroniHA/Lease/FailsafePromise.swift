@@ -10,19 +10,19 @@ package struct FailsafePromise: Sendable, Hashable, Codable {
     package var connectionURL: String?
     package var apiURL: String?
     /// The positions of the leader's replication slots (HA-214, HA-217).
-    package var slots: [String: LSN]?
+    package var leaderSlotLSNs: [String: LSN]?
     package var until: Moment
 
-    private enum CodingKeys: String, CodingKey { case leader, connectionURL, apiURL, slots, until }
+    private enum CodingKeys: String, CodingKey { case leader, connectionURL, apiURL, leaderSlotLSNs = "slots", until }
 
     package init(
-        leader: MemberName, connectionURL: String? = nil, apiURL: String? = nil, slots: [String: LSN]? = nil,
+        leader: MemberName, connectionURL: String? = nil, apiURL: String? = nil, leaderSlotLSNs: [String: LSN]? = nil,
         until: Moment
     ) {
         self.leader = leader
         self.connectionURL = connectionURL
         self.apiURL = apiURL
-        self.slots = slots
+        self.leaderSlotLSNs = leaderSlotLSNs
         self.until = until
     }
 
@@ -30,10 +30,10 @@ package struct FailsafePromise: Sendable, Hashable, Codable {
 
     /// Returns `cluster` with the promised leader and its slot positions filled in, although the DCS no longer shows
     /// that leader (HA-217).
-    package func applied(to cluster: Cluster) -> Cluster {
+    package func insertingLeader(into cluster: Cluster) -> Cluster {
         var result = cluster
         result.leader = Leader(name: leader)
-        if let slots { result.status.slots = slots }
+        if let leaderSlotLSNs { result.status.slots = leaderSlotLSNs }
         if !result.members.contains(where: { $0.name == leader }) {
             result.members.append(Member(name: leader))
             result.members.sort { $0.name < $1.name }
@@ -45,7 +45,7 @@ package struct FailsafePromise: Sendable, Hashable, Codable {
                 result.members[index].apiURL = apiURL ?? member.apiURL
                 result.members[index].role = .primary
                 result.members[index].state = .running
-            } else if member.tags.upstream != nil, let position = slots?[member.name.slotName] {
+            } else if member.tags.replicateFrom != nil, let position = leaderSlotLSNs?[member.name.slotName] {
                 // For a cascading replica, the slot position that the leader reports is more recent than the member key
                 // (HA-215).
                 result.members[index].position = position
@@ -74,7 +74,7 @@ package enum FailsafeRefusal: Sendable, Hashable {
 package struct FailsafeView: Sendable, Hashable, Codable {
     /// The members that must agree before this member continues as primary without the DCS. The value is nil if
     /// `/failsafe` does not list this member, which therefore cannot continue.
-    package var peers: [MemberName: String]?
+    package var peersThatMustConsent: [MemberName: String]?
     /// This member's promise not to take over from a primary that cannot reach the DCS.
     package var promise: FailsafePromise?
     /// The holder of the leader lock at the last DCS read, and the time of that read.
@@ -87,7 +87,7 @@ package struct FailsafeView: Sendable, Hashable, Codable {
     package var steppedDownMembers: [MemberName]?
 
     private enum CodingKeys: String, CodingKey {
-        case peers = "circle", promise, lastLeader, startedAt, steppedDownMembers = "left"
+        case peersThatMustConsent = "circle", promise, lastLeader, startedAt, steppedDownMembers = "left"
     }
 
     package struct ObservedLockHolder: Sendable, Hashable, Codable {
@@ -103,10 +103,10 @@ package struct FailsafeView: Sendable, Hashable, Codable {
     }
 
     package init(
-        peers: [MemberName: String]? = nil, promise: FailsafePromise? = nil, lastLeader: ObservedLockHolder? = nil,
+        peersThatMustConsent: [MemberName: String]? = nil, promise: FailsafePromise? = nil, lastLeader: ObservedLockHolder? = nil,
         startedAt: Moment? = nil
     ) {
-        self.peers = peers
+        self.peersThatMustConsent = peersThatMustConsent
         self.promise = promise
         self.lastLeader = lastLeader
         self.startedAt = startedAt
@@ -114,17 +114,17 @@ package struct FailsafeView: Sendable, Hashable, Codable {
 
     /// Returns the DCS state as the rules see it. If the leader lock is free but this member has promised not to take
     /// over from a primary, that primary is treated as the leader (HA-019).
-    func applied(to dcs: DCSView, me: MemberName, at now: Moment) -> DCSView {
-        guard case .cluster(let cluster) = dcs, cluster.isUnlocked, let promise, promise.isValid(at: now),
+    func insertingPromiseRecipientAsLeader(into dcs: DCSView, me: MemberName, at now: Moment) -> DCSView {
+        guard case .cluster(let cluster) = dcs, cluster.isLeaderLockFree, let promise, promise.isValid(at: now),
             promise.leader != me
         else { return dcs }
-        return .cluster(promise.applied(to: cluster))
+        return .cluster(promise.insertingLeader(into: cluster))
     }
 }
 
 extension Situation {
     /// The leader to which this member has promised not to take over.
-    package var promisedLeader: MemberName? {
+    package var failsafePromiseRecipient: MemberName? {
         guard let promise = observation.failsafe.promise, promise.isValid(at: observation.now), promise.leader != me
         else { return nil }
         return promise.leader
@@ -133,12 +133,12 @@ extension Situation {
     /// Returns why `requester` cannot continue without the DCS, or nil if it can (HA-216). `isAcquiringLock` is true
     /// while this member's own request for the leader lock is pending.
     package func failsafeRefusal(to requester: MemberName, isAcquiringLock: Bool) -> FailsafeRefusal? {
-        if requester == me || isAcquiringLock || mayBeWritable || willBeWritable { return .selfIsLeader }
+        if requester == me || isAcquiringLock || mayBeWritable || isJobCreatingPrimary { return .selfIsLeader }
         if remainingLease > .zero || holdsLeaderLock { return .selfIsLeader }
-        if let promised = promisedLeader, promised != requester { return .otherLeader(promised) }
+        if let promised = failsafePromiseRecipient, promised != requester { return .otherLeader(promised) }
         // Refuse if a member other than the requester held the leader lock within the last `ttl`. That member might
         // have renewed the lock just before it was seen, so its lease might still be valid.
-        if let last = observation.failsafe.lastLeader, last.name != requester, isWithin(settings.ttl, of: last.at) {
+        if let last = observation.failsafe.lastLeader, last.name != requester, hasElapsed(lessThan: settings.ttl, since: last.at) {
             return last.name == me ? .selfIsLeader : .otherLeader(last.name)
         }
         return nil

@@ -27,15 +27,15 @@ package struct LeaderLease: Sendable, Hashable {
     package private(set) var failsafePromise: FailsafePromise?
     /// The time at which the fencer terminates a writable PostgreSQL, or nil if this agent has not set it yet. While it
     /// is nil, a primary left running by the previous agent process is fenced when the lease of that process expires.
-    package private(set) var fencingDeadline: Limit?
-    package private(set) var watchdogDeadline = Limit.unlimited
+    package private(set) var fencingDeadline: Deadline?
+    package private(set) var watchdogDeadline = Deadline.unlimited
 
     /// A counter that is incremented whenever the lease is given up, so that responses to earlier lock requests can be
     /// ignored.
-    private var epoch = 0
+    private var leaseGeneration = 0
     /// The number of pending lock releases. The lock must not be requested until they have finished.
-    private var pendingReleases = 0
-    private var pendingRequests = 0
+    private var pendingLockReleaseCount = 0
+    private var pendingLockRequestCount = 0
     /// The lease duration that the DCS last granted.
     private var grantedDuration: Duration?
 
@@ -49,14 +49,14 @@ package struct LeaderLease: Sendable, Hashable {
     /// the previous agent process.
     private var hasSeenDCS = false
     /// Whether PostgreSQL accepts writes, or is about to be promoted because this member holds the leader lock.
-    private var mayWrite = true
+    private var mayPostgresAcceptWrites = true
     /// Whether PostgreSQL is running as a replica and no job is changing that.
     private var isStandby = false
     /// Whether a stopped PostgreSQL is being started as a replica, which can take longer than the lease. PostgreSQL is
     /// assumed not to accept writes until a connection shows its role or another job starts.
     private var isStartingAsReplica = false
     /// Whether PostgreSQL is shutting down and has written its last WAL record. Archiving can continue long after that.
-    private var hasWrittenLastRecord = false
+    private var hasWrittenLastWALRecord = false
     /// The running job.
     private var job: Job?
     /// Whether PostgreSQL has received a promotion request that has not been cancelled. The promotion might not be
@@ -68,7 +68,7 @@ package struct LeaderLease: Sendable, Hashable {
     package init() {}
 
     /// An optional deadline.
-    package enum Limit: Sendable, Hashable {
+    package enum Deadline: Sendable, Hashable {
         case unlimited
         case until(Moment)
 
@@ -78,7 +78,7 @@ package struct LeaderLease: Sendable, Hashable {
     // MARK: Deadlines
 
     /// The deadline for the running job. A bootstrap needs no lease, because no other member has the data yet.
-    package var limitForJobs: Limit {
+    package var jobDeadline: Deadline {
         let isFree =
             switch job {
             case .bootstrap, .bootstrapStandbyLeader: true
@@ -94,10 +94,10 @@ package struct LeaderLease: Sendable, Hashable {
     /// A lease can expire while it is not enforced: in maintenance mode, on a replica, or on a sole member. If it is
     /// enforced again later because the DCS is back, the expiry does not mean that the primary was replaced. The agent
     /// therefore gets one HA cycle to renew the leader lock or stop PostgreSQL before the fencer terminates PostgreSQL.
-    package func deadlineUpdate(since old: LeaderLease, at now: Moment) -> Limit? {
+    package func fencingDeadlineUpdate(since old: LeaderLease, at now: Moment) -> Deadline? {
         guard case .until(let end)? = fencingDeadline, end <= now else { return fencingDeadline }
         if fencingDeadline == old.fencingDeadline { return nil }
-        return old.fencingDeadline == .unlimited && !makesPrimary
+        return old.fencingDeadline == .unlimited && !isJobCreatingPrimary
             ? .until(now + Self.maximumCycleDuration) : fencingDeadline
     }
 
@@ -106,7 +106,7 @@ package struct LeaderLease: Sendable, Hashable {
 
     /// Whether the running job promotes PostgreSQL or starts it as a primary. Such a job needs a valid lease, so an
     /// expired deadline is not extended for it.
-    private var makesPrimary: Bool { job == .promote || job == .start(.primary) }
+    private var isJobCreatingPrimary: Bool { job == .promote || job == .start(.primary) }
 
     package func isValid(at now: Moment) -> Bool { currentLease.isValid(at: now) }
     /// Returns how often to renew the leader lock if the DCS grants a lease shorter than `ttl`. The more frequent
@@ -116,12 +116,12 @@ package struct LeaderLease: Sendable, Hashable {
         guard case .held = currentLease, let grantedDuration, grantedDuration < ttl else { return nil }
         return grantedDuration / 3
     }
-    package var isReleasing: Bool { pendingReleases > 0 }
+    package var isReleasingLock: Bool { pendingLockReleaseCount > 0 }
     /// Whether a request for the leader lock is pending, so that this member could become its holder at any time.
-    package var hasPendingRequest: Bool { pendingRequests > 0 }
+    package var hasPendingLockRequest: Bool { pendingLockRequestCount > 0 }
 
     /// Returns the leader that this member allows to continue without the DCS.
-    package func promisedLeader(at now: Moment, me: MemberName) -> MemberName? {
+    package func failsafePromiseRecipient(at now: Moment, me: MemberName) -> MemberName? {
         guard let failsafePromise, failsafePromise.isValid(at: now), failsafePromise.leader != me, !isValid(at: now)
         else { return nil }
         return failsafePromise.leader
@@ -130,32 +130,32 @@ package struct LeaderLease: Sendable, Hashable {
     // MARK: Leader lock
 
     /// The state of the lease when a request about the leader lock was sent.
-    package struct LockRequest: Sendable, Hashable {
-        package let sent: Moment
+    package struct StateAtRequest: Sendable, Hashable {
+        package let sentAt: Moment
         /// Whether this member held a valid lease when it sent the request.
-        package let wasHeld: Bool
-        fileprivate let epoch: Int
+        package let wasLeaseValid: Bool
+        fileprivate let leaseGeneration: Int
     }
 
     /// Must be called before every request for the lock. Returns nil if the request is not allowed, because the lock is
     /// being released or a failsafe promise applies.
-    package mutating func beginLockRequest(at now: Moment, me: MemberName) -> LockRequest? {
-        if isReleasing || promisedLeader(at: now, me: me) != nil { return nil }
-        pendingRequests += 1
-        return makeRequest(at: now)
+    package mutating func beginLockRequest(at now: Moment, me: MemberName) -> StateAtRequest? {
+        if isReleasingLock || failsafePromiseRecipient(at: now, me: me) != nil { return nil }
+        pendingLockRequestCount += 1
+        return captureStateForRequest(at: now)
     }
 
     /// Begins a request for a free leader lock. `cluster` is the DCS state on which the rules decided to acquire the
     /// lock. That state is recorded even if the DCS never responds.
-    package mutating func beginRace(basedOn cluster: Cluster?, at now: Moment, me: MemberName) -> LockRequest? {
+    package mutating func beginRace(basedOn cluster: Cluster?, at now: Moment, me: MemberName) -> StateAtRequest? {
         guard let request = beginLockRequest(at: now, me: me) else { return nil }
         raceSnapshot = LeaderRaceSnapshot(cluster)
         return request
     }
 
     /// Captures the lease state before a failsafe request is sent to the other members.
-    package func makeRequest(at now: Moment) -> LockRequest {
-        LockRequest(sent: now, wasHeld: isValid(at: now), epoch: epoch)
+    package func captureStateForRequest(at now: Moment) -> StateAtRequest {
+        StateAtRequest(sentAt: now, wasLeaseValid: isValid(at: now), leaseGeneration: leaseGeneration)
     }
 
     /// Records the result of a request for the leader lock. It must be called after every request, even if there was no
@@ -164,21 +164,21 @@ package struct LeaderLease: Sendable, Hashable {
     /// The lease never exceeds `ttl`, even if the DCS grants more, because the other members assume `ttl` while the DCS
     /// is unreachable.
     package mutating func record(
-        _ response: LeaderLockResponse, for request: LockRequest, ttl: Duration
+        _ response: LeaderLockResponse, for request: StateAtRequest, ttl: Duration
     ) -> LeaderLockOutcome? {
-        pendingRequests -= 1
-        guard request.epoch == epoch else { return nil }
+        pendingLockRequestCount -= 1
+        guard request.leaseGeneration == leaseGeneration else { return nil }
         switch response {
         case .held(let validity):
             grantedDuration = min(validity, ttl)
-            currentLease = .held(until: request.sent + min(validity, ttl))
+            currentLease = .held(until: request.sentAt + min(validity, ttl))
             (failsafePromise, failsafeAgreedUntil) = (nil, nil)
         case .lostTo:
             currentLease = .none
             raceSnapshot = nil
         case .unknown:
             // The request might still have reached the DCS, and would have shortened the lease if `ttl` was lowered.
-            let end = request.sent + min(grantedDuration ?? ttl, ttl)
+            let end = request.sentAt + min(grantedDuration ?? ttl, ttl)
             if case .held(let until) = currentLease { currentLease = .held(until: min(until, end)) }
         }
         updateDeadlines()
@@ -188,19 +188,19 @@ package struct LeaderLease: Sendable, Hashable {
     /// Gives up the lease. Responses to pending lock requests cannot renew it.
     package mutating func giveUp() {
         currentLease = .none
-        epoch += 1
+        leaseGeneration += 1
     }
 
     /// Records that a release of the lock has started.
     package mutating func beginRelease() {
-        pendingReleases += 1
+        pendingLockReleaseCount += 1
         giveUp()
     }
 
     /// Records that a release of the leader lock has finished, so the lock is gone or will expire. If the DCS did not
     /// respond, the snapshot of the last leader race is kept.
     package mutating func endRelease(_ outcome: WriteOutcome) {
-        pendingReleases -= 1
+        pendingLockReleaseCount -= 1
         if case .unknown = outcome { return }
         raceSnapshot = nil
     }
@@ -209,19 +209,19 @@ package struct LeaderLease: Sendable, Hashable {
 
     /// Records the members' responses to a failsafe request and returns the resulting lease.
     package mutating func record(
-        _ responses: FailsafeResponses, for request: LockRequest, at now: Moment, _ settings: ClusterSettings
+        _ responses: FailsafeResponses, for request: StateAtRequest, at now: Moment, _ settings: ClusterSettings
     ) -> Lease {
         // Ignore the responses if the lease was given up after the failsafe request was sent.
-        guard request.epoch == epoch else { return .none }
-        currentLease = responses.extendedLease(currentLease, sentAt: request.sent, receivedAt: now, settings)
-        if responses.areUnanimous, case .held(let end) = currentLease { failsafeAgreedUntil = end }
+        guard request.leaseGeneration == leaseGeneration else { return .none }
+        currentLease = responses.extendedLease(currentLease, sentAt: request.sentAt, receivedAt: now, settings)
+        if responses.haveAllAccepted, case .held(let end) = currentLease { failsafeAgreedUntil = end }
         updateDeadlines()
         return currentLease
     }
 
     /// Records this member's failsafe promise not to take over. It must be recorded before the response is sent to the
     /// primary.
-    package mutating func recordPromise(_ promise: FailsafePromise) { self.failsafePromise = promise }
+    package mutating func recordFailsafePromise(_ promise: FailsafePromise) { self.failsafePromise = promise }
 
     // MARK: Leader race
 
@@ -237,21 +237,21 @@ package struct LeaderLease: Sendable, Hashable {
     }
 
     /// Records that the cluster had other members before this agent started.
-    package mutating func recordOtherMembers() {
+    package mutating func recordClusterHadOtherMembers() {
         hasHadOtherMembers = true
         updateDeadlines()
     }
 
     package mutating func recordNoInterveningLeader() { raceSnapshot?.recordNoInterveningLeader() }
     package mutating func recordOwnSyncWrite() { raceSnapshot?.recordOwnSyncWrite() }
-    package mutating func recordTakeover(_ state: SyncState, from old: SyncState) {
-        raceSnapshot?.recordTakeover(state, from: old)
+    package mutating func recordSealedTakeover(newSync state: SyncState, oldSync old: SyncState) {
+        raceSnapshot?.recordSealedTakeover(newSync: state, oldSync: old)
     }
 
     /// Ends the leader race if the lease is valid. It is called when this member has won the race and PostgreSQL has
     /// the role that the cluster requires of its leader.
     package mutating func finishRace(at now: Moment) {
-        if raceSnapshot?.canEnd == true, isValid(at: now) { raceSnapshot = nil }
+        if raceSnapshot?.canRaceEnd == true, isValid(at: now) { raceSnapshot = nil }
     }
 
     // MARK: Jobs and server state
@@ -285,35 +285,35 @@ package struct LeaderLease: Sendable, Hashable {
     package mutating func observe(_ server: ServerStatus, mayWrite: Bool = true, isStopping: Bool = false) {
         // Do not reset the flag during a shutdown, because a query that shows a running server might have been answered
         // before the last WAL record was written.
-        if server == .stopped || server.running != nil && !isStopping { hasWrittenLastRecord = false }
-        self.mayWrite = mayWrite
+        if server == .stopped || server.running != nil && !isStopping { hasWrittenLastWALRecord = false }
+        self.mayPostgresAcceptWrites = mayWrite
         isStandby = server.running.map { !$0.isPrimary } ?? false
         if server.running != nil { isStartingAsReplica = false }
         if currentLease != .none { return updateDeadlines() }
         switch server {
-        case .stopped: disarm()
+        case .stopped: disarmFencerAndWatchdog()
         // Remove the deadlines for a running replica, but not before the DCS has been read. The previous agent process
         // might have requested this replica's promotion, so the deadline that it set must stay until then.
-        case .running(let running) where !running.isPrimary && (hasSeenDCS || fencingDeadline != nil): disarm()
+        case .running(let running) where !running.isPrimary && (hasSeenDCS || fencingDeadline != nil): disarmFencerAndWatchdog()
         case .running, .starting, .unresponsive: break
         }
     }
 
     package mutating func recordLastWALRecord() {
-        hasWrittenLastRecord = true
+        hasWrittenLastWALRecord = true
         watchdogDeadline = .unlimited
     }
 
     /// Removes both deadlines, so that neither the fencer nor the watchdog terminates a server that the agent
     /// deliberately leaves running.
-    package mutating func disarm() { (fencingDeadline, watchdogDeadline) = (.unlimited, .unlimited) }
+    package mutating func disarmFencerAndWatchdog() { (fencingDeadline, watchdogDeadline) = (.unlimited, .unlimited) }
 
     private mutating func updateDeadlines() {
         // In maintenance mode, also lift a fencing deadline that the previous agent process has set.
         if isPaused { (fencingDeadline, watchdogDeadline) = (fencingDeadline ?? .unlimited, .unlimited) }
         guard case .held(let end) = currentLease else { return }
         watchdogDeadline =
-            isPaused || hasWrittenLastRecord || isStartingAsReplica || !mayWrite ? .unlimited : .until(end)
+            isPaused || hasWrittenLastWALRecord || isStartingAsReplica || !mayPostgresAcceptWrites ? .unlimited : .until(end)
         // A replica or a standby leader can outlive its lease, because it accepts no writes.
         let isHarmless = isStartingAsReplica || isStandby && job != .promote
         fencingDeadline = isPaused || hasHadOtherMembers == false || isHarmless ? .unlimited : .until(end)

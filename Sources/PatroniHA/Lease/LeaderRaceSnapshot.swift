@@ -19,31 +19,31 @@ package struct LeaderRaceSnapshot: Sendable, Hashable {
     /// other member has been the leader since.
     private var leaderProgress: LeaderProgress?
     /// The contents of `/sync` at the time of the race, or nil after this member has written the key.
-    package private(set) var sync: SyncState?
+    package private(set) var syncAtRace: SyncState?
     /// The value that this member wrote to `/sync` when it took the leader lock in a sealed failover.
-    package private(set) var takeoverSync: SyncState?
+    package private(set) var syncWrittenInSealedFailover: SyncState?
     /// Whether a later DCS read has shown that this member holds the lock.
-    private var isConfirmed = false
+    private var hasDCSConfirmedLock = false
 
     /// Creates the snapshot from the cluster state on which the leader race is decided.
     package init(_ cluster: Cluster?) {
-        leaderProgress = LeaderProgress(timeline: cluster?.timeline, position: cluster?.status.position)
-        sync = cluster?.sync
+        leaderProgress = LeaderProgress(timeline: cluster?.timeline, position: cluster?.status.leaderLSN)
+        syncAtRace = cluster?.sync
     }
 
     /// Whether the DCS must still be checked for another member that was the leader after the race.
-    package var needsVerification: Bool { leaderProgress != nil }
+    package var needsCheckForInterveningLeader: Bool { leaderProgress != nil }
 
     /// Describes what another leader has changed in the DCS since the race. Returns nil if no other member can have
     /// been the leader.
-    package func change(in cluster: Cluster) -> String? {
+    package func evidenceOfInterveningLeader(in cluster: Cluster) -> String? {
         func text(_ value: (some CustomStringConvertible)?) -> String { value.map { "\($0)" } ?? "unknown" }
         guard let leaderProgress else { return nil }
         if cluster.timeline != leaderProgress.timeline {
             return "the timeline was \(text(leaderProgress.timeline)) and is \(text(cluster.timeline))"
         }
-        if cluster.status.position != leaderProgress.position {
-            return "the position was \(text(leaderProgress.position)) and is \(text(cluster.status.position))"
+        if cluster.status.leaderLSN != leaderProgress.position {
+            return "the position was \(text(leaderProgress.position)) and is \(text(cluster.status.leaderLSN))"
         }
         return nil
     }
@@ -54,20 +54,20 @@ package struct LeaderRaceSnapshot: Sendable, Hashable {
 
     /// Records that this member replaced the `/sync` value `old` in a sealed failover. Every new leader writes `/sync`
     /// first, so the successful conditional write proves that no other member was the leader in between.
-    package mutating func recordTakeover(_ state: SyncState, from old: SyncState) {
-        (takeoverSync, leaderProgress, sync) = (state, nil, old)
+    package mutating func recordSealedTakeover(newSync state: SyncState, oldSync old: SyncState) {
+        (syncWrittenInSealedFailover, leaderProgress, syncAtRace) = (state, nil, old)
     }
 
     /// Records that this member has written `/sync`.
-    package mutating func recordOwnSyncWrite() { sync = nil }
+    package mutating func recordOwnSyncWrite() { syncAtRace = nil }
 
     /// Records a later DCS read.
     package mutating func observe(_ cluster: Cluster, me: MemberName) {
-        if cluster.leader?.name == me { isConfirmed = true }
+        if cluster.leader?.name == me { hasDCSConfirmedLock = true }
     }
 
     /// Whether the leader race can be treated as over, which requires a later DCS read that shows this member as the
     /// leader. The HA cycle that won the race is too early, because it read the DCS before the win and the cluster
     /// might now require a different role of its leader.
-    package var canEnd: Bool { isConfirmed }
+    package var canRaceEnd: Bool { hasDCSConfirmedLock }
 }

@@ -20,9 +20,9 @@ package struct PersistedLease: Sendable, Hashable {
 
     /// Serializes the lease. `boot` identifies the host's current boot, because a ``Moment`` is meaningless after a
     /// reboot.
-    package func text(boot: String) -> String {
+    package func serialized(bootID: String) -> String {
         var object: JSONObject = [
-            "member": .string(member.text), "boot": .string(boot), "until": .int(until.nanoseconds),
+            "member": .string(member.text), "boot": .string(bootID), "until": .int(until.nanoseconds),
         ]
         if let failsafePeers {
             object["failsafe"] = .object(

@@ -13,51 +13,51 @@ package struct Promotion: Sendable, Hashable {
     package enum Step: Sendable, Hashable, Codable {
         /// Arm the fencer and the watchdog, which stop a primary when its lease expires. They must be active before the
         /// promotion.
-        case armGuards
+        case armFencerAndWatchdog
         /// Run the operator's `pre_promote` script.
         case runPrePromoteScript
         /// Check in the DCS whether another member has been the leader since the election.
-        case verifyInDCS
+        case checkForInterveningLeader
         /// Write `/sync` if it still has the version that the election was based on.
         case writeSync(SyncState, ifVersion: KeyVersion?)
         /// Set `synchronous_standby_names`, so that the first commit waits for these standbys. Nil selects the value
         /// that the operator configured.
         case setSynchronousStandbyNames(SynchronousNames?)
         /// Reserve a timeline ID. The DCS assigns each ID to only one promotion.
-        case claimTimeline
-        case promote(TimelineClaim)
+        case reserveTimelineID
+        case promote(TimelineIDReservation)
         /// Stop PostgreSQL after a failed promotion request, so that it cannot become a primary later.
         case stopServer
         case releaseLock
         /// Wait before another attempt, because the DCS or PostgreSQL has just failed.
-        case pause(Duration)
+        case waitBeforeRetry(Duration)
         case finished(Outcome)
 
         private enum CodingKeys: String, CodingKey {
-            case armGuards, runPrePromoteScript = "runScript", verifyInDCS = "askStore", writeSync,
-                setSynchronousStandbyNames = "setNames", claimTimeline, promote, stopServer, releaseLock = "releaseKey"
-            case pause, finished
+            case armFencerAndWatchdog = "armGuards", runPrePromoteScript = "runScript", checkForInterveningLeader = "askStore", writeSync,
+                setSynchronousStandbyNames = "setNames", reserveTimelineID = "claimTimeline", promote, stopServer, releaseLock = "releaseKey"
+            case waitBeforeRetry = "pause", finished
         }
         private enum WriteSyncCodingKeys: String, CodingKey { case _0, ifVersion }
 
         /// Whether the step needs a valid lease because it creates a primary or writes on behalf of one.
         package var needsLease: Bool {
             switch self {
-            case .verifyInDCS, .writeSync, .claimTimeline, .promote: true
+            case .checkForInterveningLeader, .writeSync, .reserveTimelineID, .promote: true
             case .setSynchronousStandbyNames(let names): names == nil
-            case .armGuards, .runPrePromoteScript, .stopServer, .releaseLock, .pause, .finished: false
+            case .armFencerAndWatchdog, .runPrePromoteScript, .stopServer, .releaseLock, .waitBeforeRetry, .finished: false
             }
         }
     }
 
     package enum Event: Sendable, Hashable, Codable {
-        case guardsArmed
-        case guardsMissing(String)
-        case scriptEnded
-        case scriptFailed(String)
+        case fencerAndWatchdogArmed
+        case fencerOrWatchdogNotArmed(String)
+        case prePromoteScriptSucceeded
+        case prePromoteScriptFailed(String)
         /// No other member has been the leader since the election. The associated value holds the current replication
         /// mode, and the contents of `/sync` at the time of the election.
-        case noInterveningLeader(SynchronousInputs)
+        case noInterveningLeader(SynchronousReplicationInputs)
         case interveningLeader(String)
         case dcsUnreachable(DCSError)
         /// The write to `/sync` has finished. `isOurs` is true if the write conflicted but the key already has the
@@ -65,30 +65,30 @@ package struct Promotion: Sendable, Hashable {
         case syncWritten(WriteOutcome, isOurs: Bool)
         case standbyNamesSet
         case standbyNamesNotSet(String)
-        case timelineClaimed(TimelineClaim)
-        case timelineNotClaimed(String)
+        case timelineIDReserved(TimelineIDReservation)
+        case timelineIDNotReserved(String)
         case promoted
         case promotionFailed(String, wasTold: Bool)
         case serverStopped
         case serverNotStopped(String)
         case lockReleased
-        case paused
+        case retryDelayElapsed
         /// The step was not performed, because the lease has expired or the job was cancelled.
-        case refused(String)
+        case leaseExpiredOrJobCancelled(String)
 
         private enum CodingKeys: String, CodingKey {
-            case guardsArmed, guardsMissing, scriptEnded, scriptFailed, noInterveningLeader = "nobodyHasLed",
+            case fencerAndWatchdogArmed = "guardsArmed", fencerOrWatchdogNotArmed = "guardsMissing", prePromoteScriptSucceeded = "scriptEnded", prePromoteScriptFailed = "scriptFailed", noInterveningLeader = "nobodyHasLed",
                 interveningLeader = "somebodyHasLed", dcsUnreachable = "storeSilent"
-            case syncWritten, standbyNamesSet = "namesSet", standbyNamesNotSet = "namesNotSet", timelineClaimed,
-                timelineNotClaimed, promoted, promotionFailed
-            case serverStopped, serverNotStopped, lockReleased = "keyReleased", paused, refused
+            case syncWritten, standbyNamesSet = "namesSet", standbyNamesNotSet = "namesNotSet", timelineIDReserved = "timelineClaimed",
+                timelineIDNotReserved = "timelineNotClaimed", promoted, promotionFailed
+            case serverStopped, serverNotStopped, lockReleased = "keyReleased", retryDelayElapsed = "paused", leaseExpiredOrJobCancelled = "refused"
         }
         private enum SyncWrittenCodingKeys: String, CodingKey { case _0, isOurs }
         private enum PromotionFailedCodingKeys: String, CodingKey { case _0, wasTold }
     }
 
     /// The inputs that determine which standbys the first commit waits for.
-    package struct SynchronousInputs: Sendable, Hashable, Codable {
+    package struct SynchronousReplicationInputs: Sendable, Hashable, Codable {
         package var me: MemberName
         package var isSynchronous: Bool
         package var isQuorum: Bool
@@ -114,23 +114,23 @@ package struct Promotion: Sendable, Hashable {
         /// The synchronous replication state after the promotion. In priority mode, `/sync` lists only the new primary
         /// at first. With quorum commit, the other voters stay listed, but the old leader is removed (HA-189, HA-190,
         /// HA-195).
-        var takeover: QuorumTakeover {
+        var syncStateAfterPromotion: QuorumStateAfterPromotion {
             isQuorum
-                ? QuorumTakeover(sync, me: me)
-                : QuorumTakeover(SyncState(leader: me, standbys: [], version: sync.version), me: me)
+                ? QuorumStateAfterPromotion(sync, me: me)
+                : QuorumStateAfterPromotion(SyncState(leader: me, standbys: [], version: sync.version), me: me)
         }
 
         /// The value to write to `/sync` before the promotion.
-        package var nextSync: SyncState { takeover.sync }
+        package var syncValueToWrite: SyncState { syncStateAfterPromotion.sync }
 
         /// Whether the very first commit must wait for a standby, because strict mode is on or `/sync` lists standbys.
-        var needsSynchronousStandby: Bool { isStrict || !takeover.sync.standbys.isEmpty }
+        var needsSynchronousStandby: Bool { isStrict || !syncStateAfterPromotion.sync.standbys.isEmpty }
 
         package var standbyNames: SynchronousNames {
-            let takeover = takeover
-            if takeover.count == 0 { return isStrict ? .anyStandby : .noStandby }
+            let takeover = syncStateAfterPromotion
+            if takeover.requiredConfirmations == 0 { return isStrict ? .anyStandby : .noStandby }
             return supportsQuorumCommit
-                ? .any(takeover.count, of: takeover.names) : .first(takeover.count, of: takeover.names)
+                ? .any(takeover.requiredConfirmations, of: takeover.standbyNames) : .first(takeover.requiredConfirmations, of: takeover.standbyNames)
         }
     }
 
@@ -143,43 +143,43 @@ package struct Promotion: Sendable, Hashable {
         private enum CodingKeys: String, CodingKey { case succeeded, postponed, failed }
     }
 
-    private var step = Step.armGuards
-    private var terms: SynchronousInputs?
+    private var step = Step.armFencerAndWatchdog
+    private var synchronousInputs: SynchronousReplicationInputs?
     /// The outcome to report after the remaining cleanup steps.
     private var finalOutcome = Outcome.succeeded
 
     package init() {}
 
     /// Returns the next step. Calling it again returns the same step.
-    package func next() -> Step { step }
+    package func nextStep() -> Step { step }
 
     /// Records the result of a step. Late events are ignored.
     package mutating func record(_ event: Event) {
         switch (step, event) {
         case (.finished, _): break
-        case (_, .refused(let why)): step = .finished(.failed(why))
-        case (.armGuards, .guardsArmed): step = .runPrePromoteScript
-        case (.armGuards, .guardsMissing(let why)): abandon(.failed(why))
-        case (.runPrePromoteScript, .scriptEnded): step = .verifyInDCS
-        case (.runPrePromoteScript, .scriptFailed(let why)):
-            abandon(.failed("Promotion cancelled because the pre-promote script failed: \(why)"))
-        case (.verifyInDCS, .noInterveningLeader(let terms)):
-            self.terms = terms
+        case (_, .leaseExpiredOrJobCancelled(let why)): step = .finished(.failed(why))
+        case (.armFencerAndWatchdog, .fencerAndWatchdogArmed): step = .runPrePromoteScript
+        case (.armFencerAndWatchdog, .fencerOrWatchdogNotArmed(let why)): releaseLockAndFinish(with: .failed(why))
+        case (.runPrePromoteScript, .prePromoteScriptSucceeded): step = .checkForInterveningLeader
+        case (.runPrePromoteScript, .prePromoteScriptFailed(let why)):
+            releaseLockAndFinish(with: .failed("Promotion cancelled because the pre-promote script failed: \(why)"))
+        case (.checkForInterveningLeader, .noInterveningLeader(let terms)):
+            self.synchronousInputs = terms
             step =
                 terms.isSynchronous
-                ? .writeSync(terms.takeover.sync, ifVersion: terms.sync.version) : .setSynchronousStandbyNames(nil)
-        case (.verifyInDCS, .interveningLeader(let change)):
-            abandon(.postponed("somebody has led since the members were asked: \(change)"))
-        case (.verifyInDCS, .dcsUnreachable(let failure)):
-            tryAgain("the store does not say whether somebody has led since: \(failure)")
+                ? .writeSync(terms.syncStateAfterPromotion.sync, ifVersion: terms.sync.version) : .setSynchronousStandbyNames(nil)
+        case (.checkForInterveningLeader, .interveningLeader(let change)):
+            releaseLockAndFinish(with: .postponed("somebody has led since the members were asked: \(change)"))
+        case (.checkForInterveningLeader, .dcsUnreachable(let failure)):
+            postponePromotion(because: "the store does not say whether somebody has led since: \(failure)")
         case (.writeSync, .syncWritten(let outcome, let isOurs)): handleSyncWrite(outcome, isOurs)
-        case (.setSynchronousStandbyNames, .standbyNamesSet): step = .claimTimeline
+        case (.setSynchronousStandbyNames, .standbyNamesSet): step = .reserveTimelineID
         case (.setSynchronousStandbyNames(let names), .standbyNamesNotSet(let why))
-        where names != nil && terms?.needsSynchronousStandby == true:
-            tryAgain("synchronous_standby_names could not be set: \(why)", after: .seconds(1))
-        case (.setSynchronousStandbyNames, .standbyNamesNotSet): step = .claimTimeline
-        case (.claimTimeline, .timelineClaimed(let claim)): step = .promote(claim)
-        case (.claimTimeline, .timelineNotClaimed(let why)): tryAgain("the new timeline has no number yet: \(why)")
+        where names != nil && synchronousInputs?.needsSynchronousStandby == true:
+            postponePromotion(because: "synchronous_standby_names could not be set: \(why)", retryAfter: .seconds(1))
+        case (.setSynchronousStandbyNames, .standbyNamesNotSet): step = .reserveTimelineID
+        case (.reserveTimelineID, .timelineIDReserved(let claim)): step = .promote(claim)
+        case (.reserveTimelineID, .timelineIDNotReserved(let why)): postponePromotion(because: "the new timeline has no number yet: \(why)")
         case (.promote, .promoted): step = .finished(.succeeded)
         case (.promote, .promotionFailed(let why, let wasTold)):
             finalOutcome = .failed(why)
@@ -187,7 +187,7 @@ package struct Promotion: Sendable, Hashable {
         case (.stopServer, .serverStopped): step = .releaseLock
         // If PostgreSQL could not be stopped, keep the leader lock, because this server might still become a primary.
         case (.stopServer, .serverNotStopped): step = .finished(finalOutcome)
-        case (.releaseLock, .lockReleased), (.pause, .paused): step = .finished(finalOutcome)
+        case (.releaseLock, .lockReleased), (.waitBeforeRetry, .retryDelayElapsed): step = .finished(finalOutcome)
         default: break
         }
     }
@@ -196,20 +196,20 @@ package struct Promotion: Sendable, Hashable {
     /// might no longer be a synchronous standby, so the promotion is abandoned and the race starts again.
     private mutating func handleSyncWrite(_ outcome: WriteOutcome, _ isOurs: Bool) {
         switch outcome {
-        case .written: step = .setSynchronousStandbyNames(terms?.standbyNames)
+        case .written: step = .setSynchronousStandbyNames(synchronousInputs?.standbyNames)
         case .conflict where isOurs: step = .finished(.postponed("an earlier write of the sync key has landed"))
-        case .conflict: abandon(.postponed("synchronous replication state was updated by somebody else"))
-        case .unknown(let failure): tryAgain("the store did not say whether the sync key was written: \(failure)")
+        case .conflict: releaseLockAndFinish(with: .postponed("synchronous replication state was updated by somebody else"))
+        case .unknown(let failure): postponePromotion(because: "the store did not say whether the sync key was written: \(failure)")
         }
     }
 
-    private mutating func abandon(_ ending: Outcome) {
+    private mutating func releaseLockAndFinish(with ending: Outcome) {
         self.finalOutcome = ending
         step = .releaseLock
     }
 
-    private mutating func tryAgain(_ why: String, after delay: Duration = .milliseconds(200)) {
+    private mutating func postponePromotion(because why: String, retryAfter delay: Duration = .milliseconds(200)) {
         finalOutcome = .postponed(why)
-        step = .pause(delay)
+        step = .waitBeforeRetry(delay)
     }
 }

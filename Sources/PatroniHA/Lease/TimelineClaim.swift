@@ -7,7 +7,7 @@ import PatroniClusterModel
 /// PostgreSQL picks the next ID after the timelines that it has seen, so two members that are promoted independently
 /// can pick the same ID. Their WAL is then indistinguishable, and a replica that switches from one timeline to the
 /// other overwrites its own WAL.
-package struct TimelineClaim: Sendable, Hashable, Codable {
+package struct TimelineIDReservation: Sendable, Hashable, Codable {
     /// The server's timeline before the promotion.
     package var currentTimeline: Timeline
     /// The timeline that the promotion will create.
@@ -22,19 +22,19 @@ package struct TimelineClaim: Sendable, Hashable, Codable {
         self.currentTimeline = currentTimeline
         let others =
             (cluster?.members ?? []).compactMap(\.timeline)
-            + [cluster?.claimedTimeline, cluster?.timeline]
+            + [cluster?.newestReservedTimeline, cluster?.timeline]
             .compactMap { $0 }
         let newest = max(currentTimeline, others.max() ?? currentTimeline)
         // Ignore a timeline ID that is more than a thousand ahead. Such a gap is not caused by promotions, and each
         // skipped ID needs a history file.
-        let next = newest.rawValue - currentTimeline.rawValue > Self.maximumSkipped ? currentTimeline.next : newest.next
-        newTimeline = wasStandbyCluster ? Timeline(next.rawValue + Self.reservedForOtherSite) : next
+        let next = newest.rawValue - currentTimeline.rawValue > Self.maximumSkippedTimelineIDs ? currentTimeline.next : newest.next
+        newTimeline = wasStandbyCluster ? Timeline(next.rawValue + Self.timelineIDsLeftForOtherSite) : next
     }
 
-    private static let maximumSkipped: UInt32 = 1000
+    private static let maximumSkippedTimelineIDs: UInt32 = 1000
     /// The number of timeline IDs that a promoted standby cluster leaves free. The other site can have this many
     /// failovers before one site replicates from the other again.
-    private static let reservedForOtherSite: UInt32 = 10
+    private static let timelineIDsLeftForOtherSite: UInt32 = 10
 
     /// The timeline IDs between the current and the new timeline. They were assigned to other promotions, which this
     /// server might not have seen.

@@ -4,7 +4,7 @@
 import PatroniClusterModel
 import PatroniSupport
 
-enum JobInProgress {
+enum RunningJobRules {
     static let table = RuleTable(
         "job-in-progress", "A long task is under way, or was called off this turn.",
         when: { $0.job != nil || $0.hasPerformed(.cancelJob) },
@@ -12,11 +12,11 @@ enum JobInProgress {
             Rule("start-called-off", "The start took too long: stop what there is of it and let another member lead.") {
                 situation in
                 guard situation.job == nil, situation.facts.lockRenewal == .held else { return nil }
-                return .act(.begin(.demote(.immediate)), because: .stoppedAfterStartTimeout)
+                return .act(.startJob(.demote(.immediate)), because: .stoppedAfterStartTimeout)
             },
             Rule("look-again", "What a task that was called off has left behind shows only at the next look.") {
                 situation in
-                situation.job == nil && !situation.mayBeWritable ? .settled(.recheckingAfterCancel, again: .zero) : nil
+                situation.job == nil && !situation.mayBeWritable ? .endCycle(.recheckingAfterJobCancellation, again: .zero) : nil
             },
             Rule(
                 "primary-start-timeout",
@@ -27,7 +27,7 @@ enum JobInProgress {
                 else {
                     return nil
                 }
-                return situation.whenFailoverIsPossible(.act(.cancelJob, because: .stoppedAfterStartTimeout))
+                return situation.decideIfFailoverIsPossible(.act(.cancelJob, because: .stoppedAfterStartTimeout))
             },
             Rule(
                 "promotion-stands-still",
@@ -38,7 +38,7 @@ enum JobInProgress {
                     let since = situation.ruleState.replayProgress?.since,
                     situation.observation.now - since >= replayStallTimeout
                 else { return nil }
-                return situation.whenFailoverIsPossible(.act(.cancelJob, because: .promotionStalled))
+                return situation.decideIfFailoverIsPossible(.act(.cancelJob, because: .promotionStalled))
             },
             Rule("lost-the-key", "Another member leads, or may, while this one writes or is about to (HA-162).") {
                 situation in
@@ -49,7 +49,7 @@ enum JobInProgress {
                 }
                 let isBeforeOrder = job == .promote && situation.observation.job?.isIrreversible != true
                 if situation.isPaused, !isBeforeOrder, !situation.hasUnfinishedPromotion { return nil }
-                guard situation.mayBeWritable || situation.willBeWritable else { return nil }
+                guard situation.mayBeWritable || situation.isJobCreatingPrimary else { return nil }
                 return .act(.cancelJob, because: job == .promote ? .lockLostBeforePromotion : .lockLostDuringJob(job))
             },
             Rule(
@@ -58,19 +58,19 @@ enum JobInProgress {
             ) { situation in
                 switch situation.job {
                 case .start(.standby), .rewind, .checkDivergence, .follow, .copySlots:
-                    Upgrading.hasOldDatabase(situation) ? .act(.cancelJob, because: .hasOldDatabase) : nil
+                    MajorUpgradeRules.dataPredatesUpgrade(situation) ? .act(.cancelJob, because: .dataPredatesMajorUpgrade) : nil
                 default: nil
                 }
             },
             Rule("keep-the-key", "The key was renewed; the task goes on (HA-161).") { situation in
                 guard let job = situation.job, situation.facts.lockRenewal == .held else { return nil }
-                return .settled(.renewedLock(during: job))
+                return .endCycle(.renewedLock(during: job))
             },
             Rule("wait", "Everything else waits for its end (HA-163).") { situation in
                 situation.job.map { job in
                     situation.ruleState.isStartAfterDemotion(job)
-                        ? .settled(.startingAfterDemotion)
-                        : .settled(.jobInProgress(situation.ruleState.reportedJob(for: job)))
+                        ? .endCycle(.startingAfterDemotion)
+                        : .endCycle(.jobInProgress(situation.ruleState.jobShownToOperators(for: job)))
                 }
             },
         ])
@@ -101,8 +101,8 @@ enum JobInProgress {
         // DCS was read before that takeover.
         if let leader = situation.leader {
             return leader != situation.me
-                && !(situation.hasPerformed(.takeOver) && situation.facts.lockAcquisition == .held)
+                && !(situation.hasPerformed(.takeOverInSealedFailover) && situation.facts.lockAcquisition == .held)
         }
-        return situation.isUnlocked && situation.facts.lockAcquisition != .held && situation.remainingLease == .zero
+        return situation.isLeaderLockFree && situation.facts.lockAcquisition != .held && situation.remainingLease == .zero
     }
 }

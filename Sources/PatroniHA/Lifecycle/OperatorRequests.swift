@@ -11,17 +11,17 @@ package struct RestartRequest: Sendable, Hashable {
     package var onlyIfVersionBelow: Int?
     /// Restart only if a changed setting is pending a restart. `false` has the same effect as nil, but is kept because
     /// the description of a scheduled restart includes it, as in Patroni.
-    package var onlyIfPending: Bool?
+    package var onlyIfRestartPending: Bool?
     /// The start fails if it takes longer than this. If nil, `primary_start_timeout` applies.
-    package var timeout: Duration?
+    package var startTimeout: Duration?
 
     package init(
-        role: MemberRole? = nil, onlyIfVersionBelow: Int? = nil, onlyIfPending: Bool? = nil, timeout: Duration? = nil
+        role: MemberRole? = nil, onlyIfVersionBelow: Int? = nil, onlyIfRestartPending: Bool? = nil, startTimeout: Duration? = nil
     ) {
         self.role = role
         self.onlyIfVersionBelow = onlyIfVersionBelow
-        self.onlyIfPending = onlyIfPending
-        self.timeout = timeout
+        self.onlyIfRestartPending = onlyIfRestartPending
+        self.startTimeout = startTimeout
     }
 }
 
@@ -35,29 +35,29 @@ package enum OperatorRequest: Sendable, Hashable {
 /// The decision on an operator's request.
 package enum OperatorRequestOutcome: Sendable, Hashable {
     /// Start the job, after cancelling the running job if one is given.
-    case begin(Job, cancelling: Job?)
+    case startJob(Job, cancelling: Job?)
     case refused(OperatorRequestRefusal)
 }
 
 /// The reason for rejecting an operator's request. `text` is the message for the operator (API-168, API-176).
 package enum OperatorRequestRefusal: Sendable, Hashable {
-    case restartConditions(RestartCondition)
+    case restartConditionNotMet(UnmetRestartCondition)
     case alreadyInProgress(Job)
     case noLeader
     case isLeader
     /// The leader's address is unknown, so there is no clone source and the data directory is kept.
-    case noSource(MemberName)
+    case leaderAddressUnknown(MemberName)
     case dcsUnreachable(DCSError)
     /// The member is waiting for its first clone. Patroni reports this as a server that is still starting.
     case noDatabase
 
     package var text: String {
         switch self {
-        case .restartConditions: "restart conditions are not satisfied"
+        case .restartConditionNotMet: "restart conditions are not satisfied"
         case .alreadyInProgress(let job): "\(job.name) already in progress"
         case .noLeader: "Cluster has no leader, can not reinitialize"
         case .isLeader: "I am the leader, can not reinitialize"
-        case .noSource(let leader): "Address of the leader (\(leader)) is not known, can not reinitialize"
+        case .leaderAddressUnknown(let leader): "Address of the leader (\(leader)) is not known, can not reinitialize"
         case .dcsUnreachable(let failure): "DCS is not accessible: \(failure)"
         case .noDatabase: "postgres is still starting"
         }
@@ -65,10 +65,10 @@ package enum OperatorRequestRefusal: Sendable, Hashable {
 }
 
 /// The condition of a restart request that was not met. `text` is the line for the agent's log (HA-154).
-package enum RestartCondition: String, Sendable, Hashable {
-    case role = "host role mismatch"
-    case version = "postgres version mismatch"
-    case pending = "pending restart flag is not set"
+package enum UnmetRestartCondition: String, Sendable, Hashable {
+    case roleMismatch = "host role mismatch"
+    case versionMismatch = "postgres version mismatch"
+    case noRestartPending = "pending restart flag is not set"
 
     package var text: String { "not proceeding with the restart: \(rawValue)" }
 }
@@ -82,25 +82,25 @@ extension OperatorRequest {
         switch self {
         case .restart(let request):
             if let condition = request.unmetCondition(by: observation, memory, isRestartPending: isRestartPending) {
-                return .refused(.restartConditions(condition))
+                return .refused(.restartConditionNotMet(condition))
             }
             if let job = observation.job?.job { return .refused(.alreadyInProgress(job)) }
-            guard case .initialized = observation.directory else { return .refused(.noDatabase) }
-            return .begin(.restart(startTimeout: request.timeout), cancelling: nil)
+            guard case .initialized = observation.dataDirectory else { return .refused(.noDatabase) }
+            return .startJob(.restart(startTimeout: request.startTimeout), cancelling: nil)
         case .reinitialize(let force, let fromLeader):
-            return Self.reinitialize(Situation(observation, memory), force: force, fromLeader: fromLeader)
+            return Self.evaluateReinitialize(Situation(observation, memory), force: force, fromLeader: fromLeader)
         }
     }
 
-    private static func reinitialize(_ situation: Situation, force: Bool, fromLeader: Bool) -> OperatorRequestOutcome {
+    private static func evaluateReinitialize(_ situation: Situation, force: Bool, fromLeader: Bool) -> OperatorRequestOutcome {
         if case .unreachable(let failure) = situation.observation.dcs { return .refused(.dcsUnreachable(failure)) }
         guard let leader = situation.leader else { return .refused(.noLeader) }
         if leader == situation.me { return .refused(.isLeader) }
         if let job = situation.job, !force { return .refused(.alreadyInProgress(job)) }
-        guard situation.cluster?.leaderMember?.connectionURL != nil else { return .refused(.noSource(leader)) }
-        if fromLeader { return .begin(.reinitializeFromLeader(leader), cancelling: situation.job) }
-        let source = EmptyDataDirectory.cloneSource(situation, leader: leader)
-        return .begin(.reinitialize(from: source), cancelling: situation.job)
+        guard situation.cluster?.leaderMember?.connectionURL != nil else { return .refused(.leaderAddressUnknown(leader)) }
+        if fromLeader { return .startJob(.reinitializeFromLeader(leader), cancelling: situation.job) }
+        let source = EmptyDataDirectoryRules.cloneSource(situation, leader: leader)
+        return .startJob(.reinitialize(from: source), cancelling: situation.job)
     }
 }
 
@@ -108,13 +108,13 @@ extension RestartRequest {
     /// Returns the first restart condition that is not met, or nil if all are met. Patroni logs the last unmet
     /// condition instead.
     fileprivate func unmetCondition(by observation: Observation, _ memory: RuleState, isRestartPending: Bool)
-        -> RestartCondition?
+        -> UnmetRestartCondition?
     {
-        if onlyIfPending == true, !isRestartPending { return .pending }
+        if onlyIfRestartPending == true, !isRestartPending { return .noRestartPending }
         if let onlyIfVersionBelow, let version = observation.server.running?.version, version >= onlyIfVersionBelow {
-            return .version
+            return .versionMismatch
         }
-        if let role, role != memory.role { return .role }
+        if let role, role != memory.role { return .roleMismatch }
         return nil
     }
 }
@@ -134,22 +134,22 @@ package struct ScheduledRestart: Sendable, Hashable {
 
     package enum DueState: Sendable, Hashable {
         /// The restart is not due yet, or the cluster is in maintenance mode.
-        case later
+        case notYetDue
         /// Drop the request, because PostgreSQL has been restarted in the meantime.
         case alreadyRestarted
         /// Drop the request, because its time passed while a restart was not possible.
-        case stale
+        case missed
         /// Restart now, and drop the request whatever the result.
-        case now
+        case dueNow
     }
 
     package func dueState(_ observation: Observation) -> DueState {
-        if observation.job != nil { return .later }
-        if let seen = observation.server.running?.postmasterStart, let postmasterStartTime, seen != postmasterStartTime
+        if observation.job != nil { return .notYetDue }
+        if let seen = observation.server.running?.postmasterStartTime, let postmasterStartTime, seen != postmasterStartTime
         {
             return .alreadyRestarted
         }
-        if observation.settings.isPaused || at.time > observation.wallTime { return .later }
-        return observation.wallTime - at.time > observation.settings.loopWait * 3 / 2 ? .stale : .now
+        if observation.settings.isPaused || at.time > observation.wallTime { return .notYetDue }
+        return observation.wallTime - at.time > observation.settings.loopWait * 3 / 2 ? .missed : .dueNow
     }
 }

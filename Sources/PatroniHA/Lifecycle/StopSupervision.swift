@@ -15,7 +15,7 @@ package struct StopSupervision: Sendable, Hashable {
     /// A snapshot of the server's processes.
     package struct ProcessSnapshot: Sendable, Hashable {
         /// The state in `pg_control`, or nil if the file is currently unreadable.
-        package var control: ControlState?
+        package var controlFileState: ControlState?
         package var clientCount: Int
         package var walSenders: [WALSenderProcess]
         /// Some processes are stopped (SIGSTOP), and react to nothing but SIGKILL.
@@ -24,11 +24,11 @@ package struct StopSupervision: Sendable, Hashable {
         package var archivingFile: String?
 
         package init(
-            control: ControlState?, clientCount: Int = 0, walSenders: [WALSenderProcess] = [], isFrozen: Bool = false,
+            controlFileState: ControlState?, clientCount: Int = 0, walSenders: [WALSenderProcess] = [], isFrozen: Bool = false,
             archivingFile: String? = nil
         ) {
             self.archivingFile = archivingFile
-            self.control = control
+            self.controlFileState = controlFileState
             self.clientCount = clientCount
             self.walSenders = walSenders
             self.isFrozen = isFrozen
@@ -39,30 +39,30 @@ package struct StopSupervision: Sendable, Hashable {
     package struct WALSenderProcess: Sendable, Hashable {
         package var pid: Int32
         /// The LSN that has been sent, according to the process title.
-        package var position: LSN?
+        package var sentLSN: LSN?
 
-        package init(pid: Int32, position: LSN?) {
+        package init(pid: Int32, sentLSN: LSN?) {
             self.pid = pid
-            self.position = position
+            self.sentLSN = sentLSN
         }
     }
 
     package enum Step: Sendable, Hashable {
         case wait
         /// Terminate only these processes.
-        case terminateSenders([Int32])
+        case terminateWALSenders([Int32])
         /// Shut down without a checkpoint. The next start performs crash recovery.
-        case stopImmediately(Cause)
-        case kill(Cause)
+        case stopImmediately(EscalationCause)
+        case kill(EscalationCause)
     }
 
     /// The reason for escalating a shutdown. The raw value is written to the agent's log.
-    package enum Cause: String, Sendable, Hashable {
-        case stopTimeout = "primary_stop_timeout has passed"
-        case clients = "clients' sessions don't end"
-        case tooLong = "the stop has taken longer than a start may"
-        case archive = "archive_command does not end, and everything else is done"
-        case frozen = "its processes have been stopped by somebody (SIGSTOP)"
+    package enum EscalationCause: String, Sendable, Hashable {
+        case primaryStopTimeoutExpired = "primary_stop_timeout has passed"
+        case clientsStillConnected = "clients' sessions don't end"
+        case overallTimeoutExpired = "the stop has taken longer than a start may"
+        case archiveCommandStalled = "archive_command does not end, and everything else is done"
+        case processesFrozen = "its processes have been stopped by somebody (SIGSTOP)"
         case immediateStopIgnored = "it did not obey an immediate stop"
     }
 
@@ -84,18 +84,18 @@ package struct StopSupervision: Sendable, Hashable {
     package var clientTimeout: Duration
     /// The maximum duration of the whole shutdown, derived from the start timeout.
     package var overallTimeout: Duration
-    private var immediateSince: Moment?
-    private var senders: [Int32: Progress] = [:]
-    private var isShutDown = false
-    private var quietSince: Moment
-    private var archiving: Archiving?
+    private var immediateShutdownSince: Moment?
+    private var walSenderProgress: [Int32: WALSenderProgress] = [:]
+    private var isShutdownCheckpointWritten = false
+    private var lastShutdownProgressAt: Moment
+    private var fileBeingArchived: FileBeingArchived?
 
-    private struct Archiving: Sendable, Hashable {
+    private struct FileBeingArchived: Sendable, Hashable {
         var file: String
         var since: Moment
     }
 
-    private struct Progress: Sendable, Hashable {
+    private struct WALSenderProgress: Sendable, Hashable {
         var position: LSN?
         var since: Moment
         var signalledAt: Moment?
@@ -107,66 +107,66 @@ package struct StopSupervision: Sendable, Hashable {
         stopTimeout = isPrimary ? settings.effectiveStopTimeout : nil
         clientTimeout = settings.ttl
         overallTimeout = max(settings.primaryStartTimeout, .seconds(60))
-        immediateSince = mode == .immediate ? requestedAt : nil
-        quietSince = requestedAt
+        immediateShutdownSince = mode == .immediate ? requestedAt : nil
+        lastShutdownProgressAt = requestedAt
     }
 
     /// Returns the next step for a snapshot. The caller must perform it immediately, because the next call assumes that
     /// it has been done.
-    package mutating func step(_ snapshot: ProcessSnapshot, at now: Moment) -> Step {
+    package mutating func nextStep(for snapshot: ProcessSnapshot, at now: Moment) -> Step {
         record(snapshot, now)
-        if let immediateSince {
-            if snapshot.isFrozen { return .kill(.frozen) }
-            if let stopTimeout, now - immediateSince >= stopTimeout { return .kill(.stopTimeout) }
-            return now - immediateSince >= Self.stallTimeout && stopTimeout == nil
+        if let immediateShutdownSince {
+            if snapshot.isFrozen { return .kill(.processesFrozen) }
+            if let stopTimeout, now - immediateShutdownSince >= stopTimeout { return .kill(.primaryStopTimeoutExpired) }
+            return now - immediateShutdownSince >= Self.stallTimeout && stopTimeout == nil
                 ? .kill(.immediateStopIgnored) : .wait
         }
         if let cause = escalationCause(snapshot, now) {
-            immediateSince = now
-            return cause == .frozen ? .kill(cause) : .stopImmediately(cause)
+            immediateShutdownSince = now
+            return cause == .processesFrozen ? .kill(cause) : .stopImmediately(cause)
         }
         // Keep waiting while clients are disconnecting or the shutdown checkpoint is being written. The duration of the
         // checkpoint depends on the disk.
-        if snapshot.clientCount > 0 || snapshot.control == .shuttingDown { return .wait }
-        let stuck = stuckSenders(snapshot, now).filter { pid in
-            senders[pid]?.signalledAt.map { now - $0 >= Self.resignalInterval } ?? true
+        if snapshot.clientCount > 0 || snapshot.controlFileState == .shuttingDown { return .wait }
+        let stuck = stalledWALSenderPIDs(in: snapshot, at: now).filter { pid in
+            walSenderProgress[pid]?.signalledAt.map { now - $0 >= Self.resignalInterval } ?? true
         }
-        for pid in stuck { senders[pid]?.signalledAt = now }
-        return stuck.isEmpty ? .wait : .terminateSenders(stuck)
+        for pid in stuck { walSenderProgress[pid]?.signalledAt = now }
+        return stuck.isEmpty ? .wait : .terminateWALSenders(stuck)
     }
 
-    private func escalationCause(_ snapshot: ProcessSnapshot, _ now: Moment) -> Cause? {
+    private func escalationCause(_ snapshot: ProcessSnapshot, _ now: Moment) -> EscalationCause? {
         let taken = now - requestedAt
-        if let stopTimeout, taken >= stopTimeout { return .stopTimeout }
-        if snapshot.isFrozen, taken >= Self.stallTimeout { return .frozen }
-        if snapshot.clientCount > 0, taken >= clientTimeout { return .clients }
+        if let stopTimeout, taken >= stopTimeout { return .primaryStopTimeoutExpired }
+        if snapshot.isFrozen, taken >= Self.stallTimeout { return .processesFrozen }
+        if snapshot.clientCount > 0, taken >= clientTimeout { return .clientsStillConnected }
         // Stop waiting for a slow archiver. `pg_control` already shows "shut down", so an immediate shutdown loses
         // nothing.
-        if isShutDown, snapshot.clientCount == 0, snapshot.walSenders.isEmpty, let archiving,
-            now - archiving.since >= Self.archiveTimeout
+        if isShutdownCheckpointWritten, snapshot.clientCount == 0, snapshot.walSenders.isEmpty, let fileBeingArchived,
+            now - fileBeingArchived.since >= Self.archiveTimeout
         {
-            return .archive
+            return .archiveCommandStalled
         }
-        return taken >= overallTimeout ? .tooLong : nil
+        return taken >= overallTimeout ? .overallTimeoutExpired : nil
     }
 
     private mutating func record(_ snapshot: ProcessSnapshot, _ now: Moment) {
-        let isShutDown = snapshot.control.map { !$0.isUnclean } ?? self.isShutDown
-        if snapshot.clientCount > 0 || snapshot.control == .shuttingDown || isShutDown != self.isShutDown {
-            quietSince = now
+        let isShutDown = snapshot.controlFileState.map { !$0.isUnclean } ?? self.isShutdownCheckpointWritten
+        if snapshot.clientCount > 0 || snapshot.controlFileState == .shuttingDown || isShutDown != self.isShutdownCheckpointWritten {
+            lastShutdownProgressAt = now
         }
-        self.isShutDown = isShutDown
+        self.isShutdownCheckpointWritten = isShutDown
         // The timer restarts for each file, so an archiver that makes progress is never interrupted.
-        if archiving?.file != snapshot.archivingFile {
-            archiving = snapshot.archivingFile.map { Archiving(file: $0, since: now) }
+        if fileBeingArchived?.file != snapshot.archivingFile {
+            fileBeingArchived = snapshot.archivingFile.map { FileBeingArchived(file: $0, since: now) }
         }
-        let known = senders
-        senders = [:]
+        let known = walSenderProgress
+        walSenderProgress = [:]
         for sender in snapshot.walSenders {
             let last = known[sender.pid]
-            let hasMoved = last == nil || last?.position != sender.position
-            senders[sender.pid] = Progress(
-                position: sender.position, since: hasMoved ? now : last.map(\.since) ?? now,
+            let hasMoved = last == nil || last?.position != sender.sentLSN
+            walSenderProgress[sender.pid] = WALSenderProgress(
+                position: sender.sentLSN, since: hasMoved ? now : last.map(\.since) ?? now,
                 signalledAt: last?.signalledAt)
         }
     }
@@ -174,12 +174,12 @@ package struct StopSupervision: Sendable, Hashable {
     /// Returns the WAL senders to terminate. Before the shutdown checkpoint, a single blocked sender delays the
     /// shutdown, so lagging senders are terminated first, and all of them only if that does not help. After the
     /// checkpoint, every stalled sender is terminated.
-    private func stuckSenders(_ snapshot: ProcessSnapshot, _ now: Moment) -> [Int32] {
-        guard now - quietSince >= Self.stallTimeout else { return [] }
-        let still = senders.filter { now - max($0.value.since, quietSince) >= Self.stallTimeout }
-        if isShutDown { return still.keys.sorted() }
-        if now - quietSince >= Self.stallTimeout * 3 { return still.keys.sorted() }
-        let furthest = senders.values.compactMap(\.position).max() ?? .zero
+    private func stalledWALSenderPIDs(in snapshot: ProcessSnapshot, at now: Moment) -> [Int32] {
+        guard now - lastShutdownProgressAt >= Self.stallTimeout else { return [] }
+        let still = walSenderProgress.filter { now - max($0.value.since, lastShutdownProgressAt) >= Self.stallTimeout }
+        if isShutdownCheckpointWritten { return still.keys.sorted() }
+        if now - lastShutdownProgressAt >= Self.stallTimeout * 3 { return still.keys.sorted() }
+        let furthest = walSenderProgress.values.compactMap(\.position).max() ?? .zero
         return still.filter { ($0.value.position ?? .zero) < furthest }.keys.sorted()
     }
 }

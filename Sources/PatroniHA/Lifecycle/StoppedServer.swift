@@ -2,7 +2,7 @@
 
 import PatroniClusterModel
 
-enum StoppedServer {
+enum StoppedServerRules {
     static let table = RuleTable(
         "recovery", "There is a database, and no postmaster.", when: { $0.server == .stopped && $0.controlData != nil },
         [
@@ -13,15 +13,15 @@ enum StoppedServer {
                 guard situation.isPaused, situation.holdsLeaderLock, !situation.hasPerformed(.releaseLeaderLock),
                     !(situation.isStandbyCluster && situation.ruleState.role == .demoted)
                 else { return nil }
-                return .act(.releaseLeaderLock, because: .releasedNotRunning)
+                return .act(.releaseLeaderLock, because: .releasedLockBecauseNotRunning)
             },
             Rule(
                 "paused",
                 "In maintenance mode nothing is started, except what an operator's failover or reinit stopped (HA-032, HA-167, HA-250)."
             ) { situation in
-                situation.isPaused && situation.ruleState.role != .demoted && situation.ruleState.unstartedClone == nil
-                    ? .settled(
-                        situation.hasPerformed(.releaseLeaderLock) ? .releasedNotRunning : .notRunningWhilePaused) : nil
+                situation.isPaused && situation.ruleState.role != .demoted && situation.ruleState.cloneJobAwaitingFirstStart == nil
+                    ? .endCycle(
+                        situation.hasPerformed(.releaseLeaderLock) ? .releasedLockBecauseNotRunning : .notRunningWhilePaused) : nil
             },
             Rule(
                 "leader-failed-to-start",
@@ -29,12 +29,12 @@ enum StoppedServer {
             ) { situation in
                 guard situation.holdsLeaderLock, situation.ruleState.startFailure != nil else { return nil }
                 if situation.ruleState.role != .demoted {
-                    return .act(.announceRole(.demoted), because: .releasedAfterFailedStart)
+                    return .act(.announceRole(.demoted), because: .releasedLockAfterFailedStart)
                 }
                 if !situation.hasPerformed(.releaseLeaderLock) {
-                    return .act(.releaseLeaderLock, because: .releasedAfterFailedStart)
+                    return .act(.releaseLeaderLock, because: .releasedLockAfterFailedStart)
                 }
-                return .settled(.releasedAfterFailedStart, again: .seconds(1))
+                return .endCycle(.releasedLockAfterFailedStart, again: .seconds(1))
             },
             Rule(
                 "fail-over-at-once",
@@ -43,14 +43,14 @@ enum StoppedServer {
                 guard wasLeadingPrimary(situation) || hasCrashedAsStandbyLeader(situation),
                     situation.settings.primaryStartTimeout == .zero
                 else { return nil }
-                return situation.whenFailoverIsPossible(.act(.begin(.demote(.immediate)), because: .stoppedToFailOver))
+                return situation.decideIfFailoverIsPossible(.act(.startJob(.demote(.immediate)), because: .stoppedToFailOver))
             },
             Rule(
                 "behind-history",
                 "Another member led a newer timeline than ours: the key is not for this member, however it came by it (HA-087)."
             ) { situation in
                 guard situation.holdsLeaderLock, !situation.isPaused, !situation.hasPerformed(.releaseLeaderLock),
-                    situation.isBehindHistory,
+                    situation.isBehindRecordedTimeline,
                     let recorded = situation.cluster?.timeline
                 else { return nil }
                 return .act(
@@ -61,33 +61,33 @@ enum StoppedServer {
                 "restart-the-primary",
                 "We lead and were a primary: the same timeline goes on, standbys need not move (HA-076)."
             ) { situation in
-                guard wasLeadingPrimary(situation), !situation.isBehindHistory else { return nil }
-                return .act(.begin(.start(.primary)), because: .startingPrimary)
+                guard wasLeadingPrimary(situation), !situation.isBehindRecordedTimeline else { return nil }
+                return .act(.startJob(.start(.primary)), because: .startingPrimary)
             },
             Rule("leader-starts-as-standby", "We lead but were no primary: start, then promote (HA-078).") {
                 situation in
                 guard situation.holdsLeaderLock, !situation.isStandbyCluster else { return nil }
-                return .act(.begin(.start(.standby(.nobody))), because: .startingWithLock)
+                return .act(.startJob(.start(.standby(.nobody))), because: .startingReadOnlyWithLock)
             },
             Rule("start-failed", "It failed a moment ago; the same at once would fail again (HA-027).") { situation in
                 guard let failure = situation.ruleState.startFailure, let left = situation.remainingBackoff(failure)
                 else { return nil }
-                return .settled(.startFailed(failure.reason), again: left)
+                return .endCycle(.startFailed(failure.reason), again: left)
             },
-        ] + Rejoining.whileStopped + [
+        ] + RejoinLeaderRules.rulesForStoppedServer + [
             Rule(
                 "hand-over",
                 "We have just stopped to hand over: give the successor a moment before coming back (HA-118)."
             ) { situation in
-                guard situation.isUnlocked, situation.ruleState.role == .demoted,
-                    situation.isWithin(situation.settings.loopWait, of: situation.ruleState.stoppedSince)
+                guard situation.isLeaderLockFree, situation.ruleState.role == .demoted,
+                    situation.hasElapsed(lessThan: situation.settings.loopWait, since: situation.ruleState.stoppedSince)
                 else { return nil }
-                return .settled(.waitingForSuccessor, again: .milliseconds(200))
+                return .endCycle(.waitingForNewLeaderAfterDemotion, again: .milliseconds(200))
             },
             Rule("start-as-standby-leader", "We lead a standby cluster: stream from its remote (HA-079).") {
                 situation in
                 guard situation.holdsLeaderLock, situation.isStandbyCluster else { return nil }
-                return .act(.begin(.start(.standbyLeader)), because: .startingAsStandbyLeader)
+                return .act(.startJob(.start(.standbyLeader)), because: .startingAsStandbyLeader)
             },
             Rule(
                 "follow-the-remote",
@@ -95,14 +95,14 @@ enum StoppedServer {
             ) {
                 situation in
                 guard situation.isStandbyCluster else { return nil }
-                return .act(.begin(.start(.standby(target(situation)))), because: .followingRemoteMember)
+                return .act(.startJob(.start(.standby(upstreamInLeaderlessStandbyCluster(situation)))), because: .followingRemoteMember)
             },
             Rule(
                 "start-as-secondary",
                 "No member leads: come up readable, with what the last leader can still send; the race follows (HA-081)."
             ) { situation in
-                let target = UpstreamTimelineCheck.initialTarget(Following.lastTarget(situation), situation)
-                return .act(.begin(.start(.standby(target))), because: .startingAsSecondary)
+                let target = UpstreamTimelineCheck.upstreamAtStartup(desired: FollowerRules.upstreamWhileLeaderless(situation), situation)
+                return .act(.startJob(.start(.standby(target))), because: .startingAsSecondary)
             },
         ])
 
@@ -125,7 +125,7 @@ enum StoppedServer {
 
     /// Returns the upstream for a member of a standby cluster that has no leader. The remote primary is then the only
     /// available source, even in maintenance mode.
-    private static func target(_ situation: Situation) -> FollowTarget {
+    private static func upstreamInLeaderlessStandbyCluster(_ situation: Situation) -> FollowTarget {
         situation.observation.tags.isArchiveOnly ? .nobody : .remote
     }
 }

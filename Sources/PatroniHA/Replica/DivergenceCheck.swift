@@ -89,7 +89,7 @@ package enum DivergenceCheck {
     /// this server, or nil if the file is missing. `leaderEnd` is the leader's WAL end, queried after the local
     /// position was read.
     package static func evaluate(
-        _ local: LocalWALEnd, leaderTimeline: Timeline, history: TimelineHistory?,
+        _ local: LocalWALEnd, leaderTimeline: Timeline, leaderHistory: TimelineHistory?,
         ownHistory: TimelineHistory? = nil, leaderEnd: LSN? = nil
     ) -> DivergenceVerdict {
         let own = local.timeline
@@ -97,16 +97,16 @@ package enum DivergenceCheck {
             return .diverged(because: "our timeline \(own) is newer than the leader's \(leaderTimeline)")
         }
         if own == leaderTimeline {
-            return forkEvidence(of: local, history: history, ownHistory: ownHistory, leaderEnd: leaderEnd)
+            return evidenceOfConflictingTimeline(of: local, leaderHistory: leaderHistory, ownHistory: ownHistory, leaderEnd: leaderEnd)
                 .map { .conflictingTimeline(because: $0) } ?? .notDiverged
         }
-        guard let history, !history.rows.isEmpty else {
+        guard let leaderHistory, !leaderHistory.rows.isEmpty else {
             return .unknown("the leader has no history of its timeline \(leaderTimeline)")
         }
-        guard let row = history.rows.first(where: { $0.timeline == own }) else {
+        guard let row = leaderHistory.rows.first(where: { $0.timeline == own }) else {
             return .diverged(because: "our timeline \(own) is no part of the leader's history")
         }
-        if let ownHistory, let difference = difference(ownHistory, history, before: own) {
+        if let ownHistory, let difference = describeHistoryDifference(own: ownHistory, leader: leaderHistory, before: own) {
             return .diverged(because: difference)
         }
         let switchpoint = row.switchpoint
@@ -134,8 +134,8 @@ package enum DivergenceCheck {
             case .formerPrimary(_, let checkpoint): checkpoint
             }
         // If one server's timeline history is missing, use the other server's history for both.
-        let ours = (ownHistory ?? history).ranges(until: local.timeline, end: end)
-        let theirs = (history ?? ownHistory).ranges(until: leaderTimeline, end: leaderEnd ?? end)
+        let ours = (ownHistory ?? history).walRanges(through: local.timeline, endingAt: end)
+        let theirs = (history ?? ownHistory).walRanges(through: leaderTimeline, endingAt: leaderEnd ?? end)
         var common: TimelineRange?
         for (mine, their) in zip(ours, theirs) {
             guard mine.timeline == their.timeline, mine.begin == their.begin else { break }
@@ -147,33 +147,33 @@ package enum DivergenceCheck {
     /// Returns the WAL ranges to compare for timelines that a stopped server has received but not replayed. These
     /// timelines are newer than the timeline in `pg_control`, and the server follows them as soon as it starts. Returns
     /// nil if they are not part of the leader's history.
-    package static func unreplayedRanges(
-        after local: LocalWALEnd, newest: Timeline, _ own: TimelineHistory, leaderTimeline: Timeline,
-        history: TimelineHistory?
+    package static func unreplayedTimelineRanges(
+        after local: LocalWALEnd, newestLocalTimeline: Timeline, ownHistory own: TimelineHistory, leaderTimeline: Timeline,
+        leaderHistory: TimelineHistory?
     ) -> [TimelineRange]? {
-        let theirs = history.ranges(until: leaderTimeline, end: LSN(.max))
+        let theirs = leaderHistory.walRanges(through: leaderTimeline, endingAt: LSN(.max))
         var pieces: [TimelineRange] = []
-        for mine in TimelineHistory?.some(own).ranges(until: newest, end: LSN(.max))
+        for mine in TimelineHistory?.some(own).walRanges(through: newestLocalTimeline, endingAt: LSN(.max))
         where mine.timeline > local.timeline {
             guard theirs.contains(where: { $0.timeline == mine.timeline && $0.begin == mine.begin }) else { return nil }
             // Compare only the first record of the timeline. That record contains the timeline's creation time, and no
             // commit fits before its end.
-            let end = LSN(mine.begin.rawValue + firstRecordLength)
+            let end = LSN(mine.begin.rawValue + firstTimelineRecordLength)
             pieces.append(TimelineRange(timeline: mine.timeline, begin: mine.begin, end: end))
         }
         return pieces
     }
 
-    private static let firstRecordLength: UInt64 = 80
+    private static let firstTimelineRecordLength: UInt64 = 80
 
     /// Refines a verdict with the result of comparing the WAL bytes in
     /// ``lastCommonRange(_:leaderTimeline:history:ownHistory:leaderEnd:)``. Only the bytes can distinguish two
     /// promotions that have the same timeline ID and LSN. pg_rewind does not detect that case, and would keep WAL that
     /// the leader never had.
-    package static func evaluate(
-        _ verdict: DivergenceVerdict, bytes: WALComparison, of part: TimelineRange
+    package static func refine(
+        _ verdict: DivergenceVerdict, withByteComparison: WALComparison, of part: TimelineRange
     ) -> DivergenceVerdict {
-        guard case .different(let place) = bytes else { return verdict }
+        guard case .different(let place) = withByteComparison else { return verdict }
         if case .conflictingTimeline = verdict { return verdict }
         return .conflictingTimeline(
             because: "our timeline \(part.timeline) is another one than the leader's: the WAL differs at \(place)")
@@ -182,11 +182,11 @@ package enum DivergenceCheck {
     /// Returns evidence that this server's timeline differs from the leader's timeline with the same ID, or nil if
     /// there is none. This can happen if members in different network partitions choose the same timeline ID for their
     /// promotions.
-    private static func forkEvidence(
-        of local: LocalWALEnd, history: TimelineHistory?, ownHistory: TimelineHistory?, leaderEnd: LSN?
+    private static func evidenceOfConflictingTimeline(
+        of local: LocalWALEnd, leaderHistory: TimelineHistory?, ownHistory: TimelineHistory?, leaderEnd: LSN?
     ) -> String? {
         let own = local.timeline
-        if let history, let ownHistory, let difference = difference(ownHistory, history, before: own) {
+        if let leaderHistory, let ownHistory, let difference = describeHistoryDifference(own: ownHistory, leader: leaderHistory, before: own) {
             return difference
         }
         switch local {
@@ -194,21 +194,21 @@ package enum DivergenceCheck {
             // Every promotion creates a new timeline, so no other leader continues a former primary's timeline.
             // Timeline 1 is the exception, because a copy of a stopped primary's files also belongs to it.
             if own > Timeline(1) { return "this server has written timeline \(own), and so has the leader" }
-            return end(leaderEnd, isBehind: checkpoint, own)
-        case .standby(_, let replayed): return end(leaderEnd, isBehind: replayed, own)
+            return conflictMessage(ifLeaderEnd: leaderEnd, isBehind: checkpoint, on: own)
+        case .standby(_, let replayed): return conflictMessage(ifLeaderEnd: leaderEnd, isBehind: replayed, on: own)
         }
     }
 
     /// Returns a description of the conflict if `position` is beyond the end of the leader's WAL. A primary sends only
     /// WAL that it has written, so such WAL must have come from another server.
-    private static func end(_ leaderEnd: LSN?, isBehind position: LSN, _ timeline: Timeline) -> String? {
+    private static func conflictMessage(ifLeaderEnd leaderEnd: LSN?, isBehind position: LSN, on timeline: Timeline) -> String? {
         guard let leaderEnd, position > leaderEnd else { return nil }
         return "we are at \(position) of timeline \(timeline), the leader only at \(leaderEnd)"
     }
 
     /// Describes how two histories differ before `timeline`, or returns nil if they match.
-    private static func difference(
-        _ own: TimelineHistory, _ leader: TimelineHistory, before timeline: Timeline
+    private static func describeHistoryDifference(
+        own: TimelineHistory, leader: TimelineHistory, before timeline: Timeline
     ) -> String? {
         let (ours, theirs) = (own.rows.filter { $0.timeline < timeline }, leader.rows.filter { $0.timeline < timeline })
         func parts(_ rows: [TimelineHistory.Row]) -> String {
@@ -231,7 +231,7 @@ package enum DivergenceCheck {
 
 extension TimelineHistory? {
     /// Returns the complete WAL of a server on `timeline`, as one range per timeline.
-    fileprivate func ranges(until timeline: Timeline, end: LSN) -> [TimelineRange] {
+    fileprivate func walRanges(through timeline: Timeline, endingAt end: LSN) -> [TimelineRange] {
         var parts: [TimelineRange] = []
         for row in self?.rows ?? [] where row.timeline < timeline {
             parts.append(TimelineRange(timeline: row.timeline, begin: parts.last?.end ?? .zero, end: row.switchpoint))

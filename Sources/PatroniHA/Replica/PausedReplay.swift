@@ -2,7 +2,7 @@
 
 import PatroniClusterModel
 
-enum PausedReplay {
+enum PausedReplayRules {
     static let table = RuleTable(
         "paused-replay", "A standby of PostgreSQL 14 or later receives but does not replay.",
         when: { situation in

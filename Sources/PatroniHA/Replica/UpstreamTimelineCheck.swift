@@ -14,29 +14,29 @@ enum UpstreamTimelineCheck {
             "not-ready-yet",
             "Our timeline is not older than the leader's: what this one is shows when it is a primary."
         ) { situation in
-            guard isNeeded(situation), Rejoining.needsComparison(situation), !Rejoining.isLeaderReady(situation),
+            guard isNeeded(situation), RejoinLeaderRules.needsTimelineComparison(situation), !RejoinLeaderRules.isLeaderRunningAsPrimary(situation),
                 let leader = situation.leader
             else {
                 return nil
             }
-            return .settled(.waitingForLeaderToPromote(leader), again: .seconds(1))
+            return .endCycle(.waitingForLeaderToPromote(leader), again: .seconds(1))
         },
         Rule(
             "compare-first",
             "A timeline of the leader's number may be another one, which streaming would write over ours: ask before."
         ) { situation in
-            guard isNeeded(situation), let leader = situation.leader, Rejoining.isLeaderReady(situation),
-                Rejoining.needsComparison(situation)
+            guard isNeeded(situation), let leader = situation.leader, RejoinLeaderRules.isLeaderRunningAsPrimary(situation),
+                RejoinLeaderRules.needsTimelineComparison(situation)
             else {
                 return nil
             }
-            return .act(.begin(.checkDivergence(from: .member(leader))), because: .comparing(with: .member(leader)))
+            return .act(.startJob(.checkDivergence(from: .member(leader))), because: .comparingTimelines(with: .member(leader)))
         },
         Rule("not-compared", "The leader did not answer: it has nothing to stream for us either.") { situation in
-            guard isNeeded(situation), case .unknown(let why) = situation.ruleState.divergence,
-                Following.target(situation) == situation.leader.map(FollowTarget.member)
+            guard isNeeded(situation), case .comparisonFailed(let why) = situation.ruleState.divergence,
+                FollowerRules.desiredUpstream(situation) == situation.leader.map(FollowTarget.member)
             else { return nil }
-            return .settled(.divergenceUnknown(why))
+            return .endCycle(.divergenceUnknown(why))
         },
     ]
 
@@ -46,7 +46,7 @@ enum UpstreamTimelineCheck {
         guard isNeeded(situation) else { return false }
         return switch situation.ruleState.divergence {
         case .diverged, .rewindFailed, .needsReinit: true
-        case .unchecked, .none, .unknown: false
+        case .unchecked, .none, .comparisonFailed: false
         }
     }
 
@@ -54,15 +54,15 @@ enum UpstreamTimelineCheck {
     /// never compared, because no promotion created it.
     private static func isNeeded(_ situation: Situation) -> Bool {
         guard !situation.isStandbyCluster, let state = situation.facts.upstream, state != .upToDate,
-            let own = situation.runningServer?.timeline, own > Timeline(1), Following.target(situation) != .nobody,
+            let own = situation.runningServer?.timeline, own > Timeline(1), FollowerRules.desiredUpstream(situation) != .nobody,
             let leader = situation.cluster?.leaderMember
         else { return false }
         guard let theirs = leader.timeline, !situation.hasConflictingTimeline else { return true }
-        return own > theirs || own == theirs && leader.role == .primary || !wasStreamedFromCreator(own, situation)
+        return own > theirs || own == theirs && leader.role == .primary || !wasTimelineStreamedFromItsCreator(own, situation)
     }
 
-    private static func wasStreamedFromCreator(_ own: Timeline, _ situation: Situation) -> Bool {
-        guard let streamed = situation.ruleState.lastStreamed, streamed.timeline == own else { return false }
+    private static func wasTimelineStreamedFromItsCreator(_ own: Timeline, _ situation: Situation) -> Bool {
+        guard let streamed = situation.ruleState.lastLeaderStreamedFrom, streamed.timeline == own else { return false }
         let creator = situation.cluster?.history?.rows.first { $0.timeline.next == own }?.newLeader
         return creator == nil || creator == streamed.leader
     }
@@ -70,7 +70,7 @@ enum UpstreamTimelineCheck {
     /// Returns the upstream for a server that is about to start. A former primary starts without an upstream until its
     /// WAL is known not to have diverged. It has all the WAL that it needs to accept read-only connections, whereas a
     /// replica or a new clone might need its upstream for that.
-    static func initialTarget(_ target: FollowTarget, _ situation: Situation) -> FollowTarget {
+    static func upstreamAtStartup(desired target: FollowTarget, _ situation: Situation) -> FollowTarget {
         situation.ruleState.ownTimeline != nil && situation.ruleState.divergence != .none && !situation.isStandbyCluster
             ? .nobody : target
     }

@@ -10,26 +10,26 @@ import PatroniSupport
 package struct Seal: Sendable, Hashable, Codable {
     package var leader: MemberName
     /// The version of the takeover list that was current when the standby sealed.
-    package var version: KeyVersion
+    package var takeoverListVersion: KeyVersion
 
-    private enum CodingKeys: String, CodingKey { case leader, version }
+    private enum CodingKeys: String, CodingKey { case leader, takeoverListVersion = "version" }
 
-    package init(leader: MemberName, version: KeyVersion) {
+    package init(leader: MemberName, takeoverListVersion: KeyVersion) {
         self.leader = leader
-        self.version = version
+        self.takeoverListVersion = takeoverListVersion
     }
 
     /// Whether the seal still applies. It ends when the takeover list has a newer version, because no member can take
     /// over on the replaced version.
     package func applies(to cluster: Cluster) -> Bool {
-        cluster.sync.version == version || cluster.successors.qualifiedVersion == version
+        cluster.sync.version == takeoverListVersion || cluster.successors.versionQualifiedByKey == takeoverListVersion
     }
 
     // MARK: Persistence
 
-    package func text(of member: MemberName) -> String {
+    package func serialized(for member: MemberName) -> String {
         let object: JSONObject = [
-            "member": .string(member.text), "leader": .string(leader.text), "sync_version": .string(version.text),
+            "member": .string(member.text), "leader": .string(leader.text), "sync_version": .string(takeoverListVersion.text),
         ]
         return object.text()
     }
@@ -39,17 +39,17 @@ package struct Seal: Sendable, Hashable, Codable {
         guard let object = (try? JSON.parse(text))?.object, object["member"]?.string == member.text,
             let leader = object["leader"]?.string, let version = object["sync_version"]?.string
         else { return nil }
-        self.init(leader: MemberName(leader), version: KeyVersion(version))
+        self.init(leader: MemberName(leader), takeoverListVersion: KeyVersion(version))
     }
 }
 
 /// This member's state in a sealed failover (a failover that does not wait for the leader lock to expire), as input for
 /// the rules.
-package struct SealingView: Sendable, Hashable, Codable {
+package struct SealedFailoverView: Sendable, Hashable, Codable {
     /// The leader, if this member can no longer reach it.
     package var unreachableLeader: MemberName?
     /// The leader has been unreachable long enough for all standbys that cannot reach it to have reported that.
-    package var isUnreachableForAll = false
+    package var haveAllStandbysHadTimeToDetectFailure = false
     /// Whether this member is allowed to seal, that is, to stop receiving WAL from the unreachable leader. The takeover
     /// list must not have changed since the leader's last heartbeat.
     package var maySeal = false
@@ -59,14 +59,14 @@ package struct SealingView: Sendable, Hashable, Codable {
     /// On the leader, whether at least one member still receives its heartbeats.
     package var isReachableByAnyMember = true
     /// On a primary, whether the standbys sealed against it and another member has become the leader.
-    package var isReplaced = false
+    package var isReplacedAsLeader = false
     /// On a primary, the member that has replaced it as the leader in the `successors` key, after the primary's
     /// heartbeats had carried that key's version.
-    package var successor: MemberName?
+    package var replacementLeader: MemberName?
 
     private enum CodingKeys: String, CodingKey {
-        case unreachableLeader = "missed", isUnreachableForAll = "isMissedByAll", maySeal, seal, isSealed,
-            isReachableByAnyMember = "isHeard", isReplaced, successor
+        case unreachableLeader = "missed", haveAllStandbysHadTimeToDetectFailure = "isMissedByAll", maySeal, seal, isSealed,
+            isReachableByAnyMember = "isHeard", isReplacedAsLeader = "isReplaced", replacementLeader = "successor"
     }
 
     package init() {}

@@ -19,7 +19,7 @@ import PatroniSupport
 enum SealedFailover {
     static let table = RuleTable(
         "sealed-failover", "Another member leads, and the standbys that may take over from it hear nothing more of it.",
-        when: applies, outcome + sealing + eligibility + asynchronousRules + synchronousRules)
+        when: applies, takeoverOutcomeRules + sealingRules + eligibilityRules + asynchronousRules + synchronousRules)
 
     private static func applies(_ situation: Situation) -> Bool {
         guard let cluster = situation.cluster, let leader = situation.leader,
@@ -28,15 +28,15 @@ enum SealedFailover {
         else { return false }
         // Do not use sealed failover after a DCS restore, because the restored takeover list can name replicas that
         // lack acknowledged commits.
-        guard situation.observation.rollback == nil else { return false }
-        if situation.isSealed || situation.hasPerformed(.takeOver) { return true }
+        guard situation.observation.dcsRollback == nil else { return false }
+        if situation.isSealed || situation.hasPerformed(.takeOverInSealedFailover) { return true }
         guard situation.observation.sealing.unreachableLeader == leader else { return false }
-        if situation.settings.takeoverKey == .successors {
+        if situation.settings.takeoverListKey == .successors {
             return cluster.successors.isLed(by: leader) && cluster.successors.hasStandby(situation.me)
-                && cluster.sealingObstacle(situation.settings) == nil
+                && cluster.sealedFailoverObstacle(situation.settings) == nil
         }
-        return isLeaderInSyncKey(situation) || successor(situation) != nil
-            || cluster.sealingObstacle(situation.settings) == nil
+        return isLeaderInSyncKey(situation) || newLeaderInSyncKey(situation) != nil
+            || cluster.sealedFailoverObstacle(situation.settings) == nil
     }
 
     private static func isLeaderInSyncKey(_ situation: Situation) -> Bool {
@@ -46,7 +46,7 @@ enum SealedFailover {
 
     /// Returns the member that has replaced the unreachable leader in `/sync` while the old leader still holds the
     /// leader lock.
-    private static func successor(_ situation: Situation) -> MemberName? {
+    private static func newLeaderInSyncKey(_ situation: Situation) -> MemberName? {
         guard situation.settings.isSynchronous, situation.settings.allowsSealedFailover, !situation.isPaused,
             let leader = situation.leader,
             let successor = situation.cluster?.sync.leader, !successor.matches(leader), !successor.matches(situation.me)
@@ -55,48 +55,48 @@ enum SealedFailover {
     }
 
     /// Rules for the result of the takeover request.
-    private static let outcome: [Rule] = [
+    private static let takeoverOutcomeRules: [Rule] = [
         Rule("won", "The list and the leader key are ours: become what they say.") { situation in
-            situation.facts.lockAcquisition == .held ? .act(.begin(.promote), because: .promotedBySeals) : nil
+            situation.facts.lockAcquisition == .held ? .act(.startJob(.promote), because: .promotedInSealedFailover) : nil
         },
         Rule("undecided", "The answer was lost; the next look shows whose the key is.") { situation in
             guard case .unknown(let failure)? = situation.facts.lockAcquisition else { return nil }
-            return .settled(.raceUndecided(failure), again: .milliseconds(200))
+            return .endCycle(.lockAcquisitionOutcomeUnknown(failure), again: .milliseconds(200))
         },
         Rule("lost", "The list has changed since: the leader lives, or another standby was faster.") { situation in
-            situation.facts.lockAcquisition == nil ? nil : .settled(.lostRace, again: .milliseconds(100))
+            situation.facts.lockAcquisition == nil ? nil : .endCycle(.lostRace, again: .milliseconds(100))
         },
         Rule("half-taken", "/sync names us already; this store changes the leader key after it, and that is to come.") {
             situation in
-            isLeaderInSyncKey(situation) ? .act(.takeOver, because: .alreadyLeaderInSyncKey) : nil
+            isLeaderInSyncKey(situation) ? .act(.takeOverInSealedFailover, because: .alreadyLeaderInSyncKey) : nil
         },
     ]
 
-    private static let sealing: [Rule] = [
+    private static let sealingRules: [Rule] = [
         Rule(
             "replaced-by-another",
             "This store changes the leader key after /sync. A standby that asked the old leader meanwhile would wait for a dead machine, and"
                 + " the new one's commits with it."
         ) { situation in
-            successor(situation).map { .settled(.yieldingTakeover(to: $0), again: .milliseconds(100)) }
+            newLeaderInSyncKey(situation).map { .endCycle(.yieldingTakeover(to: $0), again: .milliseconds(100)) }
         },
         Rule("leader-shows-itself", "It writes the list, so it lives, and decides itself whether it gives way.") {
             situation in
             guard !situation.isSealed, !situation.observation.sealing.maySeal, let leader = situation.leader else {
                 return nil
             }
-            return .settled(.leaderUnreachable(leader), again: .milliseconds(200))
+            return .endCycle(.leaderUnreachable(leader), again: .milliseconds(200))
         },
         Rule(
             "wait-for-the-others",
             "They have heard the same last heartbeat, and say in a moment that they miss the next."
         ) {
             situation in
-            guard !situation.isSealed, !situation.observation.sealing.isUnreachableForAll,
+            guard !situation.isSealed, !situation.observation.sealing.haveAllStandbysHadTimeToDetectFailure,
                 !membersPossiblyReachingLeader(situation).isEmpty,
                 let leader = situation.leader
             else { return nil }
-            return .settled(.leaderUnreachable(leader), again: .milliseconds(100))
+            return .endCycle(.leaderUnreachable(leader), again: .milliseconds(100))
         },
         Rule("ask-who-hears-it", "Sealing a leader that any member reaches would be the outage.") { situation in
             let unconfirmed = membersPossiblyReachingLeader(situation)
@@ -111,52 +111,52 @@ enum SealedFailover {
             guard !situation.isSealed, let leader = situation.leader,
                 let other = situation.facts.membersReachingLeader?.first
             else { return nil }
-            return .settled(.leaderReachable(leader, by: other), again: .milliseconds(500))
+            return .endCycle(.leaderReachableByOtherMember(leader, by: other), again: .milliseconds(500))
         },
         Rule("not-synchronous", "Only the standbys that commits wait for know what was acknowledged.") { situation in
             guard let leader = situation.leader, situation.takeoverList?.hasStandby(situation.me) == false else {
                 return nil
             }
-            return .settled(.leaderUnreachable(leader), again: .milliseconds(500))
+            return .endCycle(.leaderUnreachable(leader), again: .milliseconds(500))
         },
         Rule("seal", "From now on nothing is received from it, and nothing confirmed to it.") { situation in
             guard !situation.isSealed, let leader = situation.leader,
-                let stamp = situation.takeoverList?.qualifiedVersion
+                let stamp = situation.takeoverList?.versionQualifiedByKey
             else { return nil }
-            let seal = Seal(leader: leader, version: stamp)
+            let seal = Seal(leader: leader, takeoverListVersion: stamp)
             // After sealing, start a new HA cycle at once to read this member's final LSN.
-            return situation.hasPerformed(.seal(seal))
-                ? .settled(.sealed(against: leader), again: .zero)
-                : .act(.seal(seal), because: .sealed(against: leader))
+            return situation.hasPerformed(.sealAgainstLeader(seal))
+                ? .endCycle(.sealed(against: leader), again: .zero)
+                : .act(.sealAgainstLeader(seal), because: .sealed(against: leader))
         },
     ]
 
-    private static let eligibility: [Rule] = [
+    private static let eligibilityRules: [Rule] = [
         Rule("maintenance", "It has begun since we sealed: from now on no standby takes over by itself.") { situation in
             guard situation.isPaused, let leader = situation.leader else { return nil }
-            return .settled(.leaderUnreachable(leader), again: .seconds(1))
+            return .endCycle(.leaderUnreachable(leader), again: .seconds(1))
         },
         Rule("too-few-seals", "The standbys that have not sealed could still confirm a commit.") { situation in
             guard let quorum = situation.takeoverList?.quorum else { return nil }
             let count = sealedStandbys(situation).count + 1
-            return count > quorum ? nil : .settled(.tooFewSeals(count, needed: quorum + 1), again: .milliseconds(200))
+            return count > quorum ? nil : .endCycle(.tooFewSeals(count, needed: quorum + 1), again: .milliseconds(200))
         },
         Rule("not-allowed", "A member tagged nofailover is never promoted, whatever it knows (HA-089).") { situation in
-            situation.isEligibleForPromotion ? nil : .settled(.notAllowedToLead, again: .seconds(1))
+            situation.isEligibleForPromotion ? nil : .endCycle(.taggedNoFailover, again: .seconds(1))
         },
         Rule("without-watchdog", "A watchdog is required, and this member has none that works (HA-091).") { situation in
-            situation.watchdogProblem.map { .settled(.withoutWatchdog($0), again: .seconds(1)) }
+            situation.watchdogProblem.map { .endCycle(.watchdogUnusable($0), again: .seconds(1)) }
         },
         Rule("backing-off", "Our own promotion was just called off; let others have their turn (HA-085).") {
             situation in
             guard let until = situation.ruleState.raceBackoffUntil, situation.observation.now < until else {
                 return nil
             }
-            return .settled(.backingOff, again: min(.seconds(1), until - situation.observation.now))
+            return .endCycle(.backingOffAfterFailedPromotion, again: min(.seconds(1), until - situation.observation.now))
         },
         Rule("older-timeline", "Another member led a newer timeline: this WAL is the past (HA-097).") { situation in
             guard let (own, recorded) = LeaderRace.timelineMismatch(situation) else { return nil }
-            return .settled(.olderTimeline(own: own, recorded: recorded), again: .seconds(1))
+            return .endCycle(.olderTimeline(own: own, recorded: recorded), again: .seconds(1))
         },
     ]
 
@@ -166,19 +166,19 @@ enum SealedFailover {
             "too-far-behind", "More than maximum_lag_on_failover is missing: losing that much is the operator's choice."
         ) {
             situation in
-            let lag = situation.position.lag(behind: situation.cluster?.status.position ?? .zero)
+            let lag = situation.ownLSN.lag(behind: situation.cluster?.status.leaderLSN ?? .zero)
             guard situation.takeoverList?.key == .successors, lag > situation.settings.maximumLagOnFailover else {
                 return nil
             }
-            return .settled(.tooFarBehind(lag), again: .seconds(1))
+            return .endCycle(.tooFarBehind(lag), again: .seconds(1))
         },
         Rule("compare-with-the-others", "As in an election: no other member is a primary, ahead, or preferred.") {
             situation in
             guard situation.takeoverList?.key == .successors else { return nil }
-            return RaceComparison.peerRules.lazy.compactMap { $0.decide(situation) }.first
+            return RaceComparison.peerComparisonRules.lazy.compactMap { $0.decide(situation) }.first
         },
         Rule("succeed", "No standby that answers has more: replace the leader in the key successors.") { situation in
-            situation.takeoverList?.key == .successors ? .act(.takeOver, because: .mostAdvancedSuccessor) : nil
+            situation.takeoverList?.key == .successors ? .act(.takeOverInSealedFailover, because: .takingOverAsMostAdvancedReplica) : nil
         },
     ]
 
@@ -188,12 +188,12 @@ enum SealedFailover {
         ) {
             situation in
             sealedStandbys(situation).first { isBetterCandidate($0, situation) }
-                .map { .settled(.yieldingTakeover(to: $0.name), again: .milliseconds(200)) }
+                .map { .endCycle(.yieldingTakeover(to: $0.name), again: .milliseconds(200)) }
         },
         Rule("take-over", "Nothing that was acknowledged is missing here: replace the leader in /sync.") { situation in
             guard let sync = situation.cluster?.sync else { return nil }
             let members = (sealedStandbys(situation).map(\.name) + [situation.me]).sorted()
-            return .act(.takeOver, because: .enoughSeals(members, needed: sync.quorum + 1))
+            return .act(.takeOverInSealedFailover, because: .enoughSeals(members, needed: sync.quorum + 1))
         },
     ]
 
@@ -201,7 +201,7 @@ enum SealedFailover {
     private static func membersPossiblyReachingLeader(_ situation: Situation) -> [MemberName] {
         guard let cluster = situation.cluster, let leader = situation.leader else { return [] }
         return cluster.members.filter { member in
-            member.name != situation.me && member.name != leader && member.sealing?.unreachableLeader != leader
+            member.name != situation.me && member.name != leader && member.sealedFailoverStatus?.unreachableLeader != leader
         }.map(\.name)
     }
 
@@ -219,7 +219,7 @@ enum SealedFailover {
         let (theirs, own) = (other.timeline ?? Timeline(1), situation.timeline ?? Timeline(1))
         if theirs != own { return theirs > own }
         let position = other.position ?? .zero
-        if position != situation.position { return position > situation.position }
+        if position != situation.ownLSN { return position > situation.ownLSN }
         guard other.isEligibleForPromotion else { return false }
         let (priority, ours) = (other.tags.failoverPriority, situation.observation.tags.failoverPriority)
         return priority == ours ? other.name < situation.me : priority > ours
@@ -240,6 +240,6 @@ extension Situation {
     /// the DCS has not changed since.
     var isSealed: Bool {
         guard let seal = observation.sealing.seal else { return false }
-        return observation.sealing.isSealed && seal.leader == leader && seal.version == takeoverList?.qualifiedVersion
+        return observation.sealing.isSealed && seal.leader == leader && seal.takeoverListVersion == takeoverList?.versionQualifiedByKey
     }
 }

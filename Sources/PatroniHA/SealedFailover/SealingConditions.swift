@@ -3,15 +3,15 @@
 import PatroniClusterModel
 
 /// A reason why sealed failover is not possible, as returned by ``Cluster/sealingObstacle(_:)``.
-package enum SealingObstacle: Sendable, Hashable, CustomStringConvertible {
+package enum SealedFailoverObstacle: Sendable, Hashable, CustomStringConvertible {
     case disabled
-    case paused
-    case asynchronous
+    case maintenanceMode
+    case asynchronousReplication
     case standbyCluster
     /// `/sync` lists no standby that could take over.
     case noSynchronousStandby
     /// `successors` lists no standby that could take over.
-    case noSuccessor
+    case noStandbyInSuccessorsKey
     /// The leader has no fencer. With asynchronous replication, only the fencer prevents split-brain if the primary's
     /// agent dies.
     case leaderWithoutFencer
@@ -24,17 +24,17 @@ package enum SealingObstacle: Sendable, Hashable, CustomStringConvertible {
     /// Whether the only obstacle is that no standby is listed as able to take over. The leader still sends heartbeats
     /// in that case, because a standby must respond to heartbeats before it is listed.
     package var isEmptyTakeoverList: Bool {
-        [.noSynchronousStandby, .noSuccessor, .leaderWithoutFencer].contains(self)
+        [.noSynchronousStandby, .noStandbyInSuccessorsKey, .leaderWithoutFencer].contains(self)
     }
 
     package var description: String {
         switch self {
         case .disabled: "sealed_failover is off"
-        case .paused: "maintenance mode is on"
-        case .asynchronous: "synchronous_mode is off"
+        case .maintenanceMode: "maintenance mode is on"
+        case .asynchronousReplication: "synchronous_mode is off"
         case .standbyCluster: "this is a standby cluster"
         case .noSynchronousStandby: "no standby is synchronous at the moment"
-        case .noSuccessor: "no standby that may lead answers the leader's heartbeats at the moment"
+        case .noStandbyInSuccessorsKey: "no standby that may lead answers the leader's heartbeats at the moment"
         case .leaderWithoutFencer: "the leader has no fencer"
         case .heartbeatsFailing(let names):
             "the leader's heartbeats are refused by, or do not reach, \(names.map(\.text).joined(separator: ", ")) (see the leader's log)"
@@ -48,16 +48,16 @@ extension Cluster {
     /// Returns the member that has replaced `name` as the leader in the takeover list. `name` might still hold the
     /// leader lock, because a DCS without transactions updates the lock after the list. The new leader in the list
     /// counts only if it reports `name` as unreachable.
-    package func successor(of name: MemberName, in list: TakeoverList) -> MemberName? {
+    package func memberThatReplaced(leader name: MemberName, in list: TakeoverList) -> MemberName? {
         guard let leader = list.leader, !leader.matches(name) else { return nil }
-        return members.contains { $0.name.matches(leader) && $0.sealing?.unreachableLeader == name } ? leader : nil
+        return members.contains { $0.name.matches(leader) && $0.sealedFailoverStatus?.unreachableLeader == name } ? leader : nil
     }
 
     /// Returns why sealed failover is not possible, including failing heartbeats, for reports and forecasts. The rules
     /// must not use this result, because an isolated leader has to step down precisely when its heartbeats fail.
-    package func reportedSealingObstacle(_ settings: ClusterSettings) -> SealingObstacle? {
-        if let obstacle = sealingObstacle(settings) { return obstacle }
-        guard settings.isSynchronous, let unanswered = leaderMember?.sealing?.unresponsiveMembers else { return nil }
+    package func sealedFailoverObstacleForReports(_ settings: ClusterSettings) -> SealedFailoverObstacle? {
+        if let obstacle = sealedFailoverObstacle(settings) { return obstacle }
+        guard settings.isSynchronous, let unanswered = leaderMember?.sealedFailoverStatus?.unresponsiveMembers else { return nil }
         let failing = sync.standbys.filter { name in unanswered.contains { $0.matches(name) } }
         // Compute how many standbys must respond. A takeover needs `quorum + 1` sealed standbys, and the leader allows
         // sealed failover only while all but `quorum` standbys respond.
@@ -65,15 +65,15 @@ extension Cluster {
         return failing.isEmpty || sync.standbys.count - failing.count >= needed ? nil : .heartbeatsFailing(failing)
     }
 
-    package func sealingObstacle(_ settings: ClusterSettings) -> SealingObstacle? {
+    package func sealedFailoverObstacle(_ settings: ClusterSettings) -> SealedFailoverObstacle? {
         if settings.isStandbyCluster { return .standbyCluster }
-        if settings.synchronousMode == .off, !settings.allowsAsyncSealedFailover { return .asynchronous }
+        if settings.synchronousMode == .off, !settings.allowsAsyncSealedFailover { return .asynchronousReplication }
         if !settings.allowsSealedFailover { return .disabled }
-        if settings.isPaused { return .paused }
-        let others = members.filter { $0.sealing == nil }.map(\.name)
+        if settings.isPaused { return .maintenanceMode }
+        let others = members.filter { $0.sealedFailoverStatus == nil }.map(\.name)
         if !others.isEmpty { return .unsupportedMembers(others) }
         if settings.isSynchronous { return sync.standbys.isEmpty ? .noSynchronousStandby : nil }
         if !successors.standbys.isEmpty { return nil }
-        return leaderMember?.fencingMechanisms?.hasPrefix("fencer") == false ? .leaderWithoutFencer : .noSuccessor
+        return leaderMember?.fencingMechanisms?.hasPrefix("fencer") == false ? .leaderWithoutFencer : .noStandbyInSuccessorsKey
     }
 }

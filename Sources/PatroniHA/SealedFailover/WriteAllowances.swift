@@ -7,14 +7,14 @@ import PatroniSupport
 /// The write deadlines for both takeover lists, `/sync` and `successors`. The settings determine which list the
 /// heartbeats carry, but a standby might still use older settings. So any list that a heartbeat has carried limits
 /// writes until the DCS has stored a newer version of that list.
-package struct WriteAllowances: Sendable, Hashable {
-    package private(set) var sync = WriteAllowance(.sync)
-    package private(set) var successors = WriteAllowance(.successors)
+package struct CombinedWriteDeadlines: Sendable, Hashable {
+    package private(set) var forSyncKey = PrimaryWriteDeadline(.sync)
+    package private(set) var forSuccessorsKey = PrimaryWriteDeadline(.successors)
 
     package init() {}
 
-    package var isEarlyTakeoverPossible: Bool { sync.isEarlyTakeoverPossible || successors.isEarlyTakeoverPossible }
-    package func isReplaced(_ me: MemberName) -> Bool { sync.isReplaced(me) || successors.isReplaced(me) }
+    package var isEarlyTakeoverPossible: Bool { forSyncKey.isEarlyTakeoverPossible || forSuccessorsKey.isEarlyTakeoverPossible }
+    package func isReplacedAsLeader(_ me: MemberName) -> Bool { forSyncKey.isReplacedAsLeader(me) || forSuccessorsKey.isReplacedAsLeader(me) }
 
     // MARK: List updates
 
@@ -23,73 +23,73 @@ package struct WriteAllowances: Sendable, Hashable {
         _ cluster: Cluster, requestedAt: Moment, receivedAt: Moment, by me: MemberName, isPrimary: Bool,
         _ settings: ClusterSettings
     ) {
-        sync.observe(
+        forSyncKey.observe(
             TakeoverList(cluster.sync), requestedAt: requestedAt, receivedAt: receivedAt, by: me, isPrimary: isPrimary,
             mayInherit: settings.allowsSealedFailover && !settings.isPaused)
-        successors.observe(
+        forSuccessorsKey.observe(
             cluster.successors, requestedAt: requestedAt, receivedAt: receivedAt, by: me, isPrimary: isPrimary,
             mayInherit: !cluster.successors.standbys.isEmpty)
     }
 
-    package mutating func recordWrite(_ list: TakeoverList, _ outcome: WriteOutcome, receivedAt now: Moment) {
+    package mutating func recordListWrite(_ list: TakeoverList, _ outcome: WriteOutcome, receivedAt now: Moment) {
         switch list.key {
-        case .sync: sync.recordWrite(list, outcome, receivedAt: now)
-        case .successors: successors.recordWrite(list, outcome, receivedAt: now)
+        case .sync: forSyncKey.recordListWrite(list, outcome, receivedAt: now)
+        case .successors: forSuccessorsKey.recordListWrite(list, outcome, receivedAt: now)
         }
     }
 
     package mutating func recordLockHeld(at requestedAt: Moment) {
-        sync.recordLockHeld(at: requestedAt)
-        successors.recordLockHeld(at: requestedAt)
+        forSyncKey.recordLockHeld(at: requestedAt)
+        forSuccessorsKey.recordLockHeld(at: requestedAt)
     }
 
     // MARK: Heartbeats
 
-    package mutating func beginHeartbeatRound(_ key: TakeoverList.Key, at now: Moment, by me: MemberName) -> KeyVersion?
+    package mutating func beginHeartbeatRound(_ key: TakeoverList.DCSKey, at now: Moment, by me: MemberName) -> KeyVersion?
     {
-        sync.expectResponses(from: now)
+        forSyncKey.startFirstResponseTimeout(at: now)
         return key == .sync
-            ? sync.beginHeartbeatRound(at: now, by: me) : successors.beginHeartbeatRound(at: now, by: me)
+            ? forSyncKey.beginHeartbeatRound(at: now, by: me) : forSuccessorsKey.beginHeartbeatRound(at: now, by: me)
     }
 
-    package mutating func recordPromise(by name: MemberName, for span: Duration, sent: Moment) {
-        sync.recordPromise(by: name, for: span, sent: sent)
-        if successors.list.leader != nil { successors.recordPromise(by: name, for: span, sent: sent) }
+    package mutating func recordNoTakeoverPromise(by name: MemberName, for span: Duration, heartbeatSentAt sent: Moment) {
+        forSyncKey.recordNoTakeoverPromise(by: name, for: span, heartbeatSentAt: sent)
+        if forSuccessorsKey.takeoverList.leader != nil { forSuccessorsKey.recordNoTakeoverPromise(by: name, for: span, heartbeatSentAt: sent) }
     }
 
     /// Records that a member rejected a heartbeat. Returns true if that member's promise not to take over has not
     /// expired yet by the local clock.
-    package mutating func recordRefusal(by name: MemberName, sent: Moment, at now: Moment) -> Bool {
+    package mutating func recordHeartbeatRefusal(by name: MemberName, heartbeatSentAt sent: Moment, at now: Moment) -> Bool {
         let revoked = [
-            sync.recordRefusal(by: name, sent: sent, at: now), successors.recordRefusal(by: name, sent: sent, at: now),
+            forSyncKey.recordHeartbeatRefusal(by: name, heartbeatSentAt: sent, at: now), forSuccessorsKey.recordHeartbeatRefusal(by: name, heartbeatSentAt: sent, at: now),
         ]
         return revoked.contains(true)
     }
 
     package mutating func stopHeartbeats() {
-        sync.stopHeartbeats()
-        successors.stopHeartbeats()
+        forSyncKey.stopHeartbeats()
+        forSuccessorsKey.stopHeartbeats()
     }
 
-    package var reachableUntil: Moment? { sync.reachableUntil }
-    package func isReachable(at now: Moment) -> Bool { sync.isReachable(at: now) }
+    package var inContactWithAnyMemberUntil: Moment? { forSyncKey.inContactWithAnyMemberUntil }
+    package func isInContactWithAnyMember(at now: Moment) -> Bool { forSyncKey.isInContactWithAnyMember(at: now) }
 
     // MARK: Deadlines
 
     package func writeDeadline(for me: MemberName) -> Moment? {
-        Self.earlier(sync.writeDeadline(for: me), successors.writeDeadline(for: me))
+        Self.earlier(forSyncKey.writeDeadline(for: me), forSuccessorsKey.writeDeadline(for: me))
     }
 
-    package func earliestTakeover(from me: MemberName) -> Moment? {
-        Self.earlier(sync.earliestTakeover(from: me), successors.earliestTakeover(from: me))
+    package func earliestTakeoverTime(from me: MemberName) -> Moment? {
+        Self.earlier(forSyncKey.earliestTakeoverTime(from: me), forSuccessorsKey.earliestTakeoverTime(from: me))
     }
 
-    package func mustSuspend(at now: Moment, _ me: MemberName) -> Bool {
-        sync.step(at: now, me) == .suspend || successors.step(at: now, me) == .suspend
+    package func mustSuspendWrites(at now: Moment, me: MemberName) -> Bool {
+        forSyncKey.requiredStep(at: now, me: me) == .suspendWrites || forSuccessorsKey.requiredStep(at: now, me: me) == .suspendWrites
     }
 
-    package func nextStep(after now: Moment, _ me: MemberName) -> Moment? {
-        Self.earlier(sync.nextStep(after: now, me), successors.nextStep(after: now, me))
+    package func nextStepChangeTime(after now: Moment, me: MemberName) -> Moment? {
+        Self.earlier(forSyncKey.nextStepChangeTime(after: now, me: me), forSuccessorsKey.nextStepChangeTime(after: now, me: me))
     }
 
     private static func earlier(_ one: Moment?, _ other: Moment?) -> Moment? {

@@ -10,7 +10,7 @@ extension ExistingSlot {
             guard kind == .logical(database: database, plugin: plugin), name.hasPrefix(beginning) else { return false }
             let numbers = name.dropFirst(beginning.count).split(separator: "_", omittingEmptySubsequences: false)
             return (2...3).contains(numbers.count)
-                && numbers.allSatisfy { number in CitusGroup.number(number).map { $0 > 0 } ?? false }
+                && numbers.allSatisfy { number in CitusGroup.parseGroupNumber(number).map { $0 > 0 } ?? false }
         }
     }
 }

@@ -4,7 +4,7 @@ import PatroniClusterModel
 import PatroniSupport
 
 /// A physical slot that should exist.
-package struct DesiredSlot: Sendable, Hashable {
+package struct DesiredPhysicalSlot: Sendable, Hashable {
     /// The consumer's last known LSN. An inactive slot is advanced to it.
     package var position: LSN?
     /// Whether the consumer is expected to be connected to this server, or nil if either is acceptable.
@@ -34,7 +34,7 @@ package struct LogicalSlot: Sendable, Hashable {
 
 /// The slots that should exist on one member (HA-263 to HA-270).
 package struct DesiredSlots: Sendable, Hashable {
-    package var physical: [String: DesiredSlot] = [:]
+    package var physical: [String: DesiredPhysicalSlot] = [:]
     package var logical: [String: LogicalSlot] = [:]
     /// Whether `hot_standby_feedback` must be on, because this member or a replica that streams from it has logical
     /// slots to protect from vacuum (HA-276).
@@ -52,29 +52,29 @@ package struct DesiredSlots: Sendable, Hashable {
         var desired = DesiredSlots()
         guard settings.useSlots else { return desired }
         let context = SlotContext(me: me, tags: tags, isLeader: isLeader, cluster: cluster, settings: settings)
-        desired.addMembers(context)
-        desired.addRetained(context)
-        desired.addPermanent(context)
-        desired.addFeedback(context)
+        desired.addMemberSlots(context)
+        desired.addSlotsOfAbsentMembers(context)
+        desired.addPermanentSlots(context)
+        desired.determineHotStandbyFeedback(context)
         return desired
     }
 
-    private mutating func addMembers(_ context: SlotContext) {
+    private mutating func addMemberSlots(_ context: SlotContext) {
         let keepsForAll = context.settings.memberSlotsTTL > .zero
         var owners: [String: [MemberName]] = [:]
         for member in context.cluster.members where member.name != context.me && !member.tags.isArchiveOnly {
             let isOurs = context.isDownstream(member)
             // A member that cannot be promoted keeps slots only for the replicas that stream from it (HA-266).
             let isDesired =
-                keepsForAll ? context.tags.isEligibleForPromotion || member.tags.upstream == context.me : isOurs
+                keepsForAll ? context.tags.isEligibleForPromotion || member.tags.replicateFrom == context.me : isOurs
             guard isDesired else { continue }
             let slot = member.name.slotName
             owners[slot, default: []].append(member.name)
             var position = context.cluster.status.slots?[slot]
             // For a cascading replica, prefer the LSN in its member key if that is higher, because its slot on the
             // leader does not advance (HA-417).
-            if member.tags.upstream != nil, let own = member.position { position = max(own, position ?? .zero) }
-            physical[slot] = DesiredSlot(position: position, isExpectedActive: isOurs)
+            if member.tags.replicateFrom != nil, let own = member.position { position = max(own, position ?? .zero) }
+            physical[slot] = DesiredPhysicalSlot(position: position, isExpectedActive: isOurs)
         }
         for (slot, names) in owners.sorted(by: { $0.key < $1.key }) where names.count > 1 {
             let list = names.map(\.text).joined(separator: ", ")
@@ -83,33 +83,33 @@ package struct DesiredSlots: Sendable, Hashable {
     }
 
     /// Adds the slots of absent members, which are retained for a while in case they return (HA-267).
-    private mutating func addRetained(_ context: SlotContext) {
+    private mutating func addSlotsOfAbsentMembers(_ context: SlotContext) {
         guard context.tags.isEligibleForPromotion else { return }
         for name in context.cluster.status.retainedSlots ?? []
         where name != context.me.slotName && physical[name] == nil {
-            physical[name] = DesiredSlot()
+            physical[name] = DesiredPhysicalSlot()
         }
     }
 
-    private mutating func addPermanent(_ context: SlotContext) {
+    private mutating func addPermanentSlots(_ context: SlotContext) {
         guard context.tags.isEligibleForPromotion else { return }
         for (name, value) in PermanentSlots.configured(context.cluster).pairs {
             guard PermanentSlots.isValidName(name) else {
                 warnings.append("Invalid permanent replication slot name '\(name)'")
                 continue
             }
-            switch PermanentSlots.kind(value) {
+            switch PermanentSlots.parseSlotKind(value) {
             case .logical(let database, let plugin):
                 guard context.canHaveLogicalSlots else { continue }
                 let position = context.cluster.status.slots?[name]
                 logical[name] = LogicalSlot(database: database, plugin: plugin, position: position)
             case .physical(let clusterType):
-                guard context.isMeant(for: clusterType), name != context.me.slotName, physical[name] == nil else {
+                guard context.matchesClusterType(clusterType), name != context.me.slotName, physical[name] == nil else {
                     continue
                 }
-                let cascading = context.cluster.members.first { $0.name.slotName == name && $0.tags.upstream != nil }
+                let cascading = context.cluster.members.first { $0.name.slotName == name && $0.tags.replicateFrom != nil }
                 let positions = [context.cluster.status.slots?[name], cascading?.position].compactMap { $0 }
-                physical[name] = DesiredSlot(
+                physical[name] = DesiredPhysicalSlot(
                     position: positions.max(), isExpectedActive: cascading == nil && context.isLeader)
             case nil: warnings.append("Bad value for slot '\(name)' in permanent_slots: \(value.text())")
             }
@@ -117,9 +117,9 @@ package struct DesiredSlots: Sendable, Hashable {
         for name in physical.keys { logical[name] = nil }
     }
 
-    private mutating func addFeedback(_ context: SlotContext) {
+    private mutating func determineHotStandbyFeedback(_ context: SlotContext) {
         let isPassedOn = context.cluster.members.contains {
-            $0.tags.upstream == context.me && $0.isEligibleForPromotion && !$0.tags.isArchiveOnly
+            $0.tags.replicateFrom == context.me && $0.isEligibleForPromotion && !$0.tags.isArchiveOnly
         }
         needsHotStandbyFeedback =
             !logical.isEmpty || isPassedOn && context.hasLogicalSlots && context.canHaveLogicalSlots
@@ -136,7 +136,7 @@ private struct SlotContext {
 
     /// Whether the member currently streams from this one (HA-264, HA-265).
     func isDownstream(_ member: Member) -> Bool {
-        guard let upstream = member.tags.upstream else { return isLeader }
+        guard let upstream = member.tags.replicateFrom else { return isLeader }
         if upstream == me { return isLeader || member.name != cluster.leader?.name }
         return isLeader && cluster.member(upstream) == nil
     }
@@ -149,7 +149,7 @@ private struct SlotContext {
         var seen: Set<MemberName> = []
         while seen.insert(next.name).inserted {
             if next.tags.isArchiveOnly { return isLeader }
-            guard let upstream = cluster.member(next.tags.upstream) else { return true }
+            guard let upstream = cluster.member(next.tags.replicateFrom) else { return true }
             next = (upstream.tags, upstream.name)
         }
         return true
@@ -157,11 +157,11 @@ private struct SlotContext {
 
     var hasLogicalSlots: Bool {
         PermanentSlots.configured(cluster).pairs.contains { _, value in
-            if case .logical? = PermanentSlots.kind(value) { true } else { false }
+            if case .logical? = PermanentSlots.parseSlotKind(value) { true } else { false }
         }
     }
 
-    func isMeant(for clusterType: String?) -> Bool {
+    func matchesClusterType(_ clusterType: String?) -> Bool {
         clusterType != (settings.isStandbyCluster ? "primary" : "standby")
     }
 }
@@ -192,7 +192,7 @@ package enum PermanentSlots {
     }
 
     /// Parses a slot definition. Returns nil if it is invalid.
-    package static func kind(_ value: JSON) -> Kind? {
+    package static func parseSlotKind(_ value: JSON) -> Kind? {
         if value.isFalsy { return .physical(clusterType: nil) }
         guard let object = value.object else { return nil }
         let logical = object["database"]?.string.flatMap { database in

@@ -40,26 +40,26 @@ package struct ExistingSlot: Sendable, Hashable {
 }
 
 package enum SlotAction: Sendable, Hashable {
-    case create(String)
+    case createPhysical(String)
     /// Creates a logical slot on a primary. Replicas copy their logical slots instead.
     case createLogical(String, LogicalSlot)
     case drop(String, because: DropReason)
-    case advance(String, to: LSN)
+    case advancePhysical(String, to: LSN)
     /// Advances a replica's slot to the consumer's position on the primary. PostgreSQL does not advance it beyond the
     /// replayed LSN (HA-272).
     case advanceLogical(String, database: String, to: LSN)
 
-    package var slot: String {
+    package var slotName: String {
         switch self {
-        case .create(let name), .createLogical(let name, _), .drop(let name, _), .advance(let name, _),
+        case .createPhysical(let name), .createLogical(let name, _), .drop(let name, _), .advancePhysical(let name, _),
             .advanceLogical(let name, _, _):
             name
         }
     }
 
     package enum DropReason: String, Sendable, Hashable {
-        case unknown = "it belongs to no member and is not listed in slots or ignore_slots"
-        case lost = "its WAL is gone"
+        case unmanaged = "it belongs to no member and is not listed in slots or ignore_slots"
+        case walLost = "its WAL is gone"
         case wrongKind = "it is a slot of another kind"
         case holdsBackVacuum = "it holds back vacuum and is not used here"
         case reservesNoWAL = "it reserves no WAL, so it was not made by this program"
@@ -71,17 +71,17 @@ package enum SlotPlan {
     /// unused slots that hold back vacuum. It is true if there is a leader and, if that is this member, it has been
     /// promoted (HA-280). `spared` lists unknown slots that ``UnmanagedSlots`` does not allow to be dropped yet.
     package static func actions(
-        desired: DesiredSlots, existing: [ExistingSlot], ignored: IgnoredSlots, isPaused: Bool, mayCleanHorizons: Bool,
+        desired: DesiredSlots, existing: [ExistingSlot], ignored: IgnoredSlots, isPaused: Bool, mayDropSlotsHoldingBackVacuum: Bool,
         isPrimary: Bool = false, spared: Set<String> = []
     ) -> [SlotAction] {
         var actions: [SlotAction] = []
         var remaining: [String: ExistingSlot] = [:]
         for slot in existing {
             remaining[slot.name] = slot
-            guard let reason = dropReason(slot, desired, mayCleanHorizons) else { continue }
-            let isOurs = (desired.physical[slot.name] != nil || desired.logical[slot.name] != nil) && reason != .lost
+            guard let reason = dropReason(slot, desired, mayDropSlotsHoldingBackVacuum) else { continue }
+            let isOurs = (desired.physical[slot.name] != nil || desired.logical[slot.name] != nil) && reason != .walLost
             if !isOurs, isPaused || ignored.matches(slot, isPrimary: isPrimary) { continue }
-            if reason == .unknown, spared.contains(slot.name) { continue }
+            if reason == .unmanaged, spared.contains(slot.name) { continue }
             // An active slot can't be dropped, so it stays until its consumer disconnects.
             if slot.isActive { continue }
             actions.append(.drop(slot.name, because: reason))
@@ -89,14 +89,14 @@ package enum SlotPlan {
         }
         for (name, slot) in desired.physical.sorted(by: { $0.key < $1.key }) {
             guard let present = remaining[name] else {
-                actions.append(.create(name))
+                actions.append(.createPhysical(name))
                 continue
             }
             guard case .physical = present.kind, !present.isActive, slot.isExpectedActive != true,
                 !present.holdsBackVacuum
             else { continue }
             if let position = slot.position, let restart = present.restartLSN, restart < position {
-                actions.append(.advance(name, to: position))
+                actions.append(.advancePhysical(name, to: position))
             }
         }
         for (name, slot) in desired.logical.sorted(by: { $0.key < $1.key }) {
@@ -122,11 +122,11 @@ package enum SlotPlan {
         _ slot: ExistingSlot, _ wanted: DesiredSlots, _ mayCleanHorizons: Bool
     ) -> SlotAction.DropReason? {
         if let logical = wanted.logical[slot.name] {
-            return slot.kind != logical.kind ? .wrongKind : slot.isLost ? .lost : nil
+            return slot.kind != logical.kind ? .wrongKind : slot.isLost ? .walLost : nil
         }
-        guard let desired = wanted.physical[slot.name] else { return .unknown }
+        guard let desired = wanted.physical[slot.name] else { return .unmanaged }
         guard case .physical = slot.kind else { return .wrongKind }
-        if slot.isLost { return .lost }
+        if slot.isLost { return .walLost }
         if mayCleanHorizons, desired.isExpectedActive == false, slot.holdsBackVacuum { return .holdsBackVacuum }
         if desired.isExpectedActive != true, !slot.holdsBackVacuum, slot.restartLSN == nil { return .reservesNoWAL }
         return nil

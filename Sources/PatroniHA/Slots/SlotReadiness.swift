@@ -19,7 +19,7 @@ package struct TransactionID: Sendable, Hashable {
 /// Tracks which logical slots that a replica has copied are safe to use. A copied slot needs old catalog rows. The
 /// primary protects those rows from vacuum only once this member's physical slot on the primary has a `catalog_xmin`.
 /// Rows that vacuum removed between the copy and that time are also removed on this replica by replay.
-package struct SlotReadiness: Sendable, Hashable {
+package struct LogicalSlotFailoverSafety: Sendable, Hashable {
     private var safeSlots: Set<String> = []
     /// The `catalog_xmin` of each logical slot on the primary, at the time when this member's physical slot first had a
     /// `catalog_xmin`.
@@ -28,7 +28,7 @@ package struct SlotReadiness: Sendable, Hashable {
     package init() {}
 
     /// Resets the state of slots that were copied again.
-    package mutating func forget(_ names: some Sequence<String>) {
+    package mutating func resetRecopiedSlots(_ names: some Sequence<String>) {
         for name in names {
             safeSlots.remove(name)
             initialCatalogXmins[name] = nil
@@ -36,22 +36,22 @@ package struct SlotReadiness: Sendable, Hashable {
     }
 
     /// Returns the slots in `localSlots` that are not yet known to be safe.
-    package func unverified(_ localSlots: some Sequence<String>) -> [String] {
+    package func slotsNotYetSafe(among localSlots: some Sequence<String>) -> [String] {
         localSlots.filter { !safeSlots.contains($0) }.sorted()
     }
 
     /// Returns the logical slots that have just become safe to use. `ownHorizon` is the `catalog_xmin` of this member's
     /// physical slot on the primary. `primary` and `local` hold the `catalog_xmin` of each logical slot on the primary
     /// and on this server.
-    package mutating func verify(
-        ownHorizon: TransactionID?, primary: [String: TransactionID], local: [String: TransactionID]
+    package mutating func markNewlySafeSlots(
+        physicalSlotCatalogXmin: TransactionID?, primary: [String: TransactionID], local: [String: TransactionID]
     ) -> [String] {
-        guard let ownHorizon else { return [] }
+        guard let physicalSlotCatalogXmin else { return [] }
         var found: [String] = []
-        for name in unverified(local.keys) {
+        for name in slotsNotYetSafe(among: local.keys) {
             guard let needed = local[name], let before = initialCatalogXmins[name] ?? primary[name] else { continue }
             initialCatalogXmins[name] = before
-            if before.isNewer(than: ownHorizon) || ownHorizon.isNewer(than: needed) { continue }
+            if before.isNewer(than: physicalSlotCatalogXmin) || physicalSlotCatalogXmin.isNewer(than: needed) { continue }
             found.append(name)
             safeSlots.insert(name)
             initialCatalogXmins[name] = nil
@@ -63,10 +63,10 @@ package struct SlotReadiness: Sendable, Hashable {
 extension Cluster {
     /// Returns the member whose slot on the leader carries this member's hot standby feedback. That is the member
     /// itself or, with cascading replication, the upstream replica that streams directly from the leader.
-    package func cascadeRoot(from name: MemberName, tags: Tags) -> MemberName {
+    package func topmostReplicaInCascade(of name: MemberName, tags: Tags) -> MemberName {
         var next = (name: name, tags: tags)
         var seen: Set<MemberName> = []
-        while seen.insert(next.name).inserted, let upstream = member(next.tags.upstream), upstream.name != leader?.name
+        while seen.insert(next.name).inserted, let upstream = member(next.tags.replicateFrom), upstream.name != leader?.name
         {
             next = (upstream.name, upstream.tags)
         }

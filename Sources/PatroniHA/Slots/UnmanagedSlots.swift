@@ -10,21 +10,21 @@ import PatroniSupport
 package struct UnmanagedSlots: Sendable, Hashable {
     /// The state of the server during one round of slot management.
     package struct Server: Sendable, Hashable {
-        package var postmaster: Int32
+        package var postmasterPID: Int32
         /// The version in the format of `server_version_num`.
         package var version: Int
         /// Whether another member is the leader. If so, the consumers of slots from this server's time as primary do
         /// not reconnect to it.
         package var isFollower: Bool
 
-        package init(postmaster: Int32, version: Int, isFollower: Bool) {
-            self.postmaster = postmaster
+        package init(postmasterPID: Int32, version: Int, isFollower: Bool) {
+            self.postmasterPID = postmasterPID
             self.version = version
             self.isFollower = isFollower
         }
     }
 
-    package struct Review: Sendable, Hashable {
+    package struct ReviewResult: Sendable, Hashable {
         /// The slots that can be dropped now.
         package var droppableSlots: Set<String> = []
         package var warnings: [String] = []
@@ -36,18 +36,18 @@ package struct UnmanagedSlots: Sendable, Hashable {
         /// `position` also counts as use, because polling consumers are rarely seen as active.
         case idle(since: Moment, position: LSN?)
         /// The agent managed the slot until its member or its setting was removed.
-        case retired
+        case noLongerManaged
     }
 
     private var states: [String: State] = [:]
-    private var managed: Set<String> = []
+    private var managedSlotNames: Set<String> = []
     /// The postmaster's PID in the previous round of slot management. It is nil before the first round and after
     /// maintenance mode.
-    private var postmaster: Int32?
+    private var previousPostmasterPID: Int32?
 
     package init() {}
 
-    package mutating func enterMaintenanceMode() { postmaster = nil }
+    package mutating func enterMaintenanceMode() { previousPostmasterPID = nil }
 
     /// Returns the slots that can be dropped now, and the warnings to log.
     ///
@@ -55,17 +55,17 @@ package struct UnmanagedSlots: Sendable, Hashable {
     /// reconnect after a restart or after maintenance mode.
     package mutating func review(
         _ slots: [ExistingSlot], desired: DesiredSlots, on server: Server, grace: Duration, at now: Moment
-    ) -> Review {
-        let isAfterEvent = postmaster != server.postmaster
+    ) -> ReviewResult {
+        let isAfterEvent = previousPostmasterPID != server.postmasterPID
         let desiredNames = Set(desired.physical.keys).union(desired.logical.keys)
-        var review = Review()
+        var review = ReviewResult()
         var next: [String: State] = [:]
         for slot in slots where !desiredNames.contains(slot.name) {
             let (old, position) = (states[slot.name], slot.confirmedLSN ?? slot.restartLSN)
             var state = State.kept
-            if old == .retired || managed.contains(slot.name) {
-                state = .retired
-                if old == .retired { review.droppableSlots.insert(slot.name) }
+            if old == .noLongerManaged || managedSlotNames.contains(slot.name) {
+                state = .noLongerManaged
+                if old == .noLongerManaged { review.droppableSlots.insert(slot.name) }
             } else if !slot.isActive, !slot.isNeededByPostgres(on: server) {
                 if isAfterEvent {
                     state = .idle(since: now, position: position)
@@ -77,7 +77,7 @@ package struct UnmanagedSlots: Sendable, Hashable {
             next[slot.name] = state
             if state != old { review.warnings.append(Self.warning(slot, state, server, grace)) }
         }
-        (states, managed, postmaster) = (next, desiredNames, server.postmaster)
+        (states, managedSlotNames, previousPostmasterPID) = (next, desiredNames, server.postmasterPID)
         return review
     }
 
@@ -85,7 +85,7 @@ package struct UnmanagedSlots: Sendable, Hashable {
         let subject = "replication slot \"\(slot.name)\""
         let unlisted = "\(subject) is not listed in slots or ignore_slots and will be dropped"
         return switch state {
-        case .retired: "\(subject) no longer belongs to a member or a setting and will be dropped when it is inactive"
+        case .noLongerManaged: "\(subject) no longer belongs to a member or a setting and will be dropped when it is inactive"
         case .idle where server.isFollower: unlisted
         case .idle: "\(unlisted) unless it is used within \(grace.wholeSeconds) s"
         case .kept where slot.isNeededByPostgres(on: server):

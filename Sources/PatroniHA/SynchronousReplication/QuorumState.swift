@@ -15,38 +15,38 @@ package struct QuorumState: Sendable, Hashable {
     package var voters: Set<String>
     package var quorum: Int
     /// The number of standbys in `names` that every commit waits for.
-    package var count: Int
+    package var requiredConfirmations: Int
     /// The standbys listed in `synchronous_standby_names`.
-    package var names: Set<String>
+    package var synchronousStandbyNames: Set<String>
     /// The standbys in `names` that have all WAL from before the current `synchronous_standby_names` took effect.
-    package var confirmed: Set<String>
+    package var caughtUpStandbys: Set<String>
     /// The standbys that should be synchronous.
     package var desiredStandbys: Set<String>
     /// The desired number of standbys that have each commit.
     package var desiredCount: Int
 
     package init(
-        voters: Set<String>, quorum: Int, count: Int, names: Set<String>, confirmed: Set<String>,
+        voters: Set<String>, quorum: Int, requiredConfirmations: Int, synchronousStandbyNames: Set<String>, caughtUpStandbys: Set<String>,
         desiredStandbys: Set<String>, desiredCount: Int
     ) {
         self.voters = voters
         self.quorum = quorum
-        self.count = min(count, names.count)
-        self.names = names
-        self.confirmed = confirmed
+        self.requiredConfirmations = min(requiredConfirmations, synchronousStandbyNames.count)
+        self.synchronousStandbyNames = synchronousStandbyNames
+        self.caughtUpStandbys = caughtUpStandbys
         self.desiredStandbys = desiredCount > 0 ? desiredStandbys : []
         self.desiredCount = desiredCount
     }
 
     package enum Transition: Sendable, Hashable {
         /// Write `/sync`.
-        case publish(voters: Set<String>, quorum: Int)
+        case writeSyncKey(voters: Set<String>, quorum: Int)
         /// Reduce `/sync` to what is certain, because it currently claims more than PostgreSQL guarantees (HA-200).
-        case reset(voters: Set<String>, quorum: Int)
+        case resetUnsafeSyncKey(voters: Set<String>, quorum: Int)
         /// Make commits wait for `count` of these standbys.
-        case wait(count: Int, of: Set<String>)
+        case setSynchronousStandbyNames(count: Int, of: Set<String>)
         /// Standbys still have to catch up, so the state must be checked again (HA-209).
-        case checkAgain
+        case waitForStandbysToCatchUp
         case done
     }
 
@@ -56,53 +56,53 @@ package struct QuorumState: Sendable, Hashable {
         quorum >= voters.count || voters.union(names).count <= quorum + count
     }
 
-    package var isSafe: Bool { Self.isSafe(voters: voters, quorum: quorum, count: count, names: names) }
+    package var isSafe: Bool { Self.isSafe(voters: voters, quorum: quorum, count: requiredConfirmations, names: synchronousStandbyNames) }
 
     /// The number of standbys that commits should eventually wait for.
-    package var goalCount: Int { min(desiredCount, desiredStandbys.count) }
+    package var achievableConfirmations: Int { min(desiredCount, desiredStandbys.count) }
     /// Whether PostgreSQL waits for the desired standbys and the desired number of them.
-    package var hasDesiredNames: Bool { names == desiredStandbys && count == goalCount }
+    package var hasDesiredNames: Bool { synchronousStandbyNames == desiredStandbys && requiredConfirmations == achievableConfirmations }
     /// How many of `names` are certain to have any given acknowledged commit, old or new.
-    private var guaranteedCopies: Int { min(count, confirmed.intersection(names).count) }
+    private var guaranteedCopiesOfEachCommit: Int { min(requiredConfirmations, caughtUpStandbys.intersection(synchronousStandbyNames).count) }
 
     /// Returns the next step. The state remains safe whether or not the step is carried out (HA-202 to HA-208).
-    package func next() -> Transition {
-        guard isSafe else { return .reset(canonical(names, names.count - guaranteedCopies)) }
-        guard hasDesiredNames else { return changeNames() }
-        if voters == desiredStandbys, quorum == desiredStandbys.count - goalCount { return .done }
-        let least = desiredStandbys.count - guaranteedCopies
+    package func nextTransition() -> Transition {
+        guard isSafe else { return .resetUnsafeSyncKey(normalizedSyncValue(voters: synchronousStandbyNames, quorum: synchronousStandbyNames.count - guaranteedCopiesOfEachCommit)) }
+        guard hasDesiredNames else { return transitionTowardsDesiredNames() }
+        if voters == desiredStandbys, quorum == desiredStandbys.count - achievableConfirmations { return .done }
+        let least = desiredStandbys.count - guaranteedCopiesOfEachCommit
         // Publish an intermediate state if only some standbys have caught up. It requires more votes in an election,
         // but that is better than a state in which no member can be promoted.
-        let helps = guaranteedCopies > 0 && (voters.isEmpty || voters == desiredStandbys && least < quorum)
-        return guaranteedCopies == goalCount || helps ? .publish(canonical(desiredStandbys, least)) : .checkAgain
+        let helps = guaranteedCopiesOfEachCommit > 0 && (voters.isEmpty || voters == desiredStandbys && least < quorum)
+        return guaranteedCopiesOfEachCommit == achievableConfirmations || helps ? .writeSyncKey(normalizedSyncValue(voters: desiredStandbys, quorum: least)) : .waitForStandbysToCatchUp
     }
 
     /// Returns the next step towards a different `synchronous_standby_names`. The setting is changed right away if that
     /// is safe with the current `/sync`. Otherwise all old and new standbys first become voters in `/sync`, with a
     /// quorum that covers the current setting, the new setting and the commits acknowledged earlier.
-    private func changeNames() -> Transition {
-        if Self.isSafe(voters: voters, quorum: quorum, count: goalCount, names: desiredStandbys) {
-            return .wait(count: goalCount, of: desiredStandbys)
+    private func transitionTowardsDesiredNames() -> Transition {
+        if Self.isSafe(voters: voters, quorum: quorum, count: achievableConfirmations, names: desiredStandbys) {
+            return .setSynchronousStandbyNames(count: achievableConfirmations, of: desiredStandbys)
         }
         let everybody = voters.union(desiredStandbys)
         let holders = voters.count - quorum
         let needed = max(
-            everybody.count - goalCount, everybody.union(names).count - count, everybody.count - holders)
-        return .publish(canonical(everybody, needed))
+            everybody.count - achievableConfirmations, everybody.union(synchronousStandbyNames).count - requiredConfirmations, everybody.count - holders)
+        return .writeSyncKey(normalizedSyncValue(voters: everybody, quorum: needed))
     }
 
     /// Returns the voters and quorum to write to `/sync`. If the quorum needs more votes than there are voters, the
     /// result is an empty voter set, which means that only the current leader is eligible.
-    private func canonical(_ voters: Set<String>, _ quorum: Int) -> (voters: Set<String>, quorum: Int) {
+    private func normalizedSyncValue(voters: Set<String>, quorum: Int) -> (voters: Set<String>, quorum: Int) {
         quorum >= voters.count ? ([], 0) : (voters, quorum)
     }
 }
 
 extension QuorumState.Transition {
-    fileprivate static func publish(_ pair: (voters: Set<String>, quorum: Int)) -> Self {
-        .publish(voters: pair.voters, quorum: pair.quorum)
+    fileprivate static func writeSyncKey(_ pair: (voters: Set<String>, quorum: Int)) -> Self {
+        .writeSyncKey(voters: pair.voters, quorum: pair.quorum)
     }
-    fileprivate static func reset(_ pair: (voters: Set<String>, quorum: Int)) -> Self {
-        .reset(voters: pair.voters, quorum: pair.quorum)
+    fileprivate static func resetUnsafeSyncKey(_ pair: (voters: Set<String>, quorum: Int)) -> Self {
+        .resetUnsafeSyncKey(voters: pair.voters, quorum: pair.quorum)
     }
 }

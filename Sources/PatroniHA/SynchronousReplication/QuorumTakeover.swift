@@ -5,13 +5,13 @@ import PatroniClusterModel
 /// The `/sync` value and the synchronous standbys that a new primary sets for quorum commit. They ensure that the
 /// winner of the next leader race also has every acknowledged commit. This must hold from this primary's first commit,
 /// and also if this primary fails before that commit (HA-190, HA-201).
-package struct QuorumTakeover: Sendable, Hashable {
+package struct QuorumStateAfterPromotion: Sendable, Hashable {
     /// The value to write to `/sync` before the promotion. The write must be conditional on the old version, because
     /// the old leader might have changed it since the election.
     package var sync: SyncState
     /// The number of standbys in ``names`` that each commit waits for.
-    package var count: Int
-    package var names: [MemberName]
+    package var requiredConfirmations: Int
+    package var standbyNames: [MemberName]
 
     /// Derives the state after the promotion from the old `/sync`. The old quorum is kept, which is enough because the
     /// voters lose at most one copy of each commit, the copy on the promoted member.
@@ -24,9 +24,9 @@ package struct QuorumTakeover: Sendable, Hashable {
         let isElectable = old.quorum < voters.count
         sync = SyncState(
             leader: me, quorum: isElectable ? old.quorum : 0, standbys: isElectable ? voters.sorted() : [])
-        names = voters.sorted()
+        standbyNames = voters.sorted()
         // Require as many acknowledgements as the old leader did, capped at the remaining voters.
-        count = min(voters.count, max(1, old.standbys.count - old.quorum))
+        requiredConfirmations = min(voters.count, max(1, old.standbys.count - old.quorum))
     }
 }
 
@@ -34,14 +34,14 @@ extension SyncState {
     /// Returns the `/sync` value that a new primary can safely publish. `isReady` is true if the primary's very first
     /// commit is synchronous. If it is false, the quorum is raised above the available votes, so that no other member
     /// can be elected yet.
-    package func publishable(isReady: Bool) -> SyncState {
+    package func safeToPublish(isFirstCommitSynchronous: Bool) -> SyncState {
         var state = self
-        if !isReady { state.quorum = max(quorum, standbys.count) }
+        if !isFirstCommitSynchronous { state.quorum = max(quorum, standbys.count) }
         return state
     }
 }
 
-extension Promotion.SynchronousInputs {
+extension Promotion.SynchronousReplicationInputs {
     /// The standbys that a new primary's first commits wait for.
     package var initialStandbyNames: SynchronousNames { standbyNames }
 }

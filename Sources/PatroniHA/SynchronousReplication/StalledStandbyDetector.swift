@@ -10,17 +10,17 @@ import PatroniSupport
 /// that waits for it hangs until TCP or `wal_sender_timeout` times out. The check runs every second, so the standby is
 /// removed within `ttl`, and a lost standby never blocks writes for longer than a lost primary would.
 package struct StalledStandbyDetector: Sendable, Hashable {
-    private struct Entry: Sendable, Hashable {
+    private struct StandbyRecord: Sendable, Hashable {
         /// The normalized member name.
         var name: String
-        var position = LSN.zero
+        var confirmedLSN = LSN.zero
         /// When the standby last made progress, if it has unconfirmed WAL.
-        var pendingSince: Moment?
+        var unconfirmedWALSince: Moment?
         /// The LSN that a stalled standby must confirm before it can be synchronous again.
         var catchUpTarget: LSN?
     }
 
-    private var entries: [Entry] = []
+    private var entries: [StandbyRecord] = []
 
     package init() {}
 
@@ -31,31 +31,31 @@ package struct StalledStandbyDetector: Sendable, Hashable {
     package var stalled: Set<String> { Set(entries.lazy.filter { $0.catchUpTarget != nil }.map(\.name)) }
 
     package func isStalled(_ name: MemberName) -> Bool {
-        entries.contains { $0.catchUpTarget != nil && $0.name == name.normalized }
+        entries.contains { $0.catchUpTarget != nil && $0.name == name.lowercasedApplicationName }
     }
 
     mutating func update(_ view: SynchronousReplication.StepInput) {
         var found: [(name: String, position: LSN)] = []
         for stream in view.status.streams {
-            guard let position = stream.position(view.status.commitLevel) else { continue }
-            let name = stream.name.normalized
+            guard let position = stream.confirmedLSN(forSynchronousCommit: view.status.synchronousCommitLevel) else { continue }
+            let name = stream.name.lowercasedApplicationName
             if let place = found.firstIndex(where: { $0.name == name }) {
                 found[place].position = max(found[place].position, position)
             } else {
                 found.append((name, position))
             }
         }
-        let end = view.status.position
+        let end = view.status.endOfWAL
         // The state of a disconnected standby is discarded, so it starts fresh when it reconnects.
         entries = found.map { name, position in
-            var entry = entries.first { $0.name == name } ?? Entry(name: name)
+            var entry = entries.first { $0.name == name } ?? StandbyRecord(name: name)
             if position >= end {
-                entry.pendingSince = nil
-            } else if position > entry.position || entry.pendingSince == nil {
-                entry.pendingSince = view.now
+                entry.unconfirmedWALSince = nil
+            } else if position > entry.confirmedLSN || entry.unconfirmedWALSince == nil {
+                entry.unconfirmedWALSince = view.now
             }
-            entry.position = position
-            if let since = entry.pendingSince, view.now - since >= Self.timeout(view.settings) {
+            entry.confirmedLSN = position
+            if let since = entry.unconfirmedWALSince, view.now - since >= Self.timeout(view.settings) {
                 entry.catchUpTarget = entry.catchUpTarget ?? end
             }
             if let least = entry.catchUpTarget, position >= least { entry.catchUpTarget = nil }

@@ -15,17 +15,17 @@ package struct SynchronousNames: Sendable, Hashable, Codable {
 
     package var method: Method
     /// The number of standbys that a commit waits for.
-    package var count: Int
+    package var requiredConfirmations: Int
     /// The listed names, excluding `*`.
     package var names: [MemberName]
     /// Whether the list contains `*`, which matches any connected standby.
     package var hasWildcard: Bool
 
-    private enum CodingKeys: String, CodingKey { case method, count, names, hasWildcard = "hasAnybody" }
+    private enum CodingKeys: String, CodingKey { case method, requiredConfirmations = "count", names, hasWildcard = "hasAnybody" }
 
-    init(_ method: Method, _ count: Int, _ names: [MemberName], hasWildcard: Bool = false) {
+    init(_ method: Method, _ requiredConfirmations: Int, _ names: [MemberName], hasWildcard: Bool = false) {
         self.method = method
-        self.count = count
+        self.requiredConfirmations = requiredConfirmations
         self.names = names
         self.hasWildcard = hasWildcard
     }
@@ -36,7 +36,7 @@ package struct SynchronousNames: Sendable, Hashable, Codable {
     package static let anyStandby = anyStandby(.first)
     static func anyStandby(_ method: Method) -> SynchronousNames { SynchronousNames(method, 1, [], hasWildcard: true) }
     /// Returns a value that makes commits wait for all of these standbys.
-    package static func all(_ names: [MemberName]) -> SynchronousNames {
+    package static func waitingForAll(of names: [MemberName]) -> SynchronousNames {
         SynchronousNames(.first, names.count, names.sorted())
     }
 
@@ -51,41 +51,41 @@ package struct SynchronousNames: Sendable, Hashable, Codable {
 
     /// Whether every commit waits for this standby.
     package func waitsFor(_ name: MemberName) -> Bool {
-        !hasWildcard && count >= names.count && names.contains { $0.matches(name) }
+        !hasWildcard && requiredConfirmations >= names.count && names.contains { $0.matches(name) }
     }
 
     /// Whether both values have the same effect. The order and case of the standby names are ignored.
     package func isEquivalent(to other: SynchronousNames) -> Bool {
-        count == other.count && method == other.method && hasWildcard == other.hasWildcard
-            && (names == other.names || Set(names.map(\.normalized)) == Set(other.names.map(\.normalized)))
+        requiredConfirmations == other.requiredConfirmations && method == other.method && hasWildcard == other.hasWildcard
+            && (names == other.names || Set(names.map(\.lowercasedApplicationName)) == Set(other.names.map(\.lowercasedApplicationName)))
     }
 
     /// Requires one more confirmation for each impostor, so that the same number of members must confirm. An impostor
     /// is another client that streams under a member's name. PostgreSQL identifies standbys only by name, so its
     /// confirmations count like the member's.
-    func including(impostors: [MemberName]) -> SynchronousNames { adjustingCount(impostors, 1) }
+    func addingConfirmations(forImpostors: [MemberName]) -> SynchronousNames { adjustingRequiredConfirmations(forImpostors: forImpostors, by: 1) }
 
     /// Returns this value with only the confirmations that are guaranteed to come from real members. One confirmation
     /// is subtracted for each impostor, which is another client that streams under a member's name and can also confirm
     /// commits.
-    func excluding(impostors: [MemberName]) -> SynchronousNames { adjustingCount(impostors, -1) }
+    func subtractingConfirmations(forImpostors: [MemberName]) -> SynchronousNames { adjustingRequiredConfirmations(forImpostors: forImpostors, by: -1) }
 
-    private func adjustingCount(_ impostors: [MemberName], _ weight: Int) -> SynchronousNames {
+    private func adjustingRequiredConfirmations(forImpostors impostors: [MemberName], by weight: Int) -> SynchronousNames {
         if impostors.isEmpty || names.isEmpty { return self }
         var result = self
-        result.count = max(0, count + weight * impostors.count { impostor in names.contains { $0.matches(impostor) } })
+        result.requiredConfirmations = max(0, requiredConfirmations + weight * impostors.count { impostor in names.contains { $0.matches(impostor) } })
         return result
     }
 
     /// The value of the setting, or nil if commits wait for no standby.
-    package var text: String? {
-        let list = names.map { Self.quoted($0.applicationName) } + (hasWildcard ? ["*"] : [])
+    package var settingValue: String? {
+        let list = names.map { Self.quotedIfNeeded($0.applicationName) } + (hasWildcard ? ["*"] : [])
         guard let first = list.first else { return nil }
-        if list.count == 1, count == 1, method == .first { return first }
-        return "\(method == .any ? "ANY " : "")\(count) (\(list.joined(separator: ",")))"
+        if list.count == 1, requiredConfirmations == 1, method == .first { return first }
+        return "\(method == .any ? "ANY " : "")\(requiredConfirmations) (\(list.joined(separator: ",")))"
     }
 
-    private static func isPlain(_ name: String) -> Bool {
+    private static func needsNoQuoting(_ name: String) -> Bool {
         let letters = name.utf8.map { UInt8(ascii: "A")...UInt8(ascii: "Z") ~= $0 & ~0x20 || $0 == UInt8(ascii: "_") }
         guard letters.first == true, !["first", "any"].contains(name.lowercased()) else { return false }
         return zip(name.utf8, letters).allSatisfy { character, isLetter in
@@ -93,29 +93,29 @@ package struct SynchronousNames: Sendable, Hashable, Codable {
         }
     }
 
-    private static func quoted(_ name: String) -> String {
-        isPlain(name) ? name : name.doubleQuoted
+    private static func quotedIfNeeded(_ name: String) -> String {
+        needsNoQuoting(name) ? name : name.doubleQuoted
     }
 }
 
 extension SynchronousNames {
     /// Parses the setting as PostgreSQL does. Returns nil if PostgreSQL would reject it.
-    package init?(parsing text: String) {
-        guard var tokens = Self.tokens(text)?[...] else { return nil }
+    package init?(parsing settingValue: String) {
+        guard var tokens = Self.tokens(settingValue)?[...] else { return nil }
         guard !tokens.isEmpty else {
             self = .noStandby
             return
         }
         var method = Method.first
         var count: Int?
-        if tokens.last == .close {
+        if tokens.last == .closeParenthesis {
             tokens.removeLast()
             if case .word(let word)? = tokens.first, ["first", "any"].contains(word.lowercased()) {
                 method = word.lowercased() == "any" ? .any : .first
                 tokens.removeFirst()
             }
             guard case .word(let digits)? = tokens.popFirst(), let number = Int(digits), number > 0,
-                tokens.popFirst() == .open
+                tokens.popFirst() == .openParenthesis
             else { return nil }
             count = number
         }
@@ -137,8 +137,8 @@ extension SynchronousNames {
         case word(String)
         case quoted(String)
         case comma
-        case open
-        case close
+        case openParenthesis
+        case closeParenthesis
     }
 
     private static func tokens(_ text: String) -> [Token]? {
@@ -147,8 +147,8 @@ extension SynchronousNames {
         while let scalar = rest.first {
             switch scalar {
             case ",": tokens.append(.comma)
-            case "(": tokens.append(.open)
-            case ")": tokens.append(.close)
+            case "(": tokens.append(.openParenthesis)
+            case ")": tokens.append(.closeParenthesis)
             case "*": tokens.append(.word("*"))
             case "\"":
                 rest.removeFirst()
@@ -185,12 +185,12 @@ extension SynchronousNames {
 }
 
 /// The source of the `synchronous_standby_names` value (CFG-251).
-package enum SynchronousStandbyNames: Sendable, Hashable {
+package enum SynchronousStandbyNamesSource: Sendable, Hashable {
     /// Synchronous mode is off, so the operator's configured value applies.
-    case configured
+    case configuredByOperator
     /// The agent manages the value. It is nil if there is currently no synchronous standby.
-    case managed(String?)
+    case managedByAgent(String?)
 
     /// Whether the agent manages the value and commits wait for a standby.
-    package var requiresStandby: Bool { if case .managed(let names?) = self { !names.isEmpty } else { false } }
+    package var requiresStandby: Bool { if case .managedByAgent(let names?) = self { !names.isEmpty } else { false } }
 }

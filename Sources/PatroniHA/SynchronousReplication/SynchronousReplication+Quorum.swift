@@ -8,34 +8,34 @@ extension SynchronousReplication {
     mutating func quorumStep(_ view: StepInput, _ goal: QuorumGoal) -> Step {
         let inForce = updateConfirmedVoters(view)
         guard view.sync.leader?.matches(view.me) == true else {
-            return publish([], view, view.sync.leader.map(SyncWriteReason.otherLeader) ?? .enabled)
+            return stepToWriteSyncKey(standbys: [], view, because: view.sync.leader.map(SyncWriteReason.syncKeyNamesOtherLeader) ?? .synchronousModeEnabled)
         }
-        let names = originalNames(view, inForce)
+        let names = memberNamesByNormalizedName(view, inEffect: inForce)
         let state = QuorumState(
-            voters: Set(view.sync.standbys.map(\.normalized)), quorum: view.sync.quorum,
-            count: inForce.hasWildcard ? 0 : inForce.count,
-            names: inForce.hasWildcard ? [] : Set(inForce.names.map(\.normalized)), confirmed: caughtUpStandbys,
-            desiredStandbys: Set(goal.members.map(\.normalized)), desiredCount: goal.count)
+            voters: Set(view.sync.standbys.map(\.lowercasedApplicationName)), quorum: view.sync.quorum,
+            requiredConfirmations: inForce.hasWildcard ? 0 : inForce.requiredConfirmations,
+            synchronousStandbyNames: inForce.hasWildcard ? [] : Set(inForce.names.map(\.lowercasedApplicationName)), caughtUpStandbys: caughtUpStandbys,
+            desiredStandbys: Set(goal.members.map(\.lowercasedApplicationName)), desiredCount: goal.requiredConfirmations)
         if !state.isSafe {
             // Clear the standbys in `/sync` if the last `synchronous_standby_names` that was set is not in effect yet.
             // That value might guarantee even less than the current value.
-            guard let requestedNames, requestedNames.isEquivalent(to: inForce) else {
-                return publish([], view, .mismatch)
+            guard let requestedStandbyNames, requestedStandbyNames.isEquivalent(to: inForce) else {
+                return stepToWriteSyncKey(standbys: [], view, because: .syncKeyDiffersFromPostgres)
             }
-            return step(for: state.next(), view, goal, names)
+            return step(for: state.nextTransition(), view, goal, names)
         }
         // First resolve any pending write to `/sync` or pending change of `synchronous_standby_names`, because the next
         // step depends on the state that is in effect.
-        if hasPendingWrite { return .publish(view.sync.unversioned, because: .invalidatingPendingWrite) }
-        if let requestedNames, !requestedNames.isEquivalent(to: inForce) { return .setNames(requestedNames) }
-        let desired = goal.names(state.desiredStandbys.compactMap { names[$0] }, state.goalCount)
-        if requestedNames == nil, !view.sync.standbys.isEmpty, !desired.isEquivalent(to: inForce) {
-            return .setNames(inForce)
+        if hasPendingSyncKeyWrite { return .writeSyncKey(view.sync.unversioned, because: .invalidatingPendingWrite) }
+        if let requestedStandbyNames, !requestedStandbyNames.isEquivalent(to: inForce) { return .setSynchronousStandbyNames(requestedStandbyNames) }
+        let desired = goal.synchronousStandbyNames(for: state.desiredStandbys.compactMap { names[$0] }, requiredConfirmations: state.achievableConfirmations)
+        if requestedStandbyNames == nil, !view.sync.standbys.isEmpty, !desired.isEquivalent(to: inForce) {
+            return .setSynchronousStandbyNames(inForce)
         }
-        if state.hasDesiredNames, requestedNames == nil || !desired.isEquivalent(to: inForce) {
-            return .setNames(desired)
+        if state.hasDesiredNames, requestedStandbyNames == nil || !desired.isEquivalent(to: inForce) {
+            return .setSynchronousStandbyNames(desired)
         }
-        return step(for: state.next(), view, goal, names)
+        return step(for: state.nextTransition(), view, goal, names)
     }
 
     private func step(
@@ -45,11 +45,11 @@ extension SynchronousReplication {
             SyncState(leader: view.me, quorum: quorum, standbys: voters.compactMap { names[$0] }.sorted())
         }
         switch transition {
-        case .publish(let voters, let quorum): return .publish(sync(voters, quorum), because: .quorum)
-        case .reset(let voters, let quorum): return .publish(sync(voters, quorum), because: .mismatch)
-        case .wait(let count, let active): return .setNames(goal.names(active.compactMap { names[$0] }, count))
-        case .checkAgain: return .wait
-        case .done: return .steady
+        case .writeSyncKey(let voters, let quorum): return .writeSyncKey(sync(voters, quorum), because: .quorumTransition)
+        case .resetUnsafeSyncKey(let voters, let quorum): return .writeSyncKey(sync(voters, quorum), because: .syncKeyDiffersFromPostgres)
+        case .setSynchronousStandbyNames(let count, let active): return .setSynchronousStandbyNames(goal.synchronousStandbyNames(for: active.compactMap { names[$0] }, requiredConfirmations: count))
+        case .waitForStandbysToCatchUp: return .waitForStandbys
+        case .done: return .noChangeNeeded
         }
     }
 
@@ -57,33 +57,33 @@ extension SynchronousReplication {
     /// After each change of the setting, every standby must catch up again, because commits might have been
     /// acknowledged without it.
     private mutating func updateConfirmedVoters(_ view: StepInput) -> SynchronousNames {
-        let inForce = namesCache.parse(view.status.standbyNames).excluding(impostors: impostors)
-        if observedNames != inForce {
-            observedNames = inForce
-            catchUpTarget = view.status.position
+        let inForce = namesCache.parse(view.status.standbyNames).subtractingConfirmations(forImpostors: namesUsedByOtherClients)
+        if observedStandbyNames != inForce {
+            observedStandbyNames = inForce
+            catchUpTarget = view.status.endOfWAL
             caughtUpStandbys = []
         }
         let syncStates = inForce.method == .any ? ["quorum"] : ["sync", "potential"]
         for name in inForce.names {
             let hasCaughtUp = view.status.streams.contains {
                 $0.name.matches(name) && syncStates.contains($0.syncState)
-                    && ($0.position(view.status.commitLevel) ?? .zero) >= catchUpTarget
+                    && ($0.confirmedLSN(forSynchronousCommit: view.status.synchronousCommitLevel) ?? .zero) >= catchUpTarget
             }
-            if hasCaughtUp { caughtUpStandbys.insert(name.normalized) }
+            if hasCaughtUp { caughtUpStandbys.insert(name.lowercasedApplicationName) }
         }
         return inForce
     }
 
-    private func originalNames(_ view: StepInput, _ inForce: SynchronousNames) -> [String: MemberName] {
+    private func memberNamesByNormalizedName(_ view: StepInput, inEffect inForce: SynchronousNames) -> [String: MemberName] {
         let known = inForce.names + view.sync.standbys + view.members.map(\.name)
-        return Dictionary(known.map { ($0.normalized, $0) }, uniquingKeysWith: { $1 })
+        return Dictionary(known.map { ($0.lowercasedApplicationName, $0) }, uniquingKeysWith: { $1 })
     }
 }
 
 /// The target state of quorum commit.
 struct QuorumGoal {
     var members: [MemberName]
-    var count: Int
+    var requiredConfirmations: Int
     var method: SynchronousNames.Method
     var isStrict: Bool
 
@@ -92,12 +92,12 @@ struct QuorumGoal {
         isStrict = view.settings.isSynchronousModeStrict
         let isQuorum = view.settings.synchronousMode == .quorum
         // During the transition back to priority mode, commits wait for all remaining standbys (HA-192).
-        count = isQuorum ? view.settings.synchronousNodeCount : picked.count
+        requiredConfirmations = isQuorum ? view.settings.synchronousNodeCount : picked.count
         method = isQuorum && view.status.supportsQuorumCommit ? .any : .first
     }
 
     /// With `synchronous_mode_strict` commits wait even when no standby is connected (HA-188).
-    func names(_ active: [MemberName], _ count: Int) -> SynchronousNames {
+    func synchronousStandbyNames(for active: [MemberName], requiredConfirmations count: Int) -> SynchronousNames {
         if active.isEmpty || count == 0 { return isStrict ? .anyStandby(method) : .noStandby }
         return SynchronousNames(method, count, active.sorted())
     }

@@ -36,49 +36,49 @@ package struct SynchronousReplication: Sendable, Hashable {
 
     package enum Step: Sendable, Hashable {
         /// Write `/sync` if its version is still the one that was read.
-        case publish(SyncState, because: SyncWriteReason)
+        case writeSyncKey(SyncState, because: SyncWriteReason)
         /// Set `synchronous_standby_names` to this value.
-        case setNames(SynchronousNames)
+        case setSynchronousStandbyNames(SynchronousNames)
         /// Restore the operator's configured `synchronous_standby_names`.
-        case useConfigured
+        case restoreConfiguredStandbyNames
         /// No change is needed.
-        case steady
+        case noChangeNeeded
         /// No change is possible until the standbys have caught up.
-        case wait
+        case waitForStandbys
     }
 
     package enum SyncWriteReason: Sendable, Hashable {
         /// Synchronous mode was enabled, and `/sync` is still empty (HA-177).
-        case enabled
+        case synchronousModeEnabled
         /// Synchronous mode was switched off (HA-176).
-        case disabled
+        case synchronousModeDisabled
         /// `/sync` names another member as the leader (HA-186).
-        case otherLeader(MemberName)
+        case syncKeyNamesOtherLeader(MemberName)
         /// `/sync` lists a standby that PostgreSQL does not wait for, or was written in another synchronous mode
         /// (HA-186, HA-192).
-        case mismatch
+        case syncKeyDiffersFromPostgres
         /// A standby is about to stop being synchronous.
-        case shrinking
+        case removingStandby
         /// An earlier write to `/sync` has an unknown outcome and might still be applied. This write changes the key's
         /// version, so that the earlier write fails.
         case invalidatingPendingWrite
-        case confirmed
+        case standbyCaughtUp
         /// The quorum commit state machine requires this write to `/sync`.
-        case quorum
+        case quorumTransition
     }
 
     /// The last observed value of `synchronous_standby_names`.
-    var observedNames: SynchronousNames?
+    var observedStandbyNames: SynchronousNames?
     /// Caches the parsed value of the server's setting.
     var namesCache = SynchronousNamesCache()
     /// The value of `synchronous_standby_names` that this agent last set. While it is nil, a value set by the previous
     /// agent process might still take effect.
-    private var lastSetNames: SynchronousNames?
+    private var lastSetStandbyNames: SynchronousNames?
     /// The last value of `synchronous_standby_names` that was set, without the extra confirmations for other clients
     /// that stream under a member's name.
-    var requestedNames: SynchronousNames? { lastSetNames?.excluding(impostors: impostors) }
+    var requestedStandbyNames: SynchronousNames? { lastSetStandbyNames?.subtractingConfirmations(forImpostors: namesUsedByOtherClients) }
     /// The member names that other replication clients are also using on this server.
-    package private(set) var impostors: [MemberName] = []
+    package private(set) var namesUsedByOtherClients: [MemberName] = []
     /// The WAL end when `observedNames` last changed. A standby that has reached this LSN has all earlier commits.
     var catchUpTarget = LSN.zero
     /// The standbys that have reached `catchUpTarget`. A standby stays in this set for as long as commits wait for it
@@ -86,16 +86,16 @@ package struct SynchronousReplication: Sendable, Hashable {
     var caughtUpStandbys: Set<String> = []
     /// Whether a write to `/sync` with an unknown outcome might still be applied. The value is initially true, because
     /// the previous agent process might have sent such a write.
-    private(set) var hasPendingWrite = true
+    private(set) var hasPendingSyncKeyWrite = true
     /// Whether the tracked state belongs to quorum commit. The state is reset when the mode changes.
     private var wasQuorumMode = false
     /// Tracks whether the standbys keep confirming WAL.
     package private(set) var stallDetector = StalledStandbyDetector()
     /// The version of this agent's last write to `/sync`. DCS reads with an older version are ignored. After a DCS
     /// restore, the agent resets the whole `SynchronousReplication` state.
-    package private(set) var lastWrittenVersion: KeyVersion?
+    package private(set) var lastWrittenSyncKeyVersion: KeyVersion?
     /// Whether this agent has attempted to write `/sync`.
-    package private(set) var hasAttemptedWrite = false
+    package private(set) var hasAttemptedSyncKeyWrite = false
     /// On a replica, whether `synchronous_standby_names` is already set, so that the very first commit after a
     /// promotion is synchronous.
     package var isPreparedForPromotion = false
@@ -103,114 +103,114 @@ package struct SynchronousReplication: Sendable, Hashable {
     package init() {}
 
     /// Returns the next step.
-    package mutating func step(_ view: StepInput) -> Step {
-        let found = view.settings.useSlots ? view.status.streams.filter { $0.isImpostor && $0.isStreaming } : []
-        impostors = found.map(\.name)
+    package mutating func nextStep(_ view: StepInput) -> Step {
+        let found = view.settings.useSlots ? view.status.streams.filter { $0.isOtherClientUsingMemberName && $0.isStreaming } : []
+        namesUsedByOtherClients = found.map(\.name)
         var members = view
-        if !found.isEmpty { members.status.streams.removeAll(where: \.isImpostor) }
-        let step = next(members)
-        if case .setNames(let names) = step { return .setNames(names.including(impostors: impostors)) }
+        if !found.isEmpty { members.status.streams.removeAll(where: \.isOtherClientUsingMemberName) }
+        let step = nextStepIgnoringOtherClients(members)
+        if case .setSynchronousStandbyNames(let names) = step { return .setSynchronousStandbyNames(names.addingConfirmations(forImpostors: namesUsedByOtherClients)) }
         return step
     }
 
     /// Returns the next step. `view` must not contain other clients that stream under a member's name.
-    private mutating func next(_ view: StepInput) -> Step {
-        if let last = lastWrittenVersion?.number, let read = view.sync.version?.number, read < last { return .wait }
+    private mutating func nextStepIgnoringOtherClients(_ view: StepInput) -> Step {
+        if let last = lastWrittenSyncKeyVersion?.number, let read = view.sync.version?.number, read < last { return .waitForStandbys }
         guard view.settings.managesSynchronousStandbys else {
-            return view.sync.isEmpty && !(hasPendingWrite && hasAttemptedWrite)
-                ? .useConfigured : .publish(.none, because: .disabled)
+            return view.sync.isEmpty && !(hasPendingSyncKeyWrite && hasAttemptedSyncKeyWrite)
+                ? .restoreConfiguredStandbyNames : .writeSyncKey(.none, because: .synchronousModeDisabled)
         }
         // Do not write `/sync` if another member has replaced this member there in a sealed failover. Overwriting the
         // key would lose commits.
         if let leader = view.sync.leader, !leader.matches(view.me),
-            view.members.contains(where: { $0.name.matches(leader) && $0.sealing?.unreachableLeader == view.me })
+            view.members.contains(where: { $0.name.matches(leader) && $0.sealedFailoverStatus?.unreachableLeader == view.me })
         {
-            return .wait
+            return .waitForStandbys
         }
         stallDetector.update(view)
         let countsVotes = view.settings.synchronousMode == .quorum || view.sync.quorum != 0
         if countsVotes != wasQuorumMode {
             wasQuorumMode = countsVotes
-            observedNames = nil
+            observedStandbyNames = nil
             caughtUpStandbys = []
         }
         // A standby that reports this leader as unreachable confirms nothing, even if it is still listed as streaming.
-        let unreachable = view.members.filter { $0.sealing?.unreachableLeader == view.me }.map(\.name.normalized)
+        let unreachable = view.members.filter { $0.sealedFailoverStatus?.unreachableLeader == view.me }.map(\.name.lowercasedApplicationName)
         let picked = Self.selectStandbys(view, stalled: stallDetector.stalled.union(unreachable))
-        return countsVotes ? quorumStep(view, QuorumGoal(view, picked)) : priorityStep(view, picked)
+        return countsVotes ? quorumStep(view, QuorumGoal(view, picked)) : nextStepInPriorityMode(view, selectedStandbys: picked)
     }
 
-    private mutating func priorityStep(_ view: StepInput, _ picked: [MemberName]) -> Step {
+    private mutating func nextStepInPriorityMode(_ view: StepInput, selectedStandbys picked: [MemberName]) -> Step {
         let inForce = updateConfirmedStandbys(view)
         if let leader = view.sync.leader {
-            if !leader.matches(view.me) { return publish([], view, .otherLeader(leader)) }
+            if !leader.matches(view.me) { return stepToWriteSyncKey(standbys: [], view, because: .syncKeyNamesOtherLeader(leader)) }
         } else {
-            return publish([], view, .enabled)
+            return stepToWriteSyncKey(standbys: [], view, because: .synchronousModeEnabled)
         }
         let listed = view.sync.standbys
         let kept = listed.filter { inForce.waitsFor($0) }
-        if kept != listed { return publish(kept, view, .mismatch) }
+        if kept != listed { return stepToWriteSyncKey(standbys: kept, view, because: .syncKeyDiffersFromPostgres) }
 
         let staying = listed.filter { name in picked.contains { $0.matches(name) } }
-        if staying != listed { return publish(staying, view, .shrinking) }
-        let desired = desiredNames(picked, view.settings)
-        if !desired.isEquivalent(to: inForce) || requestedNames != desired {
-            return hasPendingWrite ? publish(staying, view, .invalidatingPendingWrite) : .setNames(desired)
+        if staying != listed { return stepToWriteSyncKey(standbys: staying, view, because: .removingStandby) }
+        let desired = desiredStandbyNames(for: picked, view.settings)
+        if !desired.isEquivalent(to: inForce) || requestedStandbyNames != desired {
+            return hasPendingSyncKeyWrite ? stepToWriteSyncKey(standbys: staying, view, because: .invalidatingPendingWrite) : .setSynchronousStandbyNames(desired)
         }
 
-        let ready = picked.filter { caughtUpStandbys.contains($0.normalized) }
-        if ready.count != listed.count { return publish(ready, view, .confirmed) }
-        return ready.count == picked.count ? .steady : .wait
+        let ready = picked.filter { caughtUpStandbys.contains($0.lowercasedApplicationName) }
+        if ready.count != listed.count { return stepToWriteSyncKey(standbys: ready, view, because: .standbyCaughtUp) }
+        return ready.count == picked.count ? .noChangeNeeded : .waitForStandbys
     }
 
     /// Records that a new `synchronous_standby_names` took effect. Earlier commits might not be on any standby, so a
     /// standby that `/sync` does not list must first catch up to this point.
-    package mutating func recordNamesApplied(_ names: SynchronousNames) {
-        (observedNames, lastSetNames, caughtUpStandbys) = (nil, names, [])
+    package mutating func recordStandbyNamesApplied(_ names: SynchronousNames) {
+        (observedStandbyNames, lastSetStandbyNames, caughtUpStandbys) = (nil, names, [])
     }
 
     /// Records that PostgreSQL might already show the new `synchronous_standby_names`, although it is unknown whether
     /// commits wait for those standbys yet.
-    package mutating func recordNamesUnconfirmed() { (lastSetNames, isPreparedForPromotion) = (nil, false) }
+    package mutating func recordStandbyNamesUnconfirmed() { (lastSetStandbyNames, isPreparedForPromotion) = (nil, false) }
 
     /// Records the outcome of a write to `/sync`.
-    package mutating func recordWrite(_ outcome: WriteOutcome) {
-        hasAttemptedWrite = true
+    package mutating func recordSyncKeyWrite(_ outcome: WriteOutcome) {
+        hasAttemptedSyncKeyWrite = true
         switch outcome {
         case .written(let version):
-            hasPendingWrite = false
-            lastWrittenVersion = version
-        case .unknown: hasPendingWrite = true
+            hasPendingSyncKeyWrite = false
+            lastWrittenSyncKeyVersion = version
+        case .unknown: hasPendingSyncKeyWrite = true
         case .conflict: break
         }
     }
 
     /// With `synchronous_mode_strict` commits wait even when no standby is connected (HA-188).
-    private func desiredNames(_ picked: [MemberName], _ settings: ClusterSettings) -> SynchronousNames {
+    private func desiredStandbyNames(for picked: [MemberName], _ settings: ClusterSettings) -> SynchronousNames {
         if picked.isEmpty { return settings.isSynchronousModeStrict ? .anyStandby : .noStandby }
-        return .all(picked)
+        return .waitingForAll(of: picked)
     }
 
-    func publish(_ standbys: [MemberName], _ view: StepInput, _ cause: SyncWriteReason) -> Step {
-        .publish(SyncState(leader: view.me, standbys: standbys.sorted()), because: cause)
+    func stepToWriteSyncKey(standbys: [MemberName], _ view: StepInput, because cause: SyncWriteReason) -> Step {
+        .writeSyncKey(SyncState(leader: view.me, standbys: standbys.sorted()), because: cause)
     }
 
     /// Records which standbys have caught up since commits started waiting for them (HA-182), and returns the effective
     /// setting.
     private mutating func updateConfirmedStandbys(_ view: StepInput) -> SynchronousNames {
-        let inForce = namesCache.parse(view.status.standbyNames).excluding(impostors: impostors)
-        if observedNames != inForce {
-            observedNames = inForce
-            catchUpTarget = view.status.position
-            caughtUpStandbys.formIntersection(inForce.names.map(\.normalized))
+        let inForce = namesCache.parse(view.status.standbyNames).subtractingConfirmations(forImpostors: namesUsedByOtherClients)
+        if observedStandbyNames != inForce {
+            observedStandbyNames = inForce
+            catchUpTarget = view.status.endOfWAL
+            caughtUpStandbys.formIntersection(inForce.names.map(\.lowercasedApplicationName))
         }
         for name in inForce.names where inForce.waitsFor(name) {
             let isListed = view.sync.leader?.matches(view.me) == true && view.sync.hasStandby(name)
             let hasCaughtUp = view.status.streams.contains {
                 $0.name.matches(name) && $0.syncState == "sync"
-                    && ($0.position(view.status.commitLevel) ?? .zero) >= catchUpTarget
+                    && ($0.confirmedLSN(forSynchronousCommit: view.status.synchronousCommitLevel) ?? .zero) >= catchUpTarget
             }
-            if isListed || hasCaughtUp { caughtUpStandbys.insert(name.normalized) }
+            if isListed || hasCaughtUp { caughtUpStandbys.insert(name.lowercasedApplicationName) }
         }
         return inForce
     }
@@ -235,8 +235,8 @@ extension SyncState {
     package var unversioned: SyncState { SyncState(leader: leader, quorum: quorum, standbys: standbys) }
 
     /// Whether the leader's commits wait for the member, according to the DCS (HA-155).
-    package func isWaiting(for name: MemberName, leader: MemberName?) -> Bool {
-        guard let leader, self.leader?.matches(leader) == true else { return false }
-        return !leader.matches(name) && hasStandby(name)
+    package func commitsWait(for name: MemberName, onLeader: MemberName?) -> Bool {
+        guard let onLeader, self.leader?.matches(onLeader) == true else { return false }
+        return !onLeader.matches(name) && hasStandby(name)
     }
 }

@@ -15,11 +15,11 @@ package struct StandbyStream: Sendable, Hashable {
     package var replayed: LSN?
     /// Whether the connection has a member's name but does not use that member's existing slot, which means that it
     /// belongs to another client.
-    package var isImpostor: Bool
+    package var isOtherClientUsingMemberName: Bool
 
     package init(
         name: MemberName, isStreaming: Bool, syncState: String, written: LSN?, flushed: LSN?, replayed: LSN?,
-        isImpostor: Bool = false
+        isOtherClientUsingMemberName: Bool = false
     ) {
         self.name = name
         self.isStreaming = isStreaming
@@ -27,11 +27,11 @@ package struct StandbyStream: Sendable, Hashable {
         self.written = written
         self.flushed = flushed
         self.replayed = replayed
-        self.isImpostor = isImpostor
+        self.isOtherClientUsingMemberName = isOtherClientUsingMemberName
     }
 
     /// The position that `synchronous_commit` waits for (HA-178).
-    func position(_ commitLevel: String) -> LSN? {
+    func confirmedLSN(forSynchronousCommit commitLevel: String) -> LSN? {
         guard isStreaming else { return nil }
         switch commitLevel {
         case "remote_apply": return replayed
@@ -46,21 +46,21 @@ package struct SynchronousStatus: Sendable, Hashable {
     /// The effective value of `synchronous_standby_names`.
     package var standbyNames: String
     /// The value of `synchronous_commit`.
-    package var commitLevel: String
+    package var synchronousCommitLevel: String
     /// The end of the primary's WAL.
-    package var position: LSN
+    package var endOfWAL: LSN
     package var streams: [StandbyStream]
     /// Whether the server supports `ANY n (...)`, as PostgreSQL 10 and later do. Older versions wait for the first
     /// standbys in the list (HA-194).
     package var supportsQuorumCommit: Bool
 
     package init(
-        standbyNames: String, commitLevel: String, position: LSN, streams: [StandbyStream],
+        standbyNames: String, synchronousCommitLevel: String, endOfWAL: LSN, streams: [StandbyStream],
         supportsQuorumCommit: Bool = true
     ) {
         self.standbyNames = standbyNames
-        self.commitLevel = commitLevel
-        self.position = position
+        self.synchronousCommitLevel = synchronousCommitLevel
+        self.endOfWAL = endOfWAL
         self.streams = streams
         self.supportsQuorumCommit = supportsQuorumCommit
     }
@@ -82,12 +82,12 @@ extension SynchronousReplication {
         // Measure the lag against the most advanced candidate or, if there is only one candidate, against the primary
         // (HA-180).
         let most = candidates.count > 1 ? candidates.map(\.position).max() : nil
-        let front = most ?? view.status.position
+        let front = most ?? view.status.endOfWAL
         let able = candidates.filter { candidate in
             guard let most = view.settings.maximumLagOnSyncNode else { return true }
             return candidate.position.lag(behind: front) <= most
         }
-        let confirming = able.filter { !stalled.contains($0.name.normalized) }
+        let confirming = able.filter { !stalled.contains($0.name.lowercasedApplicationName) }
         // In strict mode commits wait in any case, so a stalled standby is better than none.
         let chosen = confirming.isEmpty && view.settings.isSynchronousModeStrict ? able : confirming
         let (leading, others) = (
@@ -118,14 +118,14 @@ extension SynchronousReplication {
     /// Returns the running members that stream from this server and can be synchronous, best first.
     private static func candidates(_ view: StepInput) -> [Candidate] {
         let members = view.members.filter { $0.isRunning && $0.tags.canBeSynchronous && !$0.name.matches(view.me) }
-        let streams = view.status.streams.filter { $0.position(view.status.commitLevel) != nil }
+        let streams = view.status.streams.filter { $0.confirmedLSN(forSynchronousCommit: view.status.synchronousCommitLevel) != nil }
         var candidates: [Candidate] = []
         for member in members where !isCascading(member, members, streams) {
             let own = streams.filter { $0.name.matches(member.name) }.map {
                 Candidate(
                     name: member.name, priority: member.tags.syncPriority,
                     isEligibleForPromotion: member.isEligibleForPromotion,
-                    syncState: $0.syncState, position: $0.position(view.status.commitLevel) ?? .zero)
+                    syncState: $0.syncState, position: $0.confirmedLSN(forSynchronousCommit: view.status.synchronousCommitLevel) ?? .zero)
             }
             // Use only the member's best replication connection, because a dead connection can remain listed for a
             // while together with the new connection.
@@ -144,10 +144,10 @@ extension SynchronousReplication {
     /// Whether the member is about to cascade from another replica that is already streaming, so that commits should
     /// not wait for it.
     private static func isCascading(_ member: Member, _ members: [Member], _ streams: [StandbyStream]) -> Bool {
-        if member.tags.upstream == nil { return false }
+        if member.tags.replicateFrom == nil { return false }
         var current = member
         for _ in members {
-            guard let desired = current.tags.upstream, let upstream = members.first(where: { $0.name.matches(desired) })
+            guard let desired = current.tags.replicateFrom, let upstream = members.first(where: { $0.name.matches(desired) })
             else { return current.name != member.name && streams.contains { $0.name.matches(current.name) } }
             current = upstream
         }

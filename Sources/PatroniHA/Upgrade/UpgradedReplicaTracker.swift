@@ -5,20 +5,20 @@ import PatroniClusterModel
 /// Members publish their LSNs at different times, so under load a replica might never appear level with the leader. A
 /// replica is considered up to date once it has replayed an LSN that the leader published earlier.
 package struct UpgradedReplicaTracker: Sendable {
-    private var target: (cluster: SystemIdentifier?, position: LSN)?
+    private var catchUpTarget: (cluster: SystemIdentifier?, position: LSN)?
 
     package init() {}
 
     /// The replicas that stream the new cluster and have caught up.
-    package mutating func replicas(in cluster: Cluster) -> [Member] {
+    package mutating func caughtUpReplicas(in cluster: Cluster) -> [Member] {
         // Require a leader whose timeline is newer than the timeline before the upgrade, to exclude a member key that
         // was written before the upgrade.
-        guard let plan = cluster.upgrade, plan.isCommitted, let leader = cluster.leaderMember, leader.isRunning,
+        guard let plan = cluster.upgrade, plan.hasReplacedOldDatabase, let leader = cluster.leaderMember, leader.isRunning,
             leader.role == .primary, let timeline = leader.timeline, plan.oldTimeline.map({ timeline > $0 }) ?? true,
             let position = leader.position
         else { return [] }
-        let desired = target.flatMap { $0.cluster == plan.newIdentifier ? $0.position : nil } ?? position
-        target = (plan.newIdentifier, desired)
+        let desired = catchUpTarget.flatMap { $0.cluster == plan.newSystemIdentifier ? $0.position : nil } ?? position
+        catchUpTarget = (plan.newSystemIdentifier, desired)
         return cluster.members.filter { member in
             member.name != leader.name && member.isRunning && member.replicationState == "streaming"
                 && member.timeline == timeline && (member.replayedPosition ?? .zero) >= desired

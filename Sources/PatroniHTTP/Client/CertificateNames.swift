@@ -29,8 +29,8 @@ package struct CertificateNames: Sendable {
     /// An IP address matches only an IP address entry, and a host name only a DNS entry.
     func covers(_ host: String) -> Bool {
         if let address = IPAddress(host) { return addresses.contains(address.bytes) }
-        let labels = Self.labels(host)
-        return dnsNames.contains { Self.matches(pattern: Self.labels($0), labels) }
+        let labels = Self.dnsLabels(of: host)
+        return dnsNames.contains { Self.matches(pattern: Self.dnsLabels(of: $0), labels) }
     }
 
     /// Returns whether a host name matches a certificate's name pattern, both given as DNS labels. A wildcard is valid
@@ -46,7 +46,7 @@ package struct CertificateNames: Sendable {
     }
 
     /// The labels in ASCII lower case, without the root label.
-    private static func labels(_ name: String) -> [[UInt8]] {
+    private static func dnsLabels(of name: String) -> [[UInt8]] {
         var bytes = name.utf8.map { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) ? $0 | 0x20 : $0 }
         if bytes.last == UInt8(ascii: ".") { bytes.removeLast() }
         return bytes.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false).map { Array($0) }
@@ -67,7 +67,7 @@ extension NIOSSLClientHandler {
                 return channel.eventLoop.makeSucceededVoidFuture()
             }
             return channel.eventLoop.makeFailedFuture(
-                HTTPFailure.tls(
+                HTTPFailure.tlsFailed(
                     "\(target): the server certificate is not valid for \"\(host)\" (\(CertificateNames.mismatchErrorCode))"
                 ))
         }

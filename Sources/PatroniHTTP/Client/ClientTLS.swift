@@ -19,7 +19,7 @@ extension TLSConfiguration {
             } else if let file = settings.caFile, settings.verifiesServer {
                 trustRoots = .certificates(try TLSFiles.certificates(file, "CA certificate"))
             }
-            if let identity = settings.identityText {
+            if let identity = settings.inlineIdentity {
                 let chain = try TLSFiles.certificates(in: identity.certificate, "client certificate")
                 certificateChain = chain.map { .certificate($0) }
                 privateKey = .privateKey(try TLSFiles.key(in: identity.key, "private key"))
@@ -28,6 +28,6 @@ extension TLSConfiguration {
                 certificateChain = chain.map { .certificate($0) }
                 privateKey = .privateKey(try TLSFiles.key(identity, "private key"))
             }
-        } catch { throw .tls(error.explanation) }
+        } catch { throw .tlsFailed(error.explanation) }
     }
 }

@@ -16,11 +16,11 @@ struct ConnectionOptions: Sendable {
     var addressOverrides: [String: String]
     /// Whether a server certificate issued for the fixed address in `addressOverrides` is accepted, in addition to a
     /// certificate issued for the host name.
-    var acceptsAddressCertificates: Bool
+    var acceptsCertificateForOverrideAddress: Bool
     /// The maximum time that a connection can be idle and still be reused. HTTP servers close idle connections after a
     /// minute or more.
-    var idleLimit: Duration
-    var hostCache: HostCache
+    var maximumIdleTime: Duration
+    var hostCache: DNSCache
 }
 
 /// Pooled connections that share their TLS settings. Each user holds a reference, and releasing the last one closes the
@@ -28,9 +28,9 @@ struct ConnectionOptions: Sendable {
 final class HTTPConnectionPool: Sendable {
     private struct State {
         /// All open connections, so that they can be closed with the pool.
-        var open: [ObjectIdentifier: any Channel] = [:]
+        var openConnections: [ObjectIdentifier: any Channel] = [:]
         /// The connections that are available for reuse, the most recently used last.
-        var idle: [Origin: [(channel: any Channel, since: NIODeadline)]] = [:]
+        var idleConnections: [Origin: [(channel: any Channel, since: NIODeadline)]] = [:]
         var isClosed = false
     }
 
@@ -54,7 +54,7 @@ final class HTTPConnectionPool: Sendable {
             // Create the TLS context now to check that the certificate and key match. They can differ while the files
             // are being replaced.
             do { _ = try makeContext() } catch {
-                throw .tls(
+                throw .tlsFailed(
                     "client certificate \(tls.identity?.certificateFile ?? "") and its key can't be used: \(error)")
             }
         }
@@ -72,8 +72,8 @@ final class HTTPConnectionPool: Sendable {
     func close() {
         let all = state.withLock { state in
             state.isClosed = true
-            defer { (state.open, state.idle) = ([:], [:]) }
-            return Array(state.open.values)
+            defer { (state.openConnections, state.idleConnections) = ([:], [:]) }
+            return Array(state.openConnections.values)
         }
         for channel in all { channel.close(promise: nil) }
     }
@@ -83,18 +83,18 @@ final class HTTPConnectionPool: Sendable {
     /// Sends a request and waits for the complete response, or only for its head if `maximumBody` is nil.
     func perform(
         _ request: HTTPRequest, by deadline: NIODeadline, maximumBody: Int?
-    ) async throws(HTTPFailure) -> Exchange.Response {
-        let target = request.target
+    ) async throws(HTTPFailure) -> HTTPExchange.Response {
+        let target = request.redactedURL
         guard let address = RequestAddress(request.url) else {
             throw .cannotConnect("\(target): not a valid address")
         }
         let origin = address.origin
-        let early = EarlyFailure()
-        func run(on channel: any Channel, by deadline: NIODeadline) async throws -> Exchange.Response {
-            let exchange = Exchange(
-                head: HTTPRequestHead(request, to: address), body: request.body, target: target, deadline: deadline,
-                maximumBody: maximumBody, responsePromise: channel.eventLoop.makePromise(),
-                release: { [weak self] channel in
+        let early = ConnectionSetupError()
+        func run(on channel: any Channel, by deadline: NIODeadline) async throws -> HTTPExchange.Response {
+            let exchange = HTTPExchange(
+                head: HTTPRequestHead(request, to: address), body: request.body, targetDescription: target, deadline: deadline,
+                maximumBodySize: maximumBody, responsePromise: channel.eventLoop.makePromise(),
+                returnConnectionToPool: { [weak self] channel in
                     if let self { returnToPool(channel, for: origin) } else { channel.close(promise: nil) }
                 })
             return try await Self.run(exchange, on: channel, early)
@@ -104,7 +104,7 @@ final class HTTPConnectionPool: Sendable {
                 do { return try await run(on: idle, by: deadline) } catch {
                     // If a reused connection was broken, retry an idempotent request on a new connection. The server or
                     // a firewall can close an idle connection just as it is reused.
-                    guard case .broken = HTTPFailure(error, target: target), !Task.isCancelled else { throw error }
+                    guard case .connectionBroken = HTTPFailure(error, target: target), !Task.isCancelled else { throw error }
                     closeIdle(origin)
                     guard request.isIdempotent, !state.withLock({ $0.isClosed }) else { throw error }
                 }
@@ -118,8 +118,8 @@ final class HTTPConnectionPool: Sendable {
     }
 
     private static func run(
-        _ exchange: Exchange, on channel: any Channel, _ early: EarlyFailure
-    ) async throws -> Exchange.Response {
+        _ exchange: HTTPExchange, on channel: any Channel, _ early: ConnectionSetupError
+    ) async throws -> HTTPExchange.Response {
         channel.writeAndFlush(exchange).whenFailure { error in
             exchange.responsePromise.fail(early.error.withLock { $0 } ?? error)
             channel.close(promise: nil)
@@ -132,17 +132,17 @@ final class HTTPConnectionPool: Sendable {
     }
 
     private func connect(
-        to origin: Origin, for request: HTTPRequest, by deadline: NIODeadline, _ early: EarlyFailure
+        to origin: Origin, for request: HTTPRequest, by deadline: NIODeadline, _ early: ConnectionSetupError
     ) async throws -> (channel: any Channel, deadline: NIODeadline) {
         let context: NIOSSLContext? =
             if origin.isSecure {
                 if let made = context.withLock({ $0 }) { made } else { try await offPool { try self.makeContext() } }
             } else { nil }
         let host = options.addressOverrides[origin.host] ?? origin.host
-        let accepted = options.acceptsAddressCertificates ? [origin.host, host] : [origin.host]
+        let accepted = options.acceptsCertificateForOverrideAddress ? [origin.host, host] : [origin.host]
         let names = tls.checksHostName ? accepted : []
-        let target = request.target
-        let connector = TCPConnector(hostCache: options.hostCache, port: origin.port, target: target) { channel in
+        let target = request.redactedURL
+        let connector = TCPConnector(hostCache: options.hostCache, port: origin.port, targetDescription: target) { channel in
             let pipeline = channel.pipeline.syncOperations
             if let context {
                 try pipeline.addHandler(
@@ -152,7 +152,7 @@ final class HTTPConnectionPool: Sendable {
             try pipeline.addHandler(ExchangeHandler(isSecure: origin.isSecure, early))
         }
         return try await connector.connect(
-            to: host, by: deadline, lookupAllowance: .nanoseconds(request.maximumDNSDelay.inNanoseconds))
+            to: host, by: deadline, lookupAllowance: .nanoseconds(request.maximumDeadlineExtensionForDNS.inNanoseconds))
     }
 
     // MARK: Pooled connections
@@ -160,38 +160,38 @@ final class HTTPConnectionPool: Sendable {
     private func register(_ channel: any Channel) {
         let key = ObjectIdentifier(channel)
         let isClosed = state.withLock { state in
-            if !state.isClosed { state.open[key] = channel }
+            if !state.isClosed { state.openConnections[key] = channel }
             return state.isClosed
         }
         if isClosed { return channel.close(promise: nil) }
         channel.closeFuture.whenComplete { [weak self] _ in
             self?.state.withLock { state in
-                state.open[key] = nil
-                for origin in state.idle.keys { state.idle[origin]?.removeAll { $0.channel === channel } }
+                state.openConnections[key] = nil
+                for origin in state.idleConnections.keys { state.idleConnections[origin]?.removeAll { $0.channel === channel } }
             }
         }
     }
 
     private func returnToPool(_ channel: any Channel, for origin: Origin) {
         state.withLock { state in
-            if !state.isClosed { state.idle[origin, default: []].append((channel, .now())) }
+            if !state.isClosed { state.idleConnections[origin, default: []].append((channel, .now())) }
         }
     }
 
     /// Closes all idle connections to a server. If one of them is broken, the older ones probably are too.
     private func closeIdle(_ origin: Origin) {
-        let idle = state.withLock { $0.idle.removeValue(forKey: origin) } ?? []
+        let idle = state.withLock { $0.idleConnections.removeValue(forKey: origin) } ?? []
         for connection in idle { connection.channel.close(promise: nil) }
     }
 
     private func takeIdle(_ origin: Origin) -> (any Channel)? {
-        let oldest: NIODeadline = .now() - TimeAmount.nanoseconds(options.idleLimit.inNanoseconds)
+        let oldest: NIODeadline = .now() - TimeAmount.nanoseconds(options.maximumIdleTime.inNanoseconds)
         let (found, stale) = state.withLock { state in
-            var waiting = state.idle[origin] ?? []
+            var waiting = state.idleConnections[origin] ?? []
             let stale = waiting.filter { $0.since < oldest }.map(\.channel)
             waiting.removeAll { $0.since < oldest || !$0.channel.isActive }
             let found = waiting.popLast()?.channel
-            state.idle[origin] = waiting
+            state.idleConnections[origin] = waiting
             return (found, stale)
         }
         for channel in stale { channel.close(promise: nil) }
@@ -202,7 +202,7 @@ final class HTTPConnectionPool: Sendable {
 extension HTTPRequestHead {
     fileprivate init(_ request: HTTPRequest, to address: RequestAddress) {
         self.init(version: .http1_1, method: HTTPMethod(rawValue: request.method.rawValue), uri: address.path)
-        headers.add(name: "Host", value: address.authority)
+        headers.add(name: "Host", value: address.hostHeaderValue)
         for (name, value) in request.headers { headers.replaceOrAdd(name: name, value: value) }
         switch request.method {
         case .post, .put, .patch: headers.add(name: "Content-Length", value: "\(request.body?.count ?? 0)")

@@ -15,19 +15,19 @@ extension HTTPFailure {
             // Only an error while connecting proves that nothing was sent.
             self =
                 error.errnoCode == ECONNREFUSED || error.errnoCode == EHOSTUNREACH || error.errnoCode == ENETUNREACH
-                ? .cannotConnect("\(target): \(text)") : .broken("\(target): \(text)")
+                ? .cannotConnect("\(target): \(text)") : .connectionBroken("\(target): \(text)")
         case let error as ChannelError:
             if case .connectTimeout = error {
                 self = .cannotConnect("\(target): no connection in time")
             } else {
-                self = .broken("\(target): the connection was closed (\(error))")
+                self = .connectionBroken("\(target): the connection was closed (\(error))")
             }
-        case let error as NIOSSLExtraError: self = .tls("\(target): \(error.description)")
+        case let error as NIOSSLExtraError: self = .tlsFailed("\(target): \(error.description)")
         // The server closed the connection abruptly, and it might already have read the request.
-        case NIOSSLError.uncleanShutdown: self = .broken("\(target): the connection broke off")
-        case is NIOSSLError, is BoringSSLError: self = .tls("\(target): \(TLSErrorMessages.explain(error))")
+        case NIOSSLError.uncleanShutdown: self = .connectionBroken("\(target): the connection broke off")
+        case is NIOSSLError, is BoringSSLError: self = .tlsFailed("\(target): \(TLSErrorMessages.explain(error))")
         case is CancellationError: self = .timedOut("\(target): cancelled")
-        default: self = .broken("\(target): \(error)")
+        default: self = .connectionBroken("\(target): \(error)")
         }
     }
 

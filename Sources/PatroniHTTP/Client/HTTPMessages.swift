@@ -23,7 +23,7 @@ package struct HTTPRequest: Sendable {
     /// default is false for PUT and DELETE, because a DCS uses these methods for compare-and-swap.
     package var isIdempotent: Bool
     /// The maximum time by which the request's deadline is extended to make up for a slow DNS lookup.
-    package var maximumDNSDelay = Duration.zero
+    package var maximumDeadlineExtensionForDNS = Duration.zero
 
     package init(
         _ method: Method = .get, _ url: String, headers: [(name: String, value: String)] = [], body: [UInt8]? = nil
@@ -36,7 +36,7 @@ package struct HTTPRequest: Sendable {
     }
 
     /// Adds a basic authentication header.
-    package mutating func authorize(username: String, password: String) {
+    package mutating func addBasicAuthentication(username: String, password: String) {
         headers.append(("Authorization", "Basic " + Base64.encode("\(username):\(password)")))
     }
 }
@@ -72,24 +72,24 @@ package enum HTTPFailure: Error, Sendable, Hashable, CustomStringConvertible {
     /// The deadline passed. The request might have been sent.
     case timedOut(String)
     /// A certificate was rejected or the TLS handshake failed.
-    case tls(String)
+    case tlsFailed(String)
     /// The connection broke before the response was complete, or the response is not valid HTTP. The request might have
     /// been sent.
-    case broken(String)
-    case tooLarge(limit: Int)
+    case connectionBroken(String)
+    case responseTooLarge(limit: Int)
 
     package var description: String {
         switch self {
-        case .cannotConnect(let text), .timedOut(let text), .tls(let text), .broken(let text): text
-        case .tooLarge(let limit): "the answer is larger than \(limit) bytes"
+        case .cannotConnect(let text), .timedOut(let text), .tlsFailed(let text), .connectionBroken(let text): text
+        case .responseTooLarge(let limit): "the answer is larger than \(limit) bytes"
         }
     }
 
     /// True when the server cannot have acted on the request.
     package var wasNotSent: Bool {
         switch self {
-        case .cannotConnect, .tls: true
-        case .timedOut, .broken, .tooLarge: false
+        case .cannotConnect, .tlsFailed: true
+        case .timedOut, .connectionBroken, .responseTooLarge: false
         }
     }
 }

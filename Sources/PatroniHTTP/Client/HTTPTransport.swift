@@ -10,48 +10,48 @@ import Synchronization
 /// Sends HTTP/1.1 requests over pooled connections. Redirects are not followed. Renewed certificate files are picked up
 /// automatically.
 package final class HTTPTransport: Sendable {
-    private let pools: Mutex<PoolRotation>
-    private let addresses: [String: String]
+    private let pools: Mutex<CertificatePoolRotation>
+    private let addressOverrides: [String: String]
     private let time: any TimeSource
     private let logger: Logger?
     /// When the certificate files are next checked for changes.
-    private let nextFileCheck: Mutex<Moment>
-    private let fileCheckInterval: Duration
+    private let nextCertificateFileCheck: Mutex<Moment>
+    private let certificateFileCheckInterval: Duration
 
     /// Throws if a certificate or key in `tls` is unusable. Host names in `addresses` are not resolved. The connection
     /// goes to the given address, and the certificate must still match the name. If `acceptsAddressCertificates` is
     /// true, a certificate for that address is also accepted.
     package init(
-        tls: ClientTLSSettings = ClientTLSSettings(), addresses: [String: String] = [:],
-        acceptsAddressCertificates: Bool = false, hosts: HostCache = .shared,
+        tls: ClientTLSSettings = ClientTLSSettings(), addressOverrides: [String: String] = [:],
+        acceptsAddressCertificates: Bool = false, hosts: DNSCache = .shared,
         time: any TimeSource = SystemTime(), logger: Logger? = nil,
-        checkingFilesEvery fileCheckInterval: Duration = .seconds(10),
+        checkingFilesEvery certificateFileCheckInterval: Duration = .seconds(10),
         idleLimit: Duration = .seconds(45)
     ) throws(HTTPFailure) {
         let options = ConnectionOptions(
-            addressOverrides: addresses, acceptsAddressCertificates: acceptsAddressCertificates, idleLimit: idleLimit,
+            addressOverrides: addressOverrides, acceptsCertificateForOverrideAddress: acceptsAddressCertificates, maximumIdleTime: idleLimit,
             hostCache: hosts)
-        pools = Mutex(PoolRotation(try HTTPConnectionPool(tls, options)))
-        self.addresses = addresses
+        pools = Mutex(CertificatePoolRotation(try HTTPConnectionPool(tls, options)))
+        self.addressOverrides = addressOverrides
         self.time = time
         self.logger = logger
-        self.fileCheckInterval = fileCheckInterval
-        nextFileCheck = Mutex(time.now + fileCheckInterval)
+        self.certificateFileCheckInterval = certificateFileCheckInterval
+        nextCertificateFileCheck = Mutex(time.now + certificateFileCheckInterval)
     }
 
     // MARK: Certificate renewal
 
     /// Applies new TLS settings and rereads their files. Running requests continue. If it throws, the previous settings
     /// stay in effect.
-    package func use(_ tls: ClientTLSSettings) async throws(HTTPFailure) {
-        if let newer = try await connections(tls, newerThan: pools.withLock { $0.next }) {
-            pools.withLock { $0.setCandidate(newer) }
+    package func applyTLSSettings(_ tls: ClientTLSSettings) async throws(HTTPFailure) {
+        if let newer = try await makePool(tls, ifChangedFrom: pools.withLock { $0.poolForNextRequest }) {
+            pools.withLock { $0.setRenewedPool(newer) }
         }
     }
 
     /// Returns a new pool, or nil if neither the settings nor the files have changed.
-    private func connections(
-        _ tls: ClientTLSSettings, newerThan before: HTTPConnectionPool
+    private func makePool(
+        _ tls: ClientTLSSettings, ifChangedFrom before: HTTPConnectionPool
     ) async throws(HTTPFailure) -> HTTPConnectionPool? {
         try await offPool { () throws(HTTPFailure) -> HTTPConnectionPool? in
             if tls == before.tls, FileStamp.all(tls.files) == before.certificateFileStamps { return nil }
@@ -61,21 +61,21 @@ package final class HTTPTransport: Sendable {
 
     /// Checks the certificate files periodically in the background, because cert-manager and the kubelet replace them
     /// without notice.
-    private func renewIfDue() {
-        let before = pools.withLock { $0.next }
+    private func checkCertificateFilesIfDue() {
+        let before = pools.withLock { $0.poolForNextRequest }
         if before.tls.files.isEmpty { return }
         let now = time.now
-        let isDue = nextFileCheck.withLock { next in
+        let isDue = nextCertificateFileCheck.withLock { next in
             guard now >= next else { return false }
-            next = now + fileCheckInterval
+            next = now + certificateFileCheckInterval
             return true
         }
         guard isDue else { return }
         Task {
             do throws(HTTPFailure) {
-                let newer = try await connections(before.tls, newerThan: before)
+                let newer = try await makePool(before.tls, ifChangedFrom: before)
                 // Do not overwrite settings that changed in the meantime.
-                pools.withLock { if let newer, $0.next === before { $0.setCandidate(newer) } }
+                pools.withLock { if let newer, $0.poolForNextRequest === before { $0.setRenewedPool(newer) } }
             } catch {
                 logger?.warning("renewed certificates can't be used yet, the old ones stay: \(error)")
             }
@@ -90,7 +90,7 @@ package final class HTTPTransport: Sendable {
             do throws(HTTPFailure) {
                 return .success(
                     try await connections.perform(request, by: ioDeadline(deadline), maximumBody: maximumBody).buffered)
-            } catch { return .failure(await explained(error, request)) }
+            } catch { return .failure(await addingCertificateRejectionReason(to: error, for: request)) }
         }.get()
     }
 
@@ -100,14 +100,14 @@ package final class HTTPTransport: Sendable {
         try await withCertificateFallback { connections in
             do throws(HTTPFailure) {
                 let response = try await connections.perform(request, by: ioDeadline(deadline), maximumBody: nil)
-                return .success(HTTPStream(response, request.target, connections))
+                return .success(HTTPStream(response, request.redactedURL, connections))
             } catch { return .failure(error) }
         }.get()
     }
 
     /// Closes all connections. Running requests fail.
     package func shutdown() async {
-        let all = pools.withLock { [$0.verified, $0.candidate].compactMap(\.self) }
+        let all = pools.withLock { [$0.knownWorkingPool, $0.untestedRenewedPool].compactMap(\.self) }
         for connections in all { connections.close() }
     }
 
@@ -115,8 +115,8 @@ package final class HTTPTransport: Sendable {
     private func withCertificateFallback<Value: Sendable>(
         _ attempt: (HTTPConnectionPool) async -> Result<Value, HTTPFailure>
     ) async -> Result<Value, HTTPFailure> {
-        renewIfDue()
-        let connections = pools.withLock { $0.next }
+        checkCertificateFilesIfDue()
+        let connections = pools.withLock { $0.poolForNextRequest }
         let result = await attempt(connections)
         guard case .failure(let failure) = result else {
             pools.withLock { $0.recordSuccess(connections) }
@@ -128,12 +128,12 @@ package final class HTTPTransport: Sendable {
     }
 
     /// Adds the reason why a certificate was rejected.
-    private func explained(_ failure: HTTPFailure, _ request: HTTPRequest) async -> HTTPFailure {
-        guard case .tls(let text) = failure, text.contains(TLSErrorMessages.certificateRefused),
+    private func addingCertificateRejectionReason(to failure: HTTPFailure, for request: HTTPRequest) async -> HTTPFailure {
+        guard case .tlsFailed(let text) = failure, text.contains(TLSErrorMessages.verificationFailedErrorCode),
             let reason = await ServerCertificateInspector.rejectionReason(
-                request.url, addresses: addresses, at: time.wallTime)
+                request.url, addresses: addressOverrides, at: time.wallTime)
         else { return failure }
-        return .tls("\(request.target): \(reason) (\(TLSErrorMessages.certificateRefused))")
+        return .tlsFailed("\(request.redactedURL): \(reason) (\(TLSErrorMessages.verificationFailedErrorCode))")
     }
 
     private func ioDeadline(_ deadline: Moment) -> NIODeadline {
@@ -151,7 +151,7 @@ package struct HTTPStream: Sendable {
     /// Keeps the pool open until the body has ended.
     private let connections: HTTPConnectionPool
 
-    fileprivate init(_ response: Exchange.Response, _ target: String, _ connections: HTTPConnectionPool) {
+    fileprivate init(_ response: HTTPExchange.Response, _ target: String, _ connections: HTTPConnectionPool) {
         (status, headers, body) = (response.buffered.status, response.buffered.headers, response.streamingBody)
         (self.target, self.connections) = (target, connections)
     }
@@ -179,7 +179,7 @@ package struct HTTPStream: Sendable {
 extension HTTPRequest {
     /// The scheme, address and path, for use in messages. The query and user information are omitted because they can
     /// contain secrets.
-    var target: String {
+    var redactedURL: String {
         let plain = url.prefix { $0 != "?" }
         guard let at = plain.lastIndex(of: "@"), let scheme = plain.firstRange(of: "://"), at > scheme.upperBound else {
             return String(plain)

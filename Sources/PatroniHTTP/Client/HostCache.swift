@@ -8,7 +8,7 @@ import Synchronization
 /// Resolves host names and caches the results. At most one lookup runs per host, each on its own thread. NIO's resolver
 /// is not used, because it has one serial queue, on which a slow name would delay every other connection, including
 /// connections to the DCS.
-package final class HostCache: Sendable {
+package final class DNSCache: Sendable {
     /// A lookup that is running or has just finished.
     struct Lookup: Sendable {
         let start: NIODeadline
@@ -21,11 +21,11 @@ package final class HostCache: Sendable {
     private struct Entry {
         var addresses: [String] = []
         var expiry = NIODeadline.distantPast
-        var running: Lookup?
+        var runningLookup: Lookup?
     }
 
     /// Uses the system resolver.
-    package static let shared = HostCache { HostResolver.addresses(of: $0) }
+    package static let shared = DNSCache { HostResolver.addresses(of: $0) }
 
     private static let retention = TimeAmount.minutes(10)
     private let resolve: @Sendable (String) -> [String]
@@ -37,15 +37,15 @@ package final class HostCache: Sendable {
     /// Starts a lookup, or joins the one that is running.
     func lookUp(_ host: String) -> Lookup {
         entries.withLock { entries in
-            if let running = entries[host]?.running { return running }
+            if let running = entries[host]?.runningLookup { return running }
             let now = NIODeadline.now()
-            entries = entries.filter { $0.value.running != nil || $0.value.expiry > now }
+            entries = entries.filter { $0.value.runningLookup != nil || $0.value.expiry > now }
             let promise = PatroniEventLoop.shared.next().makePromise(of: [String].self)
             let lookup = Lookup(
                 start: now, result: promise.futureResult, previousAddresses: entries[host]?.addresses ?? [])
             let code = DedicatedThread.start(name: "resolver") { promise.succeed(self.resolveAndStore(host)) }
             if code == 0 {
-                entries[host, default: Entry()].running = lookup
+                entries[host, default: Entry()].runningLookup = lookup
             } else {
                 promise.succeed(lookup.previousAddresses)
             }
@@ -56,14 +56,14 @@ package final class HostCache: Sendable {
     private func resolveAndStore(_ host: String) -> [String] {
         let addresses = resolve(host)
         entries.withLock { entries in
-            entries[host]?.running = nil
+            entries[host]?.runningLookup = nil
             if !addresses.isEmpty { entries[host] = Entry(addresses: addresses, expiry: .now() + Self.retention) }
         }
         return addresses
     }
 }
 
-extension HostCache.Lookup {
+extension DNSCache.Lookup {
     /// The result, or nil if the lookup is still running at `deadline`.
     func addresses(by deadline: NIODeadline) async throws -> [String]? {
         let promise = result.eventLoop.makePromise(of: [String]?.self)

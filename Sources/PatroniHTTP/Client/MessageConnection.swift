@@ -33,7 +33,7 @@ package final class MessageConnector: Sendable {
         let context = try await offPool { () throws(HTTPFailure) in try self.context() }
         let timeout = TimeAmount.nanoseconds(max(1, (deadline - time.now).inNanoseconds))
         let names = settings?.checksHostName == true ? [endpoint.host] : []
-        let connector = TCPConnector(port: endpoint.port, target: "\(endpoint)") { channel in
+        let connector = TCPConnector(port: endpoint.port, targetDescription: "\(endpoint)") { channel in
             let pipeline = channel.pipeline.syncOperations
             if let context {
                 try pipeline.addHandler(
@@ -62,7 +62,7 @@ package final class MessageConnector: Sendable {
         } catch {
             // The files are probably being replaced, so keep using the previous certificate.
             if let last { return last.context }
-            throw (error as? HTTPFailure) ?? .tls("certificate and key can't be used: \(error)")
+            throw (error as? HTTPFailure) ?? .tlsFailed("certificate and key can't be used: \(error)")
         }
     }
 }
@@ -91,7 +91,7 @@ private final class MessageReader: ChannelInboundHandler {
     private let onMessage: @Sendable (Result<[UInt8], HTTPFailure>) -> Void
     private var buffer = ByteBuffer()
     private var failure: HTTPFailure?
-    private static let limit: UInt32 = 64 << 20
+    private static let maximumMessageSize: UInt32 = 64 << 20
 
     init(_ endpoint: Endpoint, _ onMessage: @escaping @Sendable (Result<[UInt8], HTTPFailure>) -> Void) {
         self.endpoint = endpoint
@@ -102,8 +102,8 @@ private final class MessageReader: ChannelInboundHandler {
         var arrived = Self.unwrapInboundIn(data)
         buffer.writeBuffer(&arrived)
         while let length = buffer.getInteger(at: buffer.readerIndex, as: UInt32.self) {
-            if length > Self.limit {
-                failure = .broken("\(endpoint): what it sends is no message")
+            if length > Self.maximumMessageSize {
+                failure = .connectionBroken("\(endpoint): what it sends is no message")
                 return context.close(promise: nil)
             }
             guard buffer.readableBytes >= 4 + Int(length) else { break }
@@ -119,6 +119,6 @@ private final class MessageReader: ChannelInboundHandler {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        onMessage(.failure(failure ?? .broken("\(endpoint): the connection was closed")))
+        onMessage(.failure(failure ?? .connectionBroken("\(endpoint): the connection was closed")))
     }
 }

@@ -13,7 +13,7 @@ struct Origin: Hashable, Sendable {
 struct RequestAddress: Sendable {
     let origin: Origin
     /// The value of the `Host` header.
-    let authority: String
+    let hostHeaderValue: String
     /// The path, including the query.
     let path: String
 
@@ -26,12 +26,12 @@ struct RequestAddress: Sendable {
         let place = rest.prefix { !"/?#".contains($0) }
         let server = place.lastIndex(of: "@").map { place[place.index(after: $0)...] } ?? place
         let usual = scheme == "https" ? 443 : 80
-        guard let (host, port) = Endpoint.split(String(server), defaultPort: usual),
+        guard let (host, port) = Endpoint.splitHostAndPort(String(server), defaultPort: usual),
             server.utf8.allSatisfy(Self.isPrintable)
         else { return nil }
         origin = Origin(isSecure: scheme == "https", host: host, port: port)
         let name = host.contains(":") ? "[\(host)]" : host
-        authority = port == usual ? name : "\(name):\(port)"
+        hostHeaderValue = port == usual ? name : "\(name):\(port)"
         path = Self.path(rest[place.endIndex...].prefix { $0 != "#" })
     }
 
@@ -44,7 +44,7 @@ struct RequestAddress: Sendable {
             if isPrintable(byte) {
                 out.unicodeScalars.append(Unicode.Scalar(byte))
             } else {
-                out += "%" + byte.padded(2, radix: 16, uppercase: true)
+                out += "%" + byte.zeroPadded(2, radix: 16, uppercase: true)
             }
         }
         return out

@@ -5,7 +5,7 @@ import Synchronization
 
 /// Passes chunks from the event loop to the reading task.
 final class StreamingBody: Sendable {
-    private static let limit = 1 << 20
+    private static let maximumBufferedBytes = 1 << 20
 
     let chunks: AsyncThrowingStream<[UInt8], any Error>
     private let continuation: AsyncThrowingStream<[UInt8], any Error>.Continuation
@@ -21,7 +21,7 @@ final class StreamingBody: Sendable {
     /// Closes the connection, because a released body has no reader.
     deinit { close() }
 
-    var isFull: Bool { bufferedByteCount.load(ordering: .relaxed) > Self.limit }
+    var isFull: Bool { bufferedByteCount.load(ordering: .relaxed) > Self.maximumBufferedBytes }
 
     func add(_ piece: [UInt8]) {
         bufferedByteCount.add(piece.count, ordering: .relaxed)
@@ -36,7 +36,7 @@ final class StreamingBody: Sendable {
     /// Records that the reader has consumed a chunk, and resumes reading if the buffer is no longer full.
     func recordConsumed(_ count: Int) {
         let before = bufferedByteCount.subtract(count, ordering: .relaxed).oldValue
-        if before > Self.limit, before - count <= Self.limit { channel.read() }
+        if before > Self.maximumBufferedBytes, before - count <= Self.maximumBufferedBytes { channel.read() }
     }
 
     /// Closes the connection, unless the body is complete and the connection might be serving other requests.

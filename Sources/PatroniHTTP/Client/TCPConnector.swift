@@ -6,13 +6,13 @@ import NIOPosix
 /// Connects to a host by name or address.
 struct TCPConnector: Sendable {
     /// How long a lookup can take before the host's previous addresses are tried.
-    private static let lookupGrace = TimeAmount.milliseconds(200)
+    private static let dnsWaitBeforeUsingCachedAddresses = TimeAmount.milliseconds(200)
 
-    var hostCache = HostCache.shared
+    var hostCache = DNSCache.shared
     let port: Int
     /// Prefix of error messages.
-    let target: String
-    let initialize: @Sendable (any Channel) throws -> Void
+    let targetDescription: String
+    let initializeChannel: @Sendable (any Channel) throws -> Void
 
     /// Connects to the host. Time spent waiting for DNS extends the deadline by at most `maximumDNSDelay`. Returns the
     /// channel and the extended deadline.
@@ -25,7 +25,7 @@ struct TCPConnector: Sendable {
         var extended: NIODeadline { deadline + min(lookupAllowance, .now() - start) }
         var previousFailure: (any Error)?
         if !lookup.previousAddresses.isEmpty,
-            try await lookup.addresses(by: min(deadline, lookup.start + Self.lookupGrace)) == nil
+            try await lookup.addresses(by: min(deadline, lookup.start + Self.dnsWaitBeforeUsingCachedAddresses)) == nil
         {
             let end = extended
             do { return (try await open(lookup.previousAddresses, by: end), end) } catch { previousFailure = error }
@@ -35,7 +35,7 @@ struct TCPConnector: Sendable {
         if let previousFailure, Set(addresses).isSubset(of: lookup.previousAddresses) { throw previousFailure }
         if addresses.isEmpty {
             let reason = found == nil ? "could not be resolved in time" : "can't be resolved"
-            throw HTTPFailure.cannotConnect("\(target): the name \(host) \(reason)")
+            throw HTTPFailure.cannotConnect("\(targetDescription): the name \(host) \(reason)")
         }
         let end = extended
         return (try await open(addresses, by: end), end)
@@ -51,9 +51,9 @@ struct TCPConnector: Sendable {
         }
         let opened = loop.makePromise(of: (any Channel).self)
         let opening = ClientBootstrap(group: loop).connectTimeout(max(.nanoseconds(1), deadline - .now()))
-            .resolver(KnownAddresses(addresses: sockets, loop: loop))
-            .channelInitializer { [initialize] channel in
-                channel.eventLoop.makeCompletedFuture { try initialize(channel) }
+            .resolver(FixedAddressResolver(addresses: sockets, loop: loop))
+            .channelInitializer { [initializeChannel] channel in
+                channel.eventLoop.makeCompletedFuture { try initializeChannel(channel) }
             }.connect(host: addresses.joined(separator: ", "), port: port)
         opening.cascade(to: opened)
         return try await withTaskCancellationHandler {
@@ -66,7 +66,7 @@ struct TCPConnector: Sendable {
 }
 
 /// Passes resolved addresses to NIO, which tries them in parallel (RFC 8305).
-private struct KnownAddresses: Resolver, Sendable {
+private struct FixedAddressResolver: Resolver, Sendable {
     let addresses: [SocketAddress]
     let loop: any EventLoop
 

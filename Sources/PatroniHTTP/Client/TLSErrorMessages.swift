@@ -12,14 +12,14 @@ import PatroniSupport
 enum TLSErrorMessages {
     /// Substrings of NIOSSL error messages, with their explanations.
     private static let explanations = [
-        (certificateRefused, "its certificate is not accepted"),
+        (verificationFailedErrorCode, "its certificate is not accepted"),
         ("ALERT_CERTIFICATE_EXPIRED", "it refuses our certificate, which has expired"),
         ("ALERT_UNKNOWN_CA", "it refuses our certificate, and does not know who signed it"),
         ("ALERT_BAD_CERTIFICATE", "it refuses our certificate"),
         ("ALERT_CERTIFICATE_REQUIRED", "it wants a certificate of ours, and we have none"),
         ("WRONG_VERSION_NUMBER", "it does not speak TLS there: is it http instead of https?"),
     ]
-    static let certificateRefused = "CERTIFICATE_VERIFY_FAILED"
+    static let verificationFailedErrorCode = "CERTIFICATE_VERIFY_FAILED"
 
     /// Returns an explanation that includes the original error code, so that administrators can search for it.
     static func explain(_ error: any Error) -> String {
@@ -37,10 +37,10 @@ enum ServerCertificateInspector {
     static func rejectionReason(_ url: String, addresses: [String: String], at now: WallTime) async -> String? {
         guard let scheme = url.firstRange(of: "://"), url[..<scheme.lowerBound] == "https",
             let place = url[scheme.upperBound...].split(separator: "/").first?.split(separator: "@").last,
-            let (host, port) = Endpoint.split(String(place), defaultPort: 443),
+            let (host, port) = Endpoint.splitHostAndPort(String(place), defaultPort: 443),
             let certificate = await fetchCertificate(from: addresses[host] ?? host, port, name: host)
         else { return nil }
-        if let problem = CertificateValidity(certificate).problem(at: now),
+        if let problem = CertificateValidity(certificate).validityWarning(at: now),
             !CertificateValidity(certificate).isValid(at: now)
         {
             return "its certificate \(problem)"
@@ -55,7 +55,7 @@ enum ServerCertificateInspector {
         defer { limit.cancel() }
         do {
             let context = try NIOSSLContext(configuration: .makeClientConfiguration())
-            let connector = TCPConnector(port: port, target: name) { channel in
+            let connector = TCPConnector(port: port, targetDescription: name) { channel in
                 let tls = try NIOSSLClientHandler(
                     context: context, serverHostname: IPAddress(name) == nil ? name : nil,
                     customVerificationCallback: { chain, verdict in

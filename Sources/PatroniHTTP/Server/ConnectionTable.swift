@@ -14,7 +14,7 @@ final class ConnectionTable: Sendable {
     private struct Entry {
         let channel: any Channel
         /// The sequence number at which the connection became idle, or nil while a request is being served.
-        var idleSince: UInt64?
+        var idleSinceSequenceNumber: UInt64?
         var deadline: Moment
     }
 
@@ -29,7 +29,7 @@ final class ConnectionTable: Sendable {
     var count: Int { table.withLock { $0.entries.count } }
     var channels: [any Channel] { table.withLock { $0.entries.values.map(\.channel) } }
     var idleChannels: [any Channel] {
-        table.withLock { $0.entries.values.filter { $0.idleSince != nil }.map(\.channel) }
+        table.withLock { $0.entries.values.filter { $0.idleSinceSequenceNumber != nil }.map(\.channel) }
     }
 
     /// Admits a new connection. At the limit, the connections that have been idle longest are closed, several at a time
@@ -38,7 +38,7 @@ final class ConnectionTable: Sendable {
         let (isAdmitted, evicted) = table.withLock { table -> (Bool, [any Channel]) in
             var evicted: [any Channel] = []
             if table.entries.count >= limit {
-                let silent = table.entries.compactMap { entry in entry.value.idleSince.map { ($0, entry.key) } }
+                let silent = table.entries.compactMap { entry in entry.value.idleSinceSequenceNumber.map { ($0, entry.key) } }
                 if silent.isEmpty { return (false, []) }
                 for (_, key) in silent.sorted(by: { $0.0 < $1.0 }).prefix(max(1, limit / 64)) {
                     if let entry = table.entries.removeValue(forKey: key) { evicted.append(entry.channel) }
@@ -46,7 +46,7 @@ final class ConnectionTable: Sendable {
             }
             table.sequenceNumber += 1
             table.entries[ObjectIdentifier(channel)] = Entry(
-                channel: channel, idleSince: table.sequenceNumber, deadline: deadline)
+                channel: channel, idleSinceSequenceNumber: table.sequenceNumber, deadline: deadline)
             return (true, evicted)
         }
         for channel in evicted { channel.close(promise: nil) }
@@ -64,15 +64,15 @@ final class ConnectionTable: Sendable {
             table.sequenceNumber += 1
             // An idle connection keeps its position in the eviction order until a complete request has arrived. Partial
             // data does not count.
-            let since = isIdle ? table.entries.values[place].idleSince ?? table.sequenceNumber : nil
-            table.entries.values[place].idleSince = since
+            let since = isIdle ? table.entries.values[place].idleSinceSequenceNumber ?? table.sequenceNumber : nil
+            table.entries.values[place].idleSinceSequenceNumber = since
             table.entries.values[place].deadline = deadline
         }
     }
 
     // MARK: Timeouts
 
-    private static let interval: Duration = .milliseconds(200)
+    private static let timeoutCheckInterval: Duration = .milliseconds(200)
 
     /// Starts checking all connections for timeouts several times per second, for as long as there are any.
     func startTimer(on loop: any EventLoop, _ time: any TimeSource) {
@@ -84,7 +84,7 @@ final class ConnectionTable: Sendable {
     }
 
     private func scheduleTimeoutCheck(_ loop: any EventLoop, _ time: any TimeSource) {
-        loop.scheduleTask(in: .nanoseconds(Self.interval.inNanoseconds)) { [self] in
+        loop.scheduleTask(in: .nanoseconds(Self.timeoutCheckInterval.inNanoseconds)) { [self] in
             let now = time.now
             let (late, shouldContinue) = table.withLock { table in
                 table.isTimerRunning = !table.entries.isEmpty

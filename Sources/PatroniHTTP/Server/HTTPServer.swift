@@ -15,26 +15,26 @@ import PatroniSupport
 /// An HTTP/1.1 server with persistent connections. Patroni's server uses HTTP/1.0, but clients notice only a difference
 /// in speed. Callers must wait for one method call to finish before they make the next.
 package actor HTTPServer {
-    private let state: ServerState
+    private let state: HTTPServerState
     private let log: Logger
     private let time: any TimeSource
     private var listener: (any Channel)?
     private var options: ServerOptions?
     /// The task that periodically checks the certificate files.
-    private var renewal: Task<Void, Never>?
-    private let fileCheckInterval: Duration
+    private var certificateReloadTask: Task<Void, Never>?
+    private let certificateFileCheckInterval: Duration
 
     package init(
         handler: any RequestHandler, log: Logger, time: any TimeSource = SystemTime(),
         checkingFilesEvery pause: Duration = .seconds(10)
     ) {
-        state = ServerState(handler: handler, time: time)
+        state = HTTPServerState(handler: handler, time: time)
         self.log = log
         self.time = time
-        fileCheckInterval = pause
+        certificateFileCheckInterval = pause
     }
 
-    deinit { renewal?.cancel() }
+    deinit { certificateReloadTask?.cancel() }
 
     /// The listening port, or nil if the server is not listening.
     package var port: Int? { listener?.localAddress?.port }
@@ -44,10 +44,10 @@ package actor HTTPServer {
     /// server continues unchanged.
     package func apply(_ new: ServerOptions) async throws(ServerFailure) {
         let tls: ServerTLS?
-        let stamps = await Self.stamps(new)
+        let stamps = await Self.certificateFileStamps(new)
         if let settings = new.tls { tls = try ServerTLS(settings) } else { tls = nil }
-        let settings = ServerState.Settings(
-            writer: ResponseWriter(serverToken: new.serverToken, extraHeaders: new.extraHeaders), tls: tls,
+        let settings = HTTPServerState.Settings(
+            writer: ResponseWriter(serverToken: new.serverHeaderValue, extraHeaders: new.extraHeaders), tls: tls,
             limits: new.limits, log: log)
         let previous = state.settings
         if listener == nil || new.listen != options?.listen || new.backlog != options?.backlog {
@@ -62,12 +62,12 @@ package actor HTTPServer {
         state.use(settings)
         options = new
         state.setStopping(false)
-        renewal?.cancel()
+        certificateReloadTask?.cancel()
         guard new.tls != nil else { return }
-        renewal = Task { [weak self, time, fileCheckInterval] in
+        certificateReloadTask = Task { [weak self, time, certificateFileCheckInterval] in
             var seen = stamps
             while !Task.isCancelled {
-                await time.sleep(until: time.now + fileCheckInterval)
+                await time.sleep(until: time.now + certificateFileCheckInterval)
                 guard let self, !Task.isCancelled else { return }
                 seen = await reloadCertificates(ifChangedFrom: seen)
             }
@@ -78,7 +78,7 @@ package actor HTTPServer {
     /// notice. Returns the current state of the files.
     private func reloadCertificates(ifChangedFrom seen: [FileStamp?]) async -> [FileStamp?] {
         guard let before = options else { return seen }
-        let current = await Self.stamps(before)
+        let current = await Self.certificateFileStamps(before)
         // Read the settings again, because they might have changed during the await above. They cannot change after
         // this point, because the rest of the method does not suspend.
         guard current != seen, !Task.isCancelled, let tls = options?.tls, var settings = state.settings else {
@@ -93,14 +93,14 @@ package actor HTTPServer {
         return current
     }
 
-    private static func stamps(_ options: ServerOptions) async -> [FileStamp?] {
+    private static func certificateFileStamps(_ options: ServerOptions) async -> [FileStamp?] {
         let files = options.tls.map { [$0.identity.certificateFile, $0.identity.keyFile, $0.clientCAFile] } ?? []
         return await offPool { FileStamp.all(files.compactMap(\.self)) }
     }
 
     /// Stops listening immediately. Responses in progress have until `deadline` to finish.
     package func stop(by deadline: Moment) async {
-        renewal?.cancel()
+        certificateReloadTask?.cancel()
         state.setStopping(true)
         if let listener { try? await listener.close() }
         listener = nil
@@ -140,7 +140,7 @@ package actor HTTPServer {
         var problem = "the host name has no address"
         for host in hosts {
             do {
-                let channel = try await bootstrap(options).bind(host: host, port: place.port).get()
+                let channel = try await makeNIOBootstrap(options).bind(host: host, port: place.port).get()
                 return channel
             } catch let error as IOError where error.errnoCode == EADDRINUSE {
                 problem =
@@ -159,7 +159,7 @@ package actor HTTPServer {
             "Couldn't start a service on '\(name)', please check your `restapi.listen` configuration: \(problem)")
     }
 
-    private func bootstrap(_ options: ServerOptions) -> ServerBootstrap {
+    private func makeNIOBootstrap(_ options: ServerOptions) -> ServerBootstrap {
         let state = state
         // The kernel caps the backlog at net.core.somaxconn, and connections inherit the options of the listening
         // socket.
@@ -174,7 +174,7 @@ package actor HTTPServer {
             .serverChannelOption(.tcpOption(NIOBSDSocket.Option(rawValue: TCP_KEEPINTVL)), value: 2)
             .serverChannelOption(.tcpOption(NIOBSDSocket.Option(rawValue: TCP_KEEPCNT)), value: 3)
             .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture { try Self.prepare(channel, state) }
+                channel.eventLoop.makeCompletedFuture { try Self.setUpAcceptedConnection(channel, state) }
             }
     }
 
@@ -182,10 +182,10 @@ package actor HTTPServer {
     /// processes.
     private static let reservedDescriptors = 256
 
-    private static func prepare(_ channel: any Channel, _ state: ServerState) throws {
+    private static func setUpAcceptedConnection(_ channel: any Channel, _ state: HTTPServerState) throws {
         guard let settings = state.settings else { throw ChannelError.eof }
         let limit = min(settings.limits.maximumConnections, max(OpenFiles.limit - Self.reservedDescriptors, 64))
-        guard state.connections.admit(channel, limit: limit, until: state.time.now + settings.limits.headTimeout) else {
+        guard state.connections.admit(channel, limit: limit, until: state.time.now + settings.limits.firstRequestHeadTimeout) else {
             throw ChannelError.eof
         }
         state.connections.startTimer(on: channel.eventLoop, state.time)

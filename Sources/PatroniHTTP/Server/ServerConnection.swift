@@ -16,7 +16,7 @@ final class ServerConnection: ChannelDuplexHandler {
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    private struct Incoming {
+    private struct IncomingRequest {
         var head: HTTPRequestHead
         var body = ByteBuffer()
         var started: Moment
@@ -24,31 +24,31 @@ final class ServerConnection: ChannelDuplexHandler {
 
     private enum Phase {
         /// No request head has arrived yet.
-        case waiting
-        case reading(Incoming)
-        case answering(Incoming)
+        case awaitingRequest
+        case readingRequestBody(IncomingRequest)
+        case responding(IncomingRequest)
         /// A streaming response is being sent, and input is discarded.
         case streaming(Task<Void, Never>)
         /// The last response has been written, and further input is discarded.
         case closing
     }
 
-    private enum Arrival {
+    private enum InputEvent {
         case part(HTTPServerRequestPart)
         case malformed(status: Int)
     }
 
-    private let server: ServerState
-    private let settings: ServerState.Settings
+    private let server: HTTPServerState
+    private let settings: HTTPServerState.Settings
     private let isTLS: Bool
     private let clientAddress: String
-    private var phase = Phase.waiting
-    private var pending = CircularBuffer<Arrival>()
-    private var isPumping = false
+    private var phase = Phase.awaitingRequest
+    private var pendingInput = CircularBuffer<InputEvent>()
+    private var isProcessingInput = false
     private var isReadDeferred = false
     private var hasClientClosedInput = false
 
-    init(server: ServerState, settings: ServerState.Settings, clientAddress: String) {
+    init(server: HTTPServerState, settings: HTTPServerState.Settings, clientAddress: String) {
         self.server = server
         self.settings = settings
         self.isTLS = settings.tls != nil
@@ -60,36 +60,36 @@ final class ServerConnection: ChannelDuplexHandler {
     func channelInactive(context: ChannelHandlerContext) {
         if case .streaming(let task) = phase { task.cancel() }
         phase = .closing
-        pending.removeAll()
+        pendingInput.removeAll()
         context.fireChannelInactive()
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         switch phase {
         case .closing, .streaming: return
-        case .waiting, .reading, .answering: break
+        case .awaitingRequest, .readingRequestBody, .responding: break
         }
-        pending.append(.part(Self.unwrapInboundIn(data)))
-        pump(context)
+        pendingInput.append(.part(Self.unwrapInboundIn(data)))
+        processPendingInput(context)
     }
 
     func read(context: ChannelHandlerContext) {
-        if case .answering = phase { isReadDeferred = true } else { context.read() }
+        if case .responding = phase { isReadDeferred = true } else { context.read() }
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if event is ConnectionTimeoutEvent {
             // Send 408 only if the client was in the middle of sending a request body. In every other phase, just close
             // the connection.
-            if case .reading = phase { refuse(408, context) } else { context.close(promise: nil) }
+            if case .readingRequestBody = phase { sendErrorPageAndClose(status: 408, context) } else { context.close(promise: nil) }
             return
         }
         if let event = event as? ChannelEvent, event == .inputClosed {
             hasClientClosedInput = true
             switch phase {
-            case .answering: break
-            case .waiting where !pending.isEmpty: break
-            case .waiting, .reading, .streaming, .closing: context.close(promise: nil)
+            case .responding: break
+            case .awaitingRequest where !pendingInput.isEmpty: break
+            case .awaitingRequest, .readingRequestBody, .streaming, .closing: context.close(promise: nil)
             }
         }
         context.fireUserInboundEventTriggered(event)
@@ -102,8 +102,8 @@ final class ServerConnection: ChannelDuplexHandler {
             return
         }
         if case .closing = phase { return }
-        pending.append(.malformed(status: Self.status(of: error)))
-        pump(context)
+        pendingInput.append(.malformed(status: Self.status(of: error)))
+        processPendingInput(context)
     }
 
     private static func status(of error: HTTPParserError) -> Int { error == .headerOverflow ? 431 : 400 }
@@ -111,58 +111,58 @@ final class ServerConnection: ChannelDuplexHandler {
     // MARK: Requests
 
     /// Processes the pending input. It loops instead of recursing, because a client can pipeline thousands of requests.
-    private func pump(_ context: ChannelHandlerContext) {
-        if isPumping { return }
-        isPumping = true
-        defer { isPumping = false }
+    private func processPendingInput(_ context: ChannelHandlerContext) {
+        if isProcessingInput { return }
+        isProcessingInput = true
+        defer { isProcessingInput = false }
         while true {
             switch phase {
-            case .answering, .streaming: return
+            case .responding, .streaming: return
             case .closing:
-                pending.removeAll()
+                pendingInput.removeAll()
                 return
-            case .waiting, .reading: break
+            case .awaitingRequest, .readingRequestBody: break
             }
-            guard let arrival = pending.popFirst() else { return }
+            guard let arrival = pendingInput.popFirst() else { return }
             switch arrival {
-            case .part(.head(let head)): begin(head, context)
-            case .part(.body(let piece)): add(piece, context)
-            case .part(.end): complete(context)
-            case .malformed(let status): refuse(status, context)
+            case .part(.head(let head)): handleRequestHead(head, context)
+            case .part(.body(let piece)): appendBodyChunk(piece, context)
+            case .part(.end): dispatchCompleteRequest(context)
+            case .malformed(let status): sendErrorPageAndClose(status: status, context)
             }
         }
     }
 
-    private func begin(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
-        phase = .reading(Incoming(head: head, started: server.time.now))
+    private func handleRequestHead(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
+        phase = .readingRequestBody(IncomingRequest(head: head, started: server.time.now))
         let declared = head.headers.first(name: "content-length").flatMap { Int($0) } ?? 0
-        if declared > settings.limits.maximumBodySize { return refuse(413, context) }
+        if declared > settings.limits.maximumBodySize { return sendErrorPageAndClose(status: 413, context) }
         setTimeout(context, isIdle: true, settings.limits.bodyTimeout)
         if Self.isHTTP11(head), head.headers.first(name: "expect")?.lowercased() == "100-continue" {
             write(Array("HTTP/1.1 100 Continue\r\n\r\n".utf8), context, promise: nil)
         }
     }
 
-    private func add(_ piece: ByteBuffer, _ context: ChannelHandlerContext) {
-        guard case .reading(var incoming) = phase else { return }
+    private func appendBodyChunk(_ piece: ByteBuffer, _ context: ChannelHandlerContext) {
+        guard case .readingRequestBody(var incoming) = phase else { return }
         if incoming.body.readableBytes + piece.readableBytes > settings.limits.maximumBodySize {
-            return refuse(413, context)
+            return sendErrorPageAndClose(status: 413, context)
         }
-        phase = .waiting
+        phase = .awaitingRequest
         incoming.body.writeImmutableBuffer(piece)
-        phase = .reading(incoming)
+        phase = .readingRequestBody(incoming)
     }
 
-    private func complete(_ context: ChannelHandlerContext) {
-        guard case .reading(let incoming) = phase else { return }
-        phase = .answering(incoming)
+    private func dispatchCompleteRequest(_ context: ChannelHandlerContext) {
+        guard case .readingRequestBody(let incoming) = phase else { return }
+        phase = .responding(incoming)
         let certificate = isTLS ? try? context.pipeline.syncOperations.nioSSL_peerCertificate() : nil
         let request = ServerRequest(
             method: incoming.head.method.rawValue, target: incoming.head.uri,
             headers: incoming.head.headers.map { ($0.name, $0.value) }, body: Array(incoming.body.readableBytesView),
             clientAddress: clientAddress, isTLS: isTLS, hasClientCertificate: certificate != nil)
         if let response = server.handler.immediateResponse(to: request) {
-            finish(response, incoming, context)
+            sendResponse(response, to: incoming, context)
             return
         }
         setTimeout(context, isIdle: false, Self.unlimitedTimeout)
@@ -170,34 +170,34 @@ final class ServerConnection: ChannelDuplexHandler {
         let promise = context.eventLoop.makePromise(of: ServerResponse.self)
         promise.completeWithTask { await handler.respond(request) }
         promise.futureResult.assumeIsolated().whenSuccess { response in
-            guard case .answering = self.phase else { return }
-            self.finish(response, incoming, context)
-            self.pump(context)
+            guard case .responding = self.phase else { return }
+            self.sendResponse(response, to: incoming, context)
+            self.processPendingInput(context)
         }
     }
 
     // MARK: Responses
 
-    private func finish(_ response: ServerResponse, _ incoming: Incoming, _ context: ChannelHandlerContext) {
+    private func sendResponse(_ response: ServerResponse, to incoming: IncomingRequest, _ context: ChannelHandlerContext) {
         let head = incoming.head
         var response = response
         // A response to HEAD has neither a body nor headers (API-015).
         if head.method == .HEAD { response.shape = .bareStatus }
         // Keep the connection open after a response without headers only for an HTTP/1.1 client. An HTTP/1.0 client
         // cannot tell that the response has ended until the connection closes.
-        let canKeep = response.shape == .full || response.shape == .bareStatus && Self.isHTTP11(head)
+        let canKeep = response.shape == .headersAndBody || response.shape == .bareStatus && Self.isHTTP11(head)
         let keepsAlive =
             head.isKeepAlive && canKeep && response.stream == nil && !hasClientClosedInput && !server.isStopping
         let bytes = settings.writer.bytes(
             response, isHTTP11: Self.isHTTP11(head), closes: !keepsAlive && Self.isHTTP11(head),
             date: server.time.wallTime)
         if let stream = response.stream {
-            return send(stream, after: bytes, waitsForClient: response.waitsForClient, context)
+            return send(stream, after: bytes, waitsForClient: response.pausesStreamForSlowClient, context)
         }
         let promise = context.eventLoop.makePromise(of: Void.self)
         promise.futureResult.assumeIsolated().whenComplete { result in
             guard case .success = result, keepsAlive else { return self.closeConnection(context) }
-            self.waitForNext(context)
+            self.waitForNextRequest(context)
         }
         setTimeout(context, isIdle: false, settings.limits.writeTimeout)
         if !keepsAlive, !isTLS { corkUntilClosed(context) }
@@ -238,7 +238,7 @@ final class ServerConnection: ChannelDuplexHandler {
                 }
                 channel.close(promise: nil)
             })
-        pending.removeAll()
+        pendingInput.removeAll()
         if isReadDeferred { resumeReading(context) }
     }
 
@@ -248,17 +248,17 @@ final class ServerConnection: ChannelDuplexHandler {
 
     private static func milliseconds(_ duration: Duration) -> String {
         let microseconds = max(0, duration.inNanoseconds / 1000)
-        return "\(microseconds / 1000).\(Int(microseconds % 1000).padded(3))"
+        return "\(microseconds / 1000).\(Int(microseconds % 1000).zeroPadded(3))"
     }
 
-    private func waitForNext(_ context: ChannelHandlerContext) {
-        guard case .answering = phase else { return }
-        phase = .waiting
+    private func waitForNextRequest(_ context: ChannelHandlerContext) {
+        guard case .responding = phase else { return }
+        phase = .awaitingRequest
         setTimeout(context, isIdle: true, settings.limits.idleTimeout)
-        pump(context)
-        if isReadDeferred, case .waiting = phase { resumeReading(context) }
-        if isReadDeferred, case .reading = phase { resumeReading(context) }
-        if hasClientClosedInput, case .waiting = phase { context.close(promise: nil) }
+        processPendingInput(context)
+        if isReadDeferred, case .awaitingRequest = phase { resumeReading(context) }
+        if isReadDeferred, case .readingRequestBody = phase { resumeReading(context) }
+        if hasClientClosedInput, case .awaitingRequest = phase { context.close(promise: nil) }
     }
 
     private func resumeReading(_ context: ChannelHandlerContext) {
@@ -267,28 +267,28 @@ final class ServerConnection: ChannelDuplexHandler {
     }
 
     /// Responds to a malformed, oversized or timed-out request with an error page, and closes the connection.
-    private func refuse(_ status: Int, _ context: ChannelHandlerContext) {
+    private func sendErrorPageAndClose(status: Int, _ context: ChannelHandlerContext) {
         if case .closing = phase { return }
         phase = .closing
         let bytes = settings.writer.bytes(
             .errorPage(status), isHTTP11: true, closes: true, date: server.time.wallTime)
         let promise = context.eventLoop.makePromise(of: Void.self)
-        promise.futureResult.assumeIsolated().whenComplete { _ in self.linger(context) }
+        promise.futureResult.assumeIsolated().whenComplete { _ in self.closeOutputAndDiscardInput(context) }
         setTimeout(context, isIdle: false, settings.limits.writeTimeout)
         write(bytes, context, promise: promise)
     }
 
     private func closeConnection(_ context: ChannelHandlerContext) {
         phase = .closing
-        if pending.isEmpty, !isReadDeferred { context.close(promise: nil) } else { linger(context) }
+        if pendingInput.isEmpty, !isReadDeferred { context.close(promise: nil) } else { closeOutputAndDiscardInput(context) }
     }
 
     /// Closes only the output and discards input for a short time. A full close with unread input would make the kernel
     /// reset the connection, and the client might never see the response.
-    private func linger(_ context: ChannelHandlerContext) {
+    private func closeOutputAndDiscardInput(_ context: ChannelHandlerContext) {
         guard context.channel.isActive else { return }
         phase = .closing
-        pending.removeAll()
+        pendingInput.removeAll()
         isReadDeferred = false
         context.close(mode: .output, promise: nil)
         setTimeout(context, isIdle: true, .seconds(1))

@@ -20,7 +20,7 @@ package struct ServerOptions: Sendable {
     /// The listen backlog, or nil for the system maximum (API-003).
     package var backlog: Int?
     /// Value of the `Server` header (API-008).
-    package var serverToken = "PatroniHTTP"
+    package var serverHeaderValue = "PatroniHTTP"
     package var extraHeaders: [(name: String, value: String)] = []
     package var limits = ServerLimits()
 
@@ -37,7 +37,7 @@ package struct ServerLimits: Sendable {
     /// The maximum combined size of the request line and headers, 32 KiB by default.
     package var maximumHeadSize = 32 << 10
     /// The timeout for the TLS handshake and the first request head.
-    package var headTimeout: Duration = .seconds(10)
+    package var firstRequestHeadTimeout: Duration = .seconds(10)
     /// The timeout for the whole body, after which the server responds with 408.
     package var bodyTimeout: Duration = .seconds(10)
     /// How long a persistent connection can be idle between requests.
@@ -54,11 +54,11 @@ package struct ServerLimits: Sendable {
 /// The reason why the server cannot listen. The message includes advice for the administrator.
 package enum ServerFailure: Error, Sendable, Hashable, CustomStringConvertible {
     case cannotListen(String)
-    case tls(String)
+    case invalidTLSSettings(String)
 
     package var description: String {
         switch self {
-        case .cannotListen(let text), .tls(let text): text
+        case .cannotListen(let text), .invalidTLSSettings(let text): text
         }
     }
 }

@@ -9,7 +9,7 @@ package struct ServerRequest: Sendable {
     /// The decoded query parameters in order. Parameters with empty values are omitted, as in Patroni (API-014).
     package var query: [(name: String, value: String)]
     /// The query parameters that have no value, such as `?text`.
-    package var queryFlags: Set<String>
+    package var valuelessQueryParameters: Set<String>
     package var headers: [(name: String, value: String)]
     package var body: [UInt8]
     /// The client's IP address in text form.
@@ -26,7 +26,7 @@ package struct ServerRequest: Sendable {
         let parts = Self.split(target: target)
         path = parts.path
         query = parts.query
-        queryFlags = parts.flags
+        valuelessQueryParameters = parts.flags
         self.headers = headers
         self.body = body
         self.clientAddress = clientAddress
@@ -58,12 +58,12 @@ package struct ServerRequest: Sendable {
         let pairs = words.compactMap { item in
             let parts = item.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             guard parts.count == 2, !parts[1].isEmpty else { return nil as (name: String, value: String)? }
-            return (decode(parts[0]), decode(parts[1]))
+            return (percentDecoded(parts[0]), percentDecoded(parts[1]))
         }
-        return (String(rest[..<mark]), pairs, Set(words.filter { !$0.contains("=") }.map(decode)))
+        return (String(rest[..<mark]), pairs, Set(words.filter { !$0.contains("=") }.map(percentDecoded)))
     }
 
-    private static func decode(_ text: Substring) -> String {
+    private static func percentDecoded(_ text: Substring) -> String {
         var out: [UInt8] = []
         var rest = text.utf8[...]
         while let byte = rest.popFirst() {

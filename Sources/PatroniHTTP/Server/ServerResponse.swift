@@ -7,7 +7,7 @@ import Synchronization
 package struct ServerResponse: Sendable {
     package enum Shape: Sendable {
         /// Headers and a body.
-        case full
+        case headersAndBody
         /// Only a status line, after which the connection is closed (API-193). On a persistent connection, a zero
         /// content length is sent instead of closing.
         case bareStatus
@@ -17,7 +17,7 @@ package struct ServerResponse: Sendable {
 
     package var status: Int
     /// Replaces the reason phrase in the status line.
-    package var reason: String?
+    package var reasonPhraseOverride: String?
     package var shape: Shape
     package var contentType: String
     package var headers: [(name: String, value: String)]
@@ -25,10 +25,10 @@ package struct ServerResponse: Sendable {
     /// Data that is sent after the body, until the stream or the connection ends.
     package var stream: AsyncStream<[UInt8]>?
     /// If true, a client that reads slowly pauses the stream. Otherwise its connection is closed.
-    package var waitsForClient = false
+    package var pausesStreamForSlowClient = false
 
     package init(
-        status: Int, shape: Shape = .full, contentType: String = "text/html",
+        status: Int, shape: Shape = .headersAndBody, contentType: String = "text/html",
         headers: [(name: String, value: String)] = [], body: [UInt8] = []
     ) {
         self.status = status
@@ -45,7 +45,7 @@ package struct ServerResponse: Sendable {
 
     /// JSON as the REST API writes it (API-018).
     package static func json(_ status: Int, _ value: JSON) -> Self {
-        .page(status, "application/json", Array(value.text(.spaced).utf8))
+        .page(status, "application/json", Array(value.text(.spaceAfterSeparators).utf8))
     }
 
     /// A response whose body is already encoded.
@@ -73,7 +73,7 @@ package struct ServerResponse: Sendable {
             """
         var response = Self(
             status: status, shape: .errorPage, contentType: "text/html;charset=utf-8", body: Array(page.utf8))
-        response.reason = message
+        response.reasonPhraseOverride = message
         return response
     }
 
@@ -127,17 +127,17 @@ enum ReasonPhrase {
 /// Serializes responses. Constant headers are encoded only once, because health checks are frequent.
 struct ResponseWriter: Sendable {
     /// The `Server` header (API-008).
-    private let server: [UInt8]
+    private let serverHeaderLine: [UInt8]
     private let extraHeaders: [UInt8]
     private let dateLine = DateHeaderCache()
 
     init(serverToken: String, extraHeaders: [(name: String, value: String)]) {
-        server = Self.line("Server", serverToken)
-        self.extraHeaders = extraHeaders.flatMap { Self.line($0.name, $0.value) }
+        serverHeaderLine = Self.headerLine(name: "Server", value: serverToken)
+        self.extraHeaders = extraHeaders.flatMap { Self.headerLine(name: $0.name, value: $0.value) }
     }
 
     func bytes(_ response: ServerResponse, isHTTP11: Bool, closes: Bool, date: WallTime) -> [UInt8] {
-        let status = "\(response.status) \(response.reason.map(Self.oneLine) ?? ReasonPhrase.of(response.status))\r\n"
+        let status = "\(response.status) \(response.reasonPhraseOverride.map(Self.replacingControlCharacters) ?? ReasonPhrase.of(response.status))\r\n"
         if response.shape == .bareStatus {
             let isKept = isHTTP11 && !closes
             return Array((isKept ? "HTTP/1.1 \(status)Content-Length: 0\r\n\r\n" : "HTTP/1.0 \(status)\r\n").utf8)
@@ -146,12 +146,12 @@ struct ResponseWriter: Sendable {
         out.reserveCapacity(response.body.count + extraHeaders.count + 256)
         out += (isHTTP11 ? "HTTP/1.1 " : "HTTP/1.0 ").utf8
         out += status.utf8
-        out += server
+        out += serverHeaderLine
         out += dateLine.bytes(date)
         if closes { out += "Connection: close\r\n".utf8 }
-        out += Self.line("Content-Type", response.contentType)
-        for (name, value) in response.headers { out += Self.line(name, value) }
-        if response.shape == .full { out += extraHeaders }
+        out += Self.headerLine(name: "Content-Type", value: response.contentType)
+        for (name, value) in response.headers { out += Self.headerLine(name: name, value: value) }
+        if response.shape == .headersAndBody { out += extraHeaders }
         // A stream has no content length. It ends when the connection closes.
         if response.stream == nil { out += "Content-Length: \(response.body.count)\r\n".utf8 }
         out += "\r\n".utf8
@@ -159,12 +159,12 @@ struct ResponseWriter: Sendable {
         return out
     }
 
-    private static func line(_ name: String, _ value: String) -> [UInt8] {
-        Array((oneLine("\(name): \(value)") + "\r\n").utf8)
+    private static func headerLine(name: String, value: String) -> [UInt8] {
+        Array((replacingControlCharacters("\(name): \(value)") + "\r\n").utf8)
     }
 
     /// Replaces control characters, so that a newline in a configured name or value cannot inject a header.
-    private static func oneLine(_ value: String) -> String {
+    private static func replacingControlCharacters(_ value: String) -> String {
         String(decoding: value.utf8.map { $0 < 0x20 ? 0x20 : $0 }, as: UTF8.self)
     }
 }
@@ -189,10 +189,10 @@ final class DateHeaderCache: Sendable {
 
     /// Formats a time such as `Sat, 21 Nov 2026 04:56:33 GMT`.
     static func httpDate(_ time: WallTime) -> String {
-        let parts = time.parts()
+        let parts = time.calendarParts()
         let days = Int(time.secondsSince1970 / 86400) % 7
-        let clock = [parts.hour, parts.minute, parts.second].map { $0.padded(2) }.joined(separator: ":")
+        let clock = [parts.hour, parts.minute, parts.second].map { $0.zeroPadded(2) }.joined(separator: ":")
         return
-            "\(weekdays[(days + 7) % 7]), \(parts.day.padded(2)) \(months[parts.month - 1]) \(parts.year) \(clock) GMT"
+            "\(weekdays[(days + 7) % 7]), \(parts.day.zeroPadded(2)) \(months[parts.month - 1]) \(parts.year) \(clock) GMT"
     }
 }

@@ -5,7 +5,7 @@ import NIOCore
 import PatroniPlatform
 import Synchronization
 
-final class ServerState: Sendable {
+final class HTTPServerState: Sendable {
     /// The settings that a connection captures when it is accepted.
     struct Settings: Sendable {
         var writer: ResponseWriter
@@ -17,7 +17,7 @@ final class ServerState: Sendable {
     let handler: any RequestHandler
     let time: any TimeSource
     let connections = ConnectionTable()
-    private let current: Mutex<Settings?> = Mutex(nil)
+    private let currentSettings: Mutex<Settings?> = Mutex(nil)
     private let stopping = Mutex(false)
 
     init(handler: any RequestHandler, time: any TimeSource) {
@@ -25,8 +25,8 @@ final class ServerState: Sendable {
         self.time = time
     }
 
-    var settings: Settings? { current.withLock { $0 } }
-    func use(_ settings: Settings) { current.withLock { $0 = settings } }
+    var settings: Settings? { currentSettings.withLock { $0 } }
+    func use(_ settings: Settings) { currentSettings.withLock { $0 = settings } }
 
     var isStopping: Bool { stopping.withLock { $0 } }
     func setStopping(_ value: Bool) { stopping.withLock { $0 = value } }

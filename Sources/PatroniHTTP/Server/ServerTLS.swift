@@ -22,7 +22,7 @@ struct ServerTLS: Sendable {
                 try settings.clientCAFile.map { file throws(TLSFileError) in
                     try TLSFiles.certificates(file, "restapi.cafile:")
                 } ?? [])
-        } catch { throw .tls(error.explanation) }
+        } catch { throw .invalidTLSSettings(error.explanation) }
         configuration.minimumTLSVersion = .tlsv12
         if let ciphers = settings.ciphers { configuration.cipherSuites = ciphers }
         switch settings.verifyClient {
@@ -33,7 +33,7 @@ struct ServerTLS: Sendable {
         do {
             context = try NIOSSLContext(configuration: configuration)
         } catch {
-            throw .tls(
+            throw .invalidTLSSettings(
                 "REST API: the TLS settings can't be used: certificate \(identity.certificateFile) and its key must "
                     + "belong together, restapi.ciphers must be valid (\(error))")
         }

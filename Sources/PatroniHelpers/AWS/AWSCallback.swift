@@ -7,19 +7,19 @@ import PatroniPostgres
 
 /// `patroni_aws ACTION ROLE CLUSTER` (TOOL-008 to TOOL-014).
 enum AWSCallback {
-    private static let actions: Set = ["on_start", "on_stop", "on_role_change"]
+    private static let supportedCallbackActions: Set = ["on_start", "on_stop", "on_role_change"]
 
     /// Returns the exit status. A failure to write tags is logged and still returns 0, whereas an unknown action is an
     /// error (TOOL-079).
     static func run(arguments: [String]) async -> Int32 {
-        guard arguments.count == 3, actions.contains(arguments[0]) else {
-            Output.printError("Usage: patroni_aws \(actions.sorted().joined(separator: "|")) ROLE CLUSTER")
+        guard arguments.count == 3, supportedCallbackActions.contains(arguments[0]) else {
+            Output.printError("Usage: patroni_aws \(supportedCallbackActions.sorted().joined(separator: "|")) ROLE CLUSTER")
             return 1
         }
         let logger = Logger(label: "patroni_aws")
-        do throws(InstanceIdentity.LookupError) {
-            let instance = try await InstanceIdentity.fetch()
-            await AWSTags(instance: instance, role: arguments[1], cluster: arguments[2], logger: logger).write()
+        do throws(EC2InstanceIdentity.LookupError) {
+            let instance = try await EC2InstanceIdentity.fetch()
+            await EC2TagWriter(instance: instance, role: arguments[1], cluster: arguments[2], logger: logger).write()
         } catch { logger.error("\(error)") }
         return 0
     }

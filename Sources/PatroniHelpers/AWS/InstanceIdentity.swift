@@ -5,7 +5,7 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 
-struct InstanceIdentity: Equatable {
+struct EC2InstanceIdentity: Equatable {
     var id: String
     var region: String
 
@@ -41,7 +41,7 @@ struct InstanceIdentity: Equatable {
             let document = response.json
             guard response.isSuccess, let id = document?["instanceId"]?.string, let region = document?["region"]?.string
             else {
-                throw .broken("status \(response.status)")
+                throw .connectionBroken("status \(response.status)")
             }
             return Self(id: id, region: region)
         } catch { throw LookupError(reason: "\(error)") }

@@ -6,14 +6,14 @@ import PatroniPlatform
 import PatroniSupport
 
 /// Barman's HTTP interface.
-struct BackupAPI: Sendable {
+struct BarmanAPIClient: Sendable {
     enum Readiness { case ready, notReady(String), unreachable(String) }
     enum Outcome { case done, failed, noValidResponse }
 
-    let address: String
+    let baseURL: String
     let http: HTTPTransport
     /// The maximum number of attempts per request. `retryDelay` is the wait between two attempts (TOOL-036).
-    let attempts: Int
+    let maximumAttempts: Int
     let retryDelay: Duration
     let logger: Logger
     private let time = SystemTime()
@@ -29,28 +29,28 @@ struct BackupAPI: Sendable {
     /// Starts an operation and waits for it to finish.
     func perform(_ operation: JSONObject, on server: String, pollingEvery pause: Duration) async -> Outcome {
         do throws(NoValidResponse) {
-            let identifier = try await begin(operation, on: server)
+            let identifier = try await startOperation(operation, on: server)
             logger.info("operation \(identifier) of \(server) has begun")
-            return try await outcome(of: identifier, on: server, pollingEvery: pause)
+            return try await waitForOutcome(of: identifier, on: server, pollingEvery: pause)
         } catch {
             logger.error("pg-backup-api gives no useful answer: \(error)")
             return .noValidResponse
         }
     }
 
-    private func begin(_ operation: JSONObject, on server: String) async throws(NoValidResponse) -> String {
+    private func startOperation(_ operation: JSONObject, on server: String) async throws(NoValidResponse) -> String {
         let request = HTTPRequest(
             .post, url("servers/\(server)/operations"), headers: [("Content-Type", "application/json")],
             body: Array(operation.text().utf8))
         return try await sendWithRetries(request) { $0["operation_id"]?.string }
     }
 
-    private func outcome(
+    private func waitForOutcome(
         of operation: String, on server: String, pollingEvery pause: Duration
     ) async throws(NoValidResponse) -> Outcome {
         let request = HTTPRequest(.get, url("servers/\(server)/operations/\(operation)"))
         while true {
-            let status = try await sendWithRetries(request) { Status(rawValue: $0["status"]?.string ?? "") }
+            let status = try await sendWithRetries(request) { OperationStatus(rawValue: $0["status"]?.string ?? "") }
             switch status {
             case .done: return .done
             case .failed: return .failed
@@ -60,7 +60,7 @@ struct BackupAPI: Sendable {
         }
     }
 
-    private enum Status: String {
+    private enum OperationStatus: String {
         case done = "DONE"
         case failed = "FAILED"
         case inProgress = "IN_PROGRESS"
@@ -72,7 +72,7 @@ struct BackupAPI: Sendable {
         _ request: HTTPRequest, _ read: (JSON) -> Value?
     ) async throws(NoValidResponse) -> Value {
         var lastError = ""
-        for attempt in 1...attempts {
+        for attempt in 1...maximumAttempts {
             if attempt > 1 { await time.sleep(until: time.now + retryDelay) }
             do throws(HTTPFailure) {
                 let response = try await http.send(request, by: time.now + .seconds(60))
@@ -82,13 +82,13 @@ struct BackupAPI: Sendable {
                 lastError = "\(error)"
                 guard request.method == .get || error.wasNotSent else { break }
             }
-            logger.warning("attempt \(attempt) of \(attempts): \(lastError)")
+            logger.warning("attempt \(attempt) of \(maximumAttempts): \(lastError)")
         }
         throw NoValidResponse(description: lastError)
     }
 
     private func url(_ path: String) -> String {
-        (address.hasSuffix("/") ? String(address.dropLast()) : address) + "/" + path
+        (baseURL.hasSuffix("/") ? String(baseURL.dropLast()) : baseURL) + "/" + path
     }
 
     private static func summary(_ response: HTTPClientResponse) -> String {

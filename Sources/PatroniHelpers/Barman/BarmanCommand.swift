@@ -42,9 +42,9 @@ struct BarmanCommand: ParsableCommand {
 
     /// Opens the log file, checks that the API is ready, and runs `body`. The exit statuses are the same as Patroni's
     /// (TOOL-034, TOOL-035).
-    func withAPI(_ body: (BackupAPI) async -> Int32) async -> Int32 {
+    func withAPI(_ body: (BarmanAPIClient) async -> Int32) async -> Int32 {
         let logger = Logger(label: "patroni_barman")
-        do throws(FileError) { try redirectMessages() } catch {
+        do throws(FileError) { try redirectStandardErrorToLogFile() } catch {
             logger.error("\(error)")
             return 1
         }
@@ -57,8 +57,8 @@ struct BarmanCommand: ParsableCommand {
             logger.error("\(error)")
             return 1
         }
-        let api = BackupAPI(
-            address: apiURL, http: http, attempts: max(1, maxRetries), retryDelay: .seconds(max(0, retryWait)),
+        let api = BarmanAPIClient(
+            baseURL: apiURL, http: http, maximumAttempts: max(1, maxRetries), retryDelay: .seconds(max(0, retryWait)),
             logger: logger)
         let status: Int32
         switch await api.readiness() {
@@ -75,7 +75,7 @@ struct BarmanCommand: ParsableCommand {
     }
 
     /// Redirects standard error to the log file, so that the file also captures crash messages.
-    private func redirectMessages() throws(FileError) {
+    private func redirectStandardErrorToLogFile() throws(FileError) {
         guard let logFile else { return }
         let file = open(logFile, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o644)
         guard file >= 0 else { throw FileError("open log file", FilePath(logFile), .last) }

@@ -10,57 +10,57 @@ import SystemPackage
 
 struct WALERestore {
     /// The exit statuses that Patroni defines (TOOL-029, TOOL-080).
-    static let retryStatus: Int32 = 1
-    static let giveUpStatus: Int32 = 2
+    static let retryExitStatus: Int32 = 1
+    static let giveUpExitStatus: Int32 = 2
 
     let options: WALERestoreCommand
     let logger: Logger
     let time: SystemTime
 
     /// The arguments for `envdir` that precede the WAL-E subcommand.
-    private var baseArguments: [String] {
+    private var envdirArguments: [String] {
         [options.envdir, "wal-e"] + (options.usesInstanceProfile.isOn ? ["--aws-instance-profile"] : [])
     }
 
     func run() async -> Int32 {
         guard FileReading.exists(FilePath(options.envdir)) else {
             logger.error("there is no folder \(options.envdir) with WAL-E's variables")
-            return Self.giveUpStatus
+            return Self.giveUpExitStatus
         }
         let list: String
         do throws(ProgramError) {
-            let result = try await ProgramRun(["envdir"] + baseArguments + ["backup-list", "--detail", "LATEST"])
+            let result = try await ProgramRun(["envdir"] + envdirArguments + ["backup-list", "--detail", "LATEST"])
                 .result(by: .distantFuture)
             guard result.isSuccess else {
                 logger.error("WAL-E can't tell its latest backup: \(result.errorSummary)")
-                return Self.retryStatus
+                return Self.retryExitStatus
             }
             list = result.output
         } catch {
             logger.error("\(error)")
-            return Self.giveUpStatus
+            return Self.giveUpExitStatus
         }
         let backup: WALEBackup
-        do throws(WALEBackup.Problem) { backup = try WALEBackup(list: list) } catch {
+        do throws(WALEBackup.BackupListError) { backup = try WALEBackup(list: list) } catch {
             logger.warning("\(error)")
-            return error == .unreadable ? Self.retryStatus : Self.giveUpStatus
+            return error == .unreadable ? Self.retryExitStatus : Self.giveUpExitStatus
         }
-        guard let wal = await walWritten(since: backup.startLSN) else { return Self.giveUpStatus }
-        let figures = "the backup has \(backup.size) bytes, \(wal) have been written since"
+        guard let wal = await walBytesWritten(since: backup.startLSN) else { return Self.giveUpExitStatus }
+        let figures = "the backup has \(backup.expandedSizeInBytes) bytes, \(wal) have been written since"
         guard
             backup.isWorthRestoring(
-                behind: wal, megabytes: options.thresholdMegabytes, percentage: options.thresholdPercentage)
+                walBytesToReplay: wal, thresholdMegabytes: options.thresholdMegabytes, thresholdPercentage: options.thresholdPercentage)
         else {
             logger.info("copying the leader is quicker: \(figures)")
-            return Self.giveUpStatus
+            return Self.giveUpExitStatus
         }
         logger.info("restoring from WAL-E: \(figures)")
-        return await fetch()
+        return await fetchLatestBackup()
     }
 
     /// Returns the number of WAL bytes written since `start`. It is zero if there is no leader address (TOOL-027), and
     /// nil if the leader is required but unreachable (TOOL-028).
-    private func walWritten(since start: LSN) async -> Int64? {
+    private func walBytesWritten(since start: LSN) async -> Int64? {
         if options.connstring.isEmpty { return 0 }
         for attempt in 0...options.retries {
             if attempt > 0 { await time.sleep(until: time.now + .seconds(1)) }
@@ -83,11 +83,11 @@ struct WALERestore {
         ELSE pg_catalog.pg_current_wal_lsn() END AS position
         """
 
-    private func fetch() async -> Int32 {
+    private func fetchLatestBackup() async -> Int32 {
         let status: Int32
         do throws(ProgramError) {
             let result = try await ProgramRun(
-                ["envdir"] + baseArguments + ["backup-fetch", options.datadir, "LATEST"], output: .inherited
+                ["envdir"] + envdirArguments + ["backup-fetch", options.datadir, "LATEST"], output: .inherited
             ).result(by: .distantFuture)
             switch result.termination {
             case .exited(let code): status = code
@@ -95,22 +95,22 @@ struct WALERestore {
             }
         } catch {
             logger.error("\(error)")
-            return Self.retryStatus
+            return Self.retryExitStatus
         }
         guard status == 0 else {
             logger.error("WAL-E could not fetch the backup: exit status \(status)")
             return status
         }
-        do throws(FileError) { try repairWALDirectory() } catch {
+        do throws(FileError) { try replaceDanglingWALSymlink() } catch {
             logger.error("\(error)")
-            return Self.giveUpStatus
+            return Self.giveUpExitStatus
         }
         return 0
     }
 
     /// Replaces a `pg_wal` symlink whose target does not exist, because the backup might come from a host with a
     /// separate WAL disk.
-    private func repairWALDirectory() throws(FileError) {
+    private func replaceDanglingWALSymlink() throws(FileError) {
         let path = FilePath(options.datadir).appending("pg_wal")
         if try FileReading.kind(path) != nil { return }
         if try FileReading.kind(path, followsLinks: false) == .link { try DurableFile.remove(path) }

@@ -34,12 +34,12 @@ struct WALERestoreCommand: HelperCommand {
     var thresholdPercentage = 30
 
     @Option(name: .customLong("use_iam"), help: "1: log in to S3 as the EC2 instance") var usesInstanceProfile =
-        Switch()
+        BooleanOption()
     @Option(name: .customLong("no_leader"), help: "1: restore although the leader can't be reached")
-    var worksWithoutLeader = Switch()
+    var worksWithoutLeader = BooleanOption()
 
     /// A Boolean option. It accepts 1 and 0, as in Patroni, and values such as `true` and `on` that come from YAML.
-    struct Switch: ExpressibleByArgument {
+    struct BooleanOption: ExpressibleByArgument {
         var isOn = false
         init() {}
         init?(argument: String) {
@@ -56,9 +56,9 @@ struct WALERestoreCommand: HelperCommand {
     func execute() async -> Int32 {
         let time = SystemTime()
         let restore = WALERestore(options: self, logger: Logger(label: "patroni_wale_restore"), time: time)
-        var status = WALERestore.retryStatus
+        var status = WALERestore.retryExitStatus
         // Only a failure of WAL-E itself is retried (TOOL-030).
-        for attempt in 0...retries where status == WALERestore.retryStatus {
+        for attempt in 0...retries where status == WALERestore.retryExitStatus {
             if attempt > 0 { await time.sleep(until: time.now + .seconds(1)) }
             status = await restore.run()
         }

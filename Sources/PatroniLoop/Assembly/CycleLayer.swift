@@ -61,6 +61,6 @@ struct CycleLayer {
             jobRunner: services.jobRunner, fencing: leadership.fencing, suspension: leadership.suspension,
             cycleObserver: cycleObserver, facts: facts, actions: actions, cycleReporter: cycleReporter,
             cycleFinisher: cycleFinisher, upgradeCoordinator: operations.upgradeCoordinator, rules: ports.rules,
-            witness: ports.witness, time: ports.time, log: ports.logger)
+            observer: ports.observer, time: ports.time, log: ports.logger)
     }
 }

@@ -6,7 +6,7 @@ struct LeadershipLayer {
     let fencing: FencingController
     let suspension: SuspensionController
     let heartbeats: HeartbeatService
-    let rollback: RollbackHandler
+    let rollback: DCSRollbackHandler
     let lockClient: LeaderLockClient
     let leaseKeeper: LeaseKeeper
     let syncReplication: SyncReplicationManager
@@ -28,7 +28,7 @@ struct LeadershipLayer {
             suspension: suspension, fencing: fencing, heartbeatFailures: state.heartbeatFailures,
             syncPlanner: state.syncPlanner, board: status.board, wakeUp: state.wakeUp, dcs: ports.dcs,
             peers: ports.peers, time: ports.time, log: ports.logger)
-        rollback = RollbackHandler(
+        rollback = DCSRollbackHandler(
             config: state.config, cluster: state.cluster, postgres: state.postgres, lease: state.lease,
             duplicates: status.duplicates, syncPlanner: state.syncPlanner, takeoverLists: state.takeoverLists,
             dcs: ports.dcs, time: ports.time, log: ports.logger)
@@ -39,7 +39,7 @@ struct LeadershipLayer {
         leaseKeeper = LeaseKeeper(
             config: state.config, cluster: state.cluster, jobs: state.jobs, lease: state.lease, lockClient: lockClient,
             leaseFile: status.leaseFile, fencing: fencing, suspension: suspension, heartbeats: heartbeats,
-            board: status.board, witness: ports.witness, time: ports.time, log: ports.logger)
+            board: status.board, observer: ports.observer, time: ports.time, log: ports.logger)
         syncReplication = SyncReplicationManager(
             config: state.config, cluster: state.cluster, postgres: state.postgres, jobs: state.jobs,
             lease: state.lease, syncPlanner: state.syncPlanner, takeoverLists: state.takeoverLists,

@@ -22,7 +22,7 @@ struct StateLayer {
 
     init(ports: AgentPorts, configuration: LayeredConfiguration, wakeUp: WakeUpSignal) {
         self.wakeUp = wakeUp
-        config = ActiveConfiguration(keeper: configuration, host: ports.host, time: ports.time, log: ports.logger)
+        config = ActiveConfiguration(layered: configuration, host: ports.host, time: ports.time, log: ports.logger)
         cluster = ClusterCache()
         postgres = PostgresStateCache(at: ports.time.now)
         memory = DecisionMemory()
@@ -31,7 +31,7 @@ struct StateLayer {
         rateLimiter = CycleRateLimiter(at: ports.time.now)
         lease = LeaseStatus(config: config, postgres: postgres, memory: memory, time: ports.time)
         flightRecord = FlightRecordKeeper(
-            config: config, recording: ports.recorder, time: ports.time, log: ports.logger)
+            config: config, recording: ports.flightRecorder, time: ports.time, log: ports.logger)
         failsafe = FailsafeMembership(config: config, cluster: cluster, lease: lease, time: ports.time)
         takeoverLists = TakeoverLists(
             config: config, cluster: cluster, memory: memory, jobs: jobs, requests: requests, dcs: ports.dcs,

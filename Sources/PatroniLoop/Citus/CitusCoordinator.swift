@@ -11,7 +11,7 @@ final class CitusCoordinator {
     /// The members of the other groups, as last read from the DCS.
     private(set) var workerMembers: [Member] = []
     /// Whether this member is the coordinator's primary.
-    private var managesNodes = false
+    private var isCoordinatorPrimary = false
     private var isReconciling = false
 
     private let config: ActiveConfiguration
@@ -36,42 +36,42 @@ final class CitusCoordinator {
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var now: Moment { time.now }
 
     /// Compares `pg_dist_node` with the DCS in the background, because a failed worker cannot send a notification.
     func reconcileNodes(isolation: isolated any Actor = #isolation) {
-        guard let citus, let nodes = citus.nodes else { return }
+        guard let citus, let nodes = citus.nodeTable else { return }
         let isPrimary = lease.isValid && postgres.status.isPrimary && jobs.isIdle
-        if managesNodes, !isPrimary { Task { await nodes.reset() } }
-        managesNodes = isPrimary
+        if isCoordinatorPrimary, !isPrimary { Task { await nodes.reset() } }
+        isCoordinatorPrimary = isPrimary
         guard !isReconciling else { return }
         isReconciling = true
-        let (start, deadline) = (now, lease.dcsDeadline())
+        let (start, deadline) = (now, lease.dcsRequestDeadline())
         Task {
             _ = isolation
             defer { isReconciling = false }
             do throws(DCSError) {
-                let groups = try await citus.groups.readGroups(by: deadline)
+                let groups = try await citus.groupReader.readGroups(by: deadline)
                 workerMembers = groups.filter { $0.key != citus.group }.flatMap(\.value.members)
-                guard managesNodes, let own = groups[citus.group] else { return }
+                guard isCoordinatorPrimary, let own = groups[citus.group] else { return }
                 let coordinator = CitusTopology(group: citus.group, own, leader: me)
                 await nodes.reconcile(
-                    (coordinator.map { [$0] } ?? []) + CitusTopology.runningWorkers(groups), seen: start)
+                    (coordinator.map { [$0] } ?? []) + CitusTopology.runningWorkers(groups), observedAt: start)
             } catch { log.warning("Citus: the workers' keys could not be read: \(error)") }
         }
     }
 
     /// Handles `POST /citus`. A notification can arrive late, so it is ignored unless its sender holds its group's leader lock.
     func handle(_ notice: CitusWorkerNotification) async {
-        guard managesNodes, let citus, let nodes = citus.nodes else { return }
-        let worker = try? await citus.groups.readGroups(by: lease.dcsDeadline())[notice.group]
+        guard isCoordinatorPrimary, let citus, let nodes = citus.nodeTable else { return }
+        let worker = try? await citus.groupReader.readGroups(by: lease.dcsRequestDeadline())[notice.group]
         guard notice.group != citus.group, let worker, worker.leader?.name == notice.leader,
             let topology = CitusTopology(group: notice.group, worker, leader: notice.leader)
         else {
             return log.info(
                 "Citus: \(notice.kind.rawValue) of \(notice.leader) is passed over, it doesn't lead its group")
         }
-        await nodes.handle(notice, topology)
+        await nodes.handle(notice, topology: topology)
     }
 }

@@ -32,22 +32,22 @@ final class CitusWorker {
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
     /// Sends a notification in the background, after all earlier ones.
     @discardableResult
     func notifyCoordinator(_ kind: CitusWorkerNotification.Kind) -> Task<Void, Never>? {
-        guard let citus, citus.nodes == nil else { return nil }
+        guard let citus, citus.nodeTable == nil else { return nil }
         let notice = CitusWorkerNotification(
-            kind, group: citus.group, leader: me, timeout: settings.ttl, cooldown: settings.retryTimeout)
+            kind, group: citus.group, leader: me, clientPauseTimeout: settings.ttl, runningStatementGracePeriod: settings.retryTimeout)
         // Before a demotion, the coordinator waits for running statements.
         let timeout = kind == .beforeDemote ? settings.ttl : .seconds(2)
         lastNotification = Task { [peers, time, log, previous = lastNotification] in
             await previous?.value
             let deadline = time.now + timeout
-            let coordinator = try? await citus.groups.readGroups(by: deadline)[CitusGroup.coordinator]
+            let coordinator = try? await citus.groupReader.readGroups(by: deadline)[CitusGroup.coordinator]
             guard let leader = coordinator?.leaderMember else {
                 log.warning("Citus: the store knows no coordinator that could be told of \(kind.rawValue)")
                 return

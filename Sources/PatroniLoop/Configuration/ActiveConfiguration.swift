@@ -9,27 +9,27 @@ import PatroniSupport
 
 /// Validates and adopts changes to both sources. ``ConfigurationApplier`` passes the result on to the rest of the agent.
 final class ActiveConfiguration {
-    private(set) var keeper: LayeredConfiguration
+    private(set) var layered: LayeredConfiguration
 
     private let host: any AgentHost
     private let time: any TimeSource
     private let log: Logger
 
-    init(keeper: LayeredConfiguration, host: any AgentHost, time: any TimeSource, log: Logger) {
+    init(layered: LayeredConfiguration, host: any AgentHost, time: any TimeSource, log: Logger) {
         self.host = host
         self.time = time
         self.log = log
-        self.keeper = keeper
+        self.layered = layered
     }
 
-    var name: MemberName { keeper.effective.agent.name }
-    var local: AgentConfiguration { keeper.effective.agent }
-    var settings: ClusterSettings { keeper.effective.cluster }
+    var memberName: MemberName { layered.effective.agent.name }
+    var local: AgentConfiguration { layered.effective.agent }
+    var settings: ClusterSettings { layered.effective.cluster }
 
     /// Adopts the dynamic configuration and returns whether it has changed. An invalid configuration is rejected as a whole
     /// (HA-020, CFG-019).
     func adopt(_ stored: StoredConfiguration) -> Bool {
-        do throws(ConfigurationError) { return try keeper.adopt(stored) } catch {
+        do throws(ConfigurationError) { return try layered.adopt(stored) } catch {
             log.error("the dynamic configuration in the store is refused, the last good one stays: \(error)")
             return false
         }
@@ -37,12 +37,12 @@ final class ActiveConfiguration {
 
     /// Reads the configuration file again and adopts it if it is valid. Returns the cluster settings that it has replaced.
     func reloadFile() async -> ClusterSettings {
-        let wasOpen = keeper.unprotectedAPIWarning != nil
+        let wasOpen = layered.unprotectedAPIWarning != nil
         var previous: ClusterSettings?
         do throws(ConfigurationError) {
-            let loaded = try await host.load(keeper.loader)
+            let loaded = try await host.load(layered.loader)
             previous = settings
-            if try keeper.adopt(loaded) {
+            if try layered.adopt(loaded) {
                 log.info("Reloading local configuration.")
             } else {
                 log.info("No local configuration items changed.")
@@ -50,33 +50,33 @@ final class ActiveConfiguration {
         } catch {
             log.error("the configuration file is refused, the old configuration stays: \(error)")
         }
-        if !wasOpen, let warning = keeper.unprotectedAPIWarning { log.warning("\(warning)") }
+        if !wasOpen, let warning = layered.unprotectedAPIWarning { log.warning("\(warning)") }
         return previous ?? settings
     }
 
     /// Returns whether ``reloadFile()`` would change the section `postgresql`.
     func hasUnloadedPostgresChanges() async throws(ConfigurationError) -> Bool {
-        let loaded = try await host.load(keeper.loader)
-        var reloaded = keeper
+        let loaded = try await host.load(layered.loader)
+        var reloaded = layered
         _ = try reloaded.adopt(loaded)
         return reloaded.local.postgres != local.postgres
     }
 
     /// Writes the dynamic configuration to the data directory if it has changed. A failed write is logged once and retried every
     /// `loop_wait`.
-    func saveDynamicCopy() async {
-        guard let copy = keeper.unsavedCopy else { return }
-        let failedAt = keeper.copyFailedAt
+    func saveDynamicConfigurationFile() async {
+        guard let copy = layered.unsavedDynamicCopy else { return }
+        let failedAt = layered.dynamicCopyWriteFailedAt
         if let failedAt, time.now < failedAt + settings.loopWait { return }
         if let error = await host.saveDynamicConfiguration(copy, by: time.now + .seconds(1), time: time) {
-            keeper.recordCopyFailure(at: time.now)
+            layered.recordDynamicCopyWriteFailure(at: time.now)
             if failedAt == nil { log.warning("could not write \"\(copy.path)\", will retry: \(error)") }
         } else {
-            keeper.recordSavedCopy(copy)
+            layered.recordSavedDynamicCopy(copy)
             if failedAt != nil { log.info("wrote \"\(copy.path)\"") }
         }
     }
 
     /// Makes the next ``saveDynamicCopy()`` write the file even if the configuration is unchanged.
-    func invalidateDynamicCopy() { keeper.invalidateSavedCopy() }
+    func invalidateDynamicConfigurationFile() { layered.invalidateSavedDynamicCopy() }
 }

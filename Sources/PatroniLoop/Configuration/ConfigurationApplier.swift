@@ -58,7 +58,7 @@ final class ConfigurationApplier {
     func apply(_ stored: StoredConfiguration?, isolation: isolated any Actor = #isolation) async {
         let previous = settings
         guard let stored, config.adopt(stored) else { return }
-        await propagate(replacing: previous, isReload: false)
+        await applyToComponents(replacing: previous, isReload: false)
     }
 
     /// Reads the configuration file again and reloads PostgreSQL, even if nothing has changed (CFG-268 to CFG-275). The next
@@ -66,23 +66,23 @@ final class ConfigurationApplier {
     func reload(isolation: isolated any Actor = #isolation) async {
         requests.acknowledgeReload()
         let previous = await config.reloadFile()
-        await propagate(replacing: previous, isReload: true)
+        await applyToComponents(replacing: previous, isReload: true)
         // The service manager waits for this notification after a reload (CFG-284).
-        host.enter(.running)
+        host.notifyServiceManager(of: .running)
     }
 
     /// Reverts a change to the dynamic configuration that no operator has confirmed in time. Returns the delay until the next
     /// check, or nil if no change is pending.
     func revertUnconfirmedChange() async -> Duration? {
         guard let stored = cluster.current?.configuration else { return nil }
-        let step = UnconfirmedChange.step(
-            stored.values, at: time.wallTime, isLeader: lease.isValid, loopWait: settings.loopWait)
+        let step = UnconfirmedConfigurationChange.nextStep(
+            for: stored.values, at: time.wallTime, isLeader: lease.isValid, loopWait: settings.loopWait)
         switch step {
-        case .nothing: return nil
-        case .wait(let remaining): return remaining
-        case .undo(let reversal):
-            switch await dcs.writeConfiguration(reversal.values, ifVersion: stored.version, by: lease.dcsDeadline()) {
-            case .written: log.warning("\(reversal.report)")
+        case .noPendingChange: return nil
+        case .waitForConfirmation(let remaining): return remaining
+        case .rollBack(let reversal):
+            switch await dcs.writeConfiguration(reversal.restoredConfiguration, ifVersion: stored.version, by: lease.dcsRequestDeadline()) {
+            case .written: log.warning("\(reversal.summaryMessage)")
             // A concurrent write has confirmed, reverted or replaced the change. The next cycle reads the result.
             case .conflict: break
             case .unknown(let failure): log.warning("an unconfirmed change could not be undone: \(failure)")
@@ -91,15 +91,15 @@ final class ConfigurationApplier {
         }
     }
 
-    private func propagate(
+    private func applyToComponents(
         replacing previous: ClusterSettings, isReload: Bool, isolation: isolated any Actor = #isolation
     ) async {
-        for warning in isReload ? config.keeper.warnings : config.keeper.dynamicWarnings { log.warning("\(warning)") }
+        for warning in isReload ? config.layered.warnings : config.layered.dynamicWarnings { log.warning("\(warning)") }
         await leaseKeeper.applySettings(replacing: previous)
         if DCSTimings(previous) != DCSTimings(settings) { await dcs.apply(DCSTimings(settings)) }
         leaseGuard.apply(config.local.watchdog, settings)
         await applyToPostgres(force: isReload)
-        if isReload { await applyToServices() }
+        if isReload { await applyLogCredentialNotificationAndAPISettings() }
         if isReload, postgres.status.running != nil { await callbacks.didReload(as: memory.role) }
     }
 
@@ -113,7 +113,7 @@ final class ConfigurationApplier {
         }
     }
 
-    private func applyToServices() async {
+    private func applyLogCredentialNotificationAndAPISettings() async {
         host.configureLog(config.local.log.options)
         host.updateCredentials(config.local)
         notifier.apply(config.local.notifications)

@@ -10,7 +10,7 @@ import PatroniSupport
 
 /// Maintains the copy of the dynamic configuration, and the marker that records that the cluster has had other members.
 final class StateFiles {
-    private var hasPeerMarker = false
+    private var isOtherMembersMarkerSaved = false
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
@@ -40,9 +40,9 @@ final class StateFiles {
     private var now: Moment { time.now }
 
     /// Returns whether a previous agent process has recorded that the cluster has other members.
-    func loadPeerMarker() async -> Bool {
+    func loadOtherMembersMarker() async -> Bool {
         guard await host.hasHadOtherMembers(in: config.local.postgres.dataDirectory) else { return false }
-        hasPeerMarker = true
+        isOtherMembersMarkerSaved = true
         return true
     }
 
@@ -52,18 +52,18 @@ final class StateFiles {
         guard case .initialized = postgres.latest.directory, memory.role != .uninitialized,
             !jobs.isRewritingDataDirectory
         else { return }
-        if cluster.current?.configuration != nil { await config.saveDynamicCopy() }
-        if lease.current.hasHadOtherMembers == true, !hasPeerMarker {
-            let error = await host.recordOtherMembers(
+        if cluster.current?.configuration != nil { await config.saveDynamicConfigurationFile() }
+        if lease.current.hasHadOtherMembers == true, !isOtherMembersMarkerSaved {
+            let error = await host.recordClusterHasHadOtherMembers(
                 in: config.local.postgres.dataDirectory, by: now + .seconds(1), time: time)
-            hasPeerMarker = error == nil
+            isOtherMembersMarkerSaved = error == nil
             if let error { log.warning("that there are other members could not be noted: \(error)") }
         }
     }
 
     /// Makes the next ``save()`` write all files. Call it after the data directory has been replaced.
     func invalidate() {
-        config.invalidateDynamicCopy()
-        hasPeerMarker = false
+        config.invalidateDynamicConfigurationFile()
+        isOtherMembersMarkerSaved = false
     }
 }

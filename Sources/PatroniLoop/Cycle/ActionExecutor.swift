@@ -51,93 +51,93 @@ final class ActionExecutor {
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
     /// Executes `action` and returns its result for the rules.
     func perform(_ action: Action, because reason: Reason, isolation: isolated any Actor = #isolation) async
-        -> StepResult
+        -> CycleStepResult
     {
-        if let level = Self.logLevel(for: action, because: reason) { log.log(level: level, "\(reason.text(me))") }
+        if let level = Self.logLevel(for: action, because: reason) { log.log(level: level, "\(reason.logLine(for: me))") }
         switch action {
         case .acquireLeaderLock: return await requestLock(.acquire, for: action)
         case .renewLeaderLock: return await requestLock(.renew(reportingLSN: true), for: action)
-        case .takeOver: return await requestLock(.takeOver, for: action)
-        case .reclaimLeaderLock: return await requestLock(.reclaim, for: action)
-        case .releaseLeaderLock: return .written(action, await leaseKeeper.release(lastLSN: postgres.primaryLSN))
-        case .repairRestoredKeys: return .written(action, await repairRestoredKeys())
+        case .takeOverInSealedFailover: return await requestLock(.takeOver, for: action)
+        case .reclaimLockAfterDCSRestore: return await requestLock(.reclaimAfterDCSRollback, for: action)
+        case .releaseLeaderLock: return .dcsWriteOutcome(action, await leaseKeeper.release(lastLSN: postgres.primaryLSN))
+        case .rewriteKeysAfterDCSRestore: return .dcsWriteOutcome(action, await repairKeysAfterDCSRollback())
         case .clearFailoverRequest:
             let version = cluster.current?.failover?.version
-            return .written(action, await dcs.writeFailover(nil, ifVersion: version, by: lease.dcsDeadline()))
-        case .createInitializeKey: return .written(action, await dcs.claimInitialize(by: lease.dcsDeadline()))
-        case .writeInitialize(let identifier):
-            return .written(action, await dcs.writeInitialize(identifier, by: lease.dcsDeadline()))
-        case .cancelInitialize:
-            let outcome = await dcs.cancelInitialize(by: lease.dcsDeadline())
+            return .dcsWriteOutcome(action, await dcs.writeFailover(nil, ifVersion: version, by: lease.dcsRequestDeadline()))
+        case .createInitializeKey: return .dcsWriteOutcome(action, await dcs.claimInitialize(by: lease.dcsRequestDeadline()))
+        case .writeInitializeKey(let identifier):
+            return .dcsWriteOutcome(action, await dcs.writeInitialize(identifier, by: lease.dcsRequestDeadline()))
+        case .removeInitializeKey:
+            let outcome = await dcs.cancelInitialize(by: lease.dcsRequestDeadline())
             await bootstrapper.setAsideFailedBootstrap()
-            return .written(action, outcome)
-        case .restoreConfiguration:
-            return .written(action, await dcs.restoreConfiguration(config.keeper.dynamic, by: lease.dcsDeadline()))
+            return .dcsWriteOutcome(action, outcome)
+        case .writeMissingDynamicConfiguration:
+            return .dcsWriteOutcome(action, await dcs.restoreConfiguration(config.layered.dynamic, by: lease.dcsRequestDeadline()))
         case .cancelJob:
             leaseKeeper.record(.jobCancelling)
-            return .ended(action, await jobRunner.cancel())
-        case .begin(let job): jobDispatcher.start(job)
-        case .seal(let seal): await seals.seal(seal)
+            return .cancelledJobEnded(action, await jobRunner.cancel())
+        case .startJob(let job): jobDispatcher.start(job)
+        case .sealAgainstLeader(let seal): await seals.seal(seal)
         case .disconnectUpstream:
-            do throws(JobFailure) { try await replication.stopReceiver(by: now + .seconds(1)) } catch {
+            do throws(JobFailure) { try await replication.stopWALReceiver(by: now + .seconds(1)) } catch {
                 log.error("the WAL receiver could not be ended, so this member's vote doesn't count: \(error)")
             }
-        case .recordHistory: await publisher.publishHistory()
+        case .recordTimelineHistory: await publisher.publishHistory()
         case .announceRole(let role): await callbacks.didChangeRole(to: role)
-        case .assumeInitialRole: break
+        case .setRoleAfterBootstrap: break
         case .resumeReplay:
             let deadline = now + Timeouts.query
-            _ = await withDeadline(deadline + Timeouts.queryGrace, time: time) { [replication] in
+            _ = await withDeadline(deadline + Timeouts.queryOverrunGrace, time: time) { [replication] in
                 await replication.resumeReplay(by: deadline)
             }
         }
-        return .done(action)
+        return .actionPerformed(action)
     }
 
     /// Returns the level at which the reason for an action is logged, or nil for a routine action.
     private static func logLevel(for action: Action, because reason: Reason) -> Logger.Level? {
         switch action {
-        case .cancelInitialize: .critical
-        case .reclaimLeaderLock, .seal, .cancelJob: .warning
+        case .removeInitializeKey: .critical
+        case .reclaimLockAfterDCSRestore, .sealAgainstLeader, .cancelJob: .warning
         case .disconnectUpstream, .releaseLeaderLock: .info
-        case .clearFailoverRequest: reason == .requestFulfilled ? nil : .warning
+        case .clearFailoverRequest: reason == .failoverRequestFulfilled ? nil : .warning
         // Every demotion is a warning, so that log-based alerts detect it.
-        case .begin(let job): job.isDemotion || reason.isWarning ? .warning : .info
-        case .acquireLeaderLock, .renewLeaderLock, .takeOver, .repairRestoredKeys, .createInitializeKey,
-            .writeInitialize,
-            .restoreConfiguration, .recordHistory, .announceRole, .assumeInitialRole, .resumeReplay:
+        case .startJob(let job): job.isDemotion || reason.isWarning ? .warning : .info
+        case .acquireLeaderLock, .renewLeaderLock, .takeOverInSealedFailover, .rewriteKeysAfterDCSRestore, .createInitializeKey,
+            .writeInitializeKey,
+            .writeMissingDynamicConfiguration, .recordTimelineHistory, .announceRole, .setRoleAfterBootstrap, .resumeReplay:
             nil
         }
     }
 
     private func requestLock(_ kind: LockRequest, for action: Action, isolation: isolated any Actor = #isolation) async
-        -> StepResult
+        -> CycleStepResult
     {
         let result = await leaseKeeper.request(kind)
-        return .leaderLock(action, result.outcome, result.claim)
+        return .leaderLockOutcome(action, result.outcome, result.claim)
     }
 
     /// Restores the timeline claim after a DCS rollback and empties `/sync`, which then grows as it does after a promotion. The
     /// leader's other keys are compared and rewritten in every cycle.
-    private func repairRestoredKeys(isolation: isolated any Actor = #isolation) async -> WriteOutcome {
+    private func repairKeysAfterDCSRollback(isolation: isolated any Actor = #isolation) async -> WriteOutcome {
         guard let rollback = cluster.rollbackDetector.rollback, let state = cluster.current else { return .conflict }
-        if let timeline = rollback.newestTimeline, timeline > state.claimedTimeline ?? Timeline(1) {
-            let outcome = await dcs.claimTimeline(timeline, after: state.claimedTimeline, by: lease.dcsDeadline())
+        if let timeline = rollback.newestTimelineBeforeRollback, timeline > state.newestReservedTimeline ?? Timeline(1) {
+            let outcome = await dcs.claimTimeline(timeline, after: state.newestReservedTimeline, by: lease.dcsRequestDeadline())
             guard outcome.isWritten else { return outcome }
-            cluster.recordClaim(of: timeline)
+            cluster.recordReservedTimeline(timeline)
         }
-        let isSyncCurrent = state.sync == rollback.formerSync && state.sync.leader?.matches(me) == true
+        let isSyncCurrent = state.sync == rollback.syncBeforeRollback && state.sync.leader?.matches(me) == true
         if settings.managesSynchronousStandbys, !isSyncCurrent {
             let outcome = await syncReplication.writeSyncKey(
                 SyncState(leader: me, standbys: []), ifVersion: state.sync.version)
             guard outcome.isWritten else { return outcome }
-            leaseKeeper.record(.syncKeyOwned)
+            leaseKeeper.record(.syncKeyNamesThisLeader)
         }
         cluster.recordRollbackRepair()
         return .written(nil)

@@ -8,7 +8,7 @@ import PatroniSupport
 
 final class CycleFinisher {
     /// How long one cycle waits for synchronous standbys to catch up.
-    private static let syncTimeout: Duration = .seconds(2)
+    private static let syncStandbyCatchUpTimeout: Duration = .seconds(2)
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
@@ -70,19 +70,19 @@ final class CycleFinisher {
         if hasLeaderRole, jobs.isIdle { leaseKeeper.record(.leadershipEstablished) }
         heartbeats.startIfNeeded()
         heartbeats.updateSuccessors()
-        board.publish()
+        board.publishSnapshot()
         let isAwaitingStandby = syncReplication.isAwaitingFirstStandby
         if !isAwaitingStandby { checkpointer.checkpointIfPromoted() }
         // If the DCS has not responded in this cycle, there is no time to wait for it again (HA-043).
-        if cluster.current != nil, cycle.facts.failsafeResponses == nil { await publisher.publish() }
+        if cluster.current != nil, cycle.facts.failsafeResponses == nil { await publisher.publishToDCS() }
         slotMaintenance.reconcile()
-        upgradeCleanup.continueInBackground()
+        upgradeCleanup.startDueCleanupInBackground()
         citusCoordinator.reconcileNodes()
         walReceiver.wakeIfStalled()
         walReceiver.diagnoseIfStalled(upstream: observations.desiredUpstream())
         notifications.sendNotifications()
         await stateFiles.save()
-        let syncDelay = await syncReplication.reconcile(until: now + Self.syncTimeout)
+        let syncDelay = await syncReplication.reconcile(until: now + Self.syncStandbyCatchUpTimeout)
         let revertDelay = await applier.revertUnconfirmedChange()
         return [syncDelay, revertDelay, isAwaitingStandby ? .milliseconds(500) : nil].compactMap(\.self).min()
     }

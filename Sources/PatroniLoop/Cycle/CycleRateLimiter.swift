@@ -5,8 +5,8 @@ import PatroniSupport
 /// Counts the cycles that were started by an event and changed nothing.
 final class CycleRateLimiter {
     /// The number of such cycles that is tolerated within ``window``.
-    static let limit = 60
-    static let window: Duration = .seconds(60)
+    static let maximumIdleCycles = 60
+    static let countingWindow: Duration = .seconds(60)
     /// The minimum interval between the starts of two cycles while the loop is throttled.
     static let throttledInterval: Duration = .seconds(1)
 
@@ -16,33 +16,33 @@ final class CycleRateLimiter {
 
     /// The cycles since the last change.
     private struct IdleCycles {
-        var since: Moment?
-        var causes: [WakeUpSignal.Cause: Int] = [:]
+        var countingSince: Moment?
+        var countsByCause: [WakeUpSignal.Cause: Int] = [:]
         var count = 0
     }
 
-    private var idle = IdleCycles()
+    private var idleCycles = IdleCycles()
 
     init(at now: Moment) { lastCycleStart = now }
 
-    var isThrottled: Bool { idle.count > Self.limit }
+    var isThrottled: Bool { idleCycles.count > Self.maximumIdleCycles }
 
     func recordCycleStart(at now: Moment) { lastCycleStart = now }
     func recordWakeUp(_ cause: WakeUpSignal.Cause?) { wakeUpCause = cause }
     /// Attributes the next cycle to the rules, unless an event has started it.
-    func recordImmediateRerun() { wakeUpCause = wakeUpCause ?? .rules }
+    func recordImmediateRerun() { wakeUpCause = wakeUpCause ?? .requestedByRules }
 
     /// Counts a finished cycle. Returns a warning for the log at most once per ``window``.
     func recordCycle(startedAt start: Moment, hasChanges: Bool) -> String? {
-        if hasChanges || idle.since.map({ start - $0 > Self.window }) ?? true { idle = IdleCycles(since: start) }
+        if hasChanges || idleCycles.countingSince.map({ start - $0 > Self.countingWindow }) ?? true { idleCycles = IdleCycles(countingSince: start) }
         guard let wakeUpCause, !hasChanges else { return nil }
-        idle.causes[wakeUpCause, default: 0] += 1
-        idle.count += 1
-        guard idle.count == Self.limit + 1 else { return nil }
-        let causes = idle.causes.sorted { ($0.value, $1.key.rawValue) > ($1.value, $0.key.rawValue) }
+        idleCycles.countsByCause[wakeUpCause, default: 0] += 1
+        idleCycles.count += 1
+        guard idleCycles.count == Self.maximumIdleCycles + 1 else { return nil }
+        let causes = idleCycles.countsByCause.sorted { ($0.value, $1.key.rawValue) > ($1.value, $0.key.rawValue) }
             .map { "\($0.key.rawValue) (\($0.value) times)" }
         return
-            "the loop has turned \(idle.count) times within \((start - (idle.since ?? start)).wholeSeconds + 1) s though nothing "
+            "the loop has turned \(idleCycles.count) times within \((start - (idleCycles.countingSince ?? start)).wholeSeconds + 1) s though nothing "
             + "changes, and slows down; it was woken by \(causes.joined(separator: ", ")). This is a fault of patroni: please report it"
     }
 }

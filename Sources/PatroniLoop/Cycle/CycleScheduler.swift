@@ -44,14 +44,14 @@ final class CycleScheduler {
         }
         let longest = min(settings.loopWait, lease.current.renewalInterval(ttl: settings.ttl) ?? settings.loopWait)
         let interval = min(delay ?? longest, requestExecutor.handleScheduledRestart() ?? longest, longest)
-        await wait(until: lastStart + interval)
+        await waitPollingSyncStandbys(until: lastStart + interval)
         if interval < .milliseconds(100) { rateLimiter.recordImmediateRerun() }
     }
 
-    private func wait(until deadline: Moment, isolation: isolated any Actor = #isolation) async {
+    private func waitPollingSyncStandbys(until deadline: Moment, isolation: isolated any Actor = #isolation) async {
         var deadline = deadline
         while true {
-            let next = syncReplication.needsPolling ? min(deadline, now + Self.syncPollInterval) : deadline
+            let next = syncReplication.needsPollingBetweenCycles ? min(deadline, now + Self.syncPollInterval) : deadline
             let cause = await wakeUp.wait(until: next, time: time)
             rateLimiter.recordWakeUp(cause)
             if cause != nil || now >= deadline { return }

@@ -13,7 +13,7 @@ final class DecisionMemory {
     var role: MemberRole { current.role }
 
     /// Keeps the memory as the cycle's latest decision has left it.
-    func commit(_ cycle: DecisionCycle) { current = cycle.ruleState }
+    func saveRuleState(from cycle: DecisionCycle) { current = cycle.ruleState }
 
     func recordEnd(of job: Job, _ outcome: JobOutcome, at now: Moment, settings: ClusterSettings) {
         current.recordJobEnd(job, outcome, at: now, settings: settings)
@@ -27,7 +27,7 @@ final class DecisionMemory {
         if cluster.leaderName == me { recordPreviousAgentWasLeader() }
     }
 
-    func recordPreviousAgentWasLeader() { current.recordInheritedLeadership() }
+    func recordPreviousAgentWasLeader() { current.recordPreviousAgentHeldLock() }
 
     /// Keeps a suspended server from being treated as hung. If the cycle's status query overlapped a suspension, the hang timer
     /// is set to start after the end of the cycle, however long the DCS delays it. The first query after the suspension resets

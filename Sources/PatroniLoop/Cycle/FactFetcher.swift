@@ -31,31 +31,31 @@ final class FactFetcher {
         self.time = time
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
-    func fetch(_ request: FactRequest, isolation: isolated any Actor = #isolation) async -> StepResult {
+    func fetch(_ request: FactRequest, isolation: isolated any Actor = #isolation) async -> CycleStepResult {
         switch request {
-        case .statusOfPeers: return .peers(await peerStatuses())
-        case .failsafe(let members, let deadline): return await failsafeService.check(members, by: deadline)
+        case .statusOfPeers: return .peerStatuses(await peerStatuses())
+        case .failsafeConsent(let members, let deadline): return await failsafeService.requestConsent(from: members, by: deadline)
         case .leaderReachability(let leader, let names):
             let members = names.compactMap(cluster.lastKnownMember)
             return .membersReachingLeader(
                 await peers.membersReaching(leader, among: members, by: now + .milliseconds(500)))
-        case .liveness: return .liveness(await monitor.checkLiveness(by: now + .milliseconds(800)))
-        case .upstream(let target):
+        case .ownPrimaryLiveness: return .ownPrimaryLiveness(await monitor.checkLiveness(by: now + .milliseconds(800)))
+        case .upstreamSettingsCheck(let target):
             let (upstream, deadline) = (cluster.upstream(for: target, settings), now + Timeouts.query)
-            let state = await withDeadline(deadline + Timeouts.queryGrace, time: time) { [replication] in
-                await replication.compare(with: upstream, by: deadline)
+            let state = await withDeadline(deadline + Timeouts.queryOverrunGrace, time: time) { [replication] in
+                await replication.compareRecoverySettings(with: upstream, by: deadline)
             }
-            return .upstream(state ?? .upToDate)
+            return .upstreamSettingsChecked(state ?? .upToDate)
         }
     }
 
     private func peerStatuses() async -> [PeerStatus] {
         let others = Situation.otherMembers(
-            cluster: cluster.current, last: cluster.lastWithLeader, me: me, isFailsafe: settings.isFailsafeModeEnabled)
+            cluster: cluster.current, lastClusterWithLeader: cluster.lastWithLeader, me: me, isFailsafe: settings.isFailsafeModeEnabled)
         // A leader that is known to be unresponsive is not queried, because its timeout would delay the failover.
         let unresponsive = leaderMonitor.unresponsiveLeader
         let skipped = others.filter { $0.name == unresponsive }.map { PeerStatus(name: $0.name, response: nil) }

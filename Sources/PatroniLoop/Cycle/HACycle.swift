@@ -11,9 +11,9 @@ import PatroniSupport
 final class HACycle {
     enum Result: Sendable {
         /// `rerunAfter` is the delay until the next cycle, or nil if `loop_wait` suffices.
-        case settled(rerunAfter: Duration?)
+        case completed(rerunAfter: Duration?)
         /// The agent must exit, because continuing could cause damage.
-        case halt(Reason, Shutdown.Purpose)
+        case halt(Reason, ShutdownSequence.Purpose)
     }
 
     private let config: ActiveConfiguration
@@ -30,7 +30,7 @@ final class HACycle {
     private let cycleFinisher: CycleFinisher
     private let upgradeCoordinator: UpgradeCoordinator
     private let rules: [RuleTable]
-    private let witness: (any AgentObserver)?
+    private let observer: (any AgentObserver)?
     private let time: any TimeSource
     private let log: Logger
 
@@ -39,7 +39,7 @@ final class HACycle {
         jobRunner: JobRunner, fencing: FencingController, suspension: SuspensionController,
         cycleObserver: CycleObserver, facts: FactFetcher, actions: ActionExecutor, cycleReporter: CycleReporter,
         cycleFinisher: CycleFinisher, upgradeCoordinator: UpgradeCoordinator, rules: [RuleTable],
-        witness: (any AgentObserver)?, time: any TimeSource, log: Logger
+        observer: (any AgentObserver)?, time: any TimeSource, log: Logger
     ) {
         self.config = config
         self.postgres = postgres
@@ -55,12 +55,12 @@ final class HACycle {
         self.cycleFinisher = cycleFinisher
         self.upgradeCoordinator = upgradeCoordinator
         self.rules = rules
-        self.witness = witness
+        self.observer = observer
         self.time = time
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
@@ -68,45 +68,45 @@ final class HACycle {
         jobRunner.collectFinishedJob()
         fencing.reportFencing()
         let observation = await cycleObserver.observe()
-        if await upgradeCoordinator.resolveInterruptedUpgrade() { return .settled(rerunAfter: .zero) }
+        if await upgradeCoordinator.resolveInterruptedUpgrade() { return .completed(rerunAfter: .zero) }
         memory.adjustHangTimer(
             cycleStart: observation.now, wasSuspended: suspension.wasActive(since: postgres.observedAt),
             ttl: settings.ttl)
         var cycle = DecisionCycle(observation, memory.current)
         var record = CycleRecord(observation: observation, ruleState: memory.current, steps: [])
         while true {
-            let verdict = cycle.next(rules)
-            witness?.didDecide(verdict, in: cycle)
+            let verdict = cycle.nextVerdict(using: rules)
+            observer?.didDecide(verdict, in: cycle)
             let start = now
-            let learned: StepResult
+            let stepResult: CycleStepResult
             switch verdict.decision {
-            case .fetch(let request): learned = await facts.fetch(request)
-            case .act(.begin(let job), _)
+            case .fetch(let request): stepResult = await facts.fetch(request)
+            case .act(.startJob(let job), _)
             where !jobs.isIdle && jobs.current?.job != job && cycle.observation.job == nil:
                 // Jobs start only here and between cycles, so this is unreachable. The rules must never assume a job that has not
                 // started.
                 log.error("\(job.name) can't begin beside another task")
-                memory.commit(cycle)
-                return .settled(rerunAfter: .zero)
-            case .act(let action, let reason): learned = await actions.perform(action, because: reason)
-            case .settled(let reason, let rulesDelay):
-                memory.commit(cycle)
+                memory.saveRuleState(from: cycle)
+                return .completed(rerunAfter: .zero)
+            case .act(let action, let reason): stepResult = await actions.perform(action, because: reason)
+            case .endCycle(let reason, let rulesDelay):
+                memory.saveRuleState(from: cycle)
                 cycleReporter.logResult(reason)
                 record.steps.append(CycleRecord.Step(verdict: verdict, began: start))
                 cycleReporter.record(record, of: cycle, endedWith: reason)
                 let maintenanceDelay = await cycleFinisher.finish(cycle)
-                return .settled(rerunAfter: [rulesDelay, maintenanceDelay].compactMap(\.self).min())
-            case .halt(let reason), .withdraw(let reason):
-                memory.commit(cycle)
-                log.critical("\(reason.text(me))")
+                return .completed(rerunAfter: [rulesDelay, maintenanceDelay].compactMap(\.self).min())
+            case .exitAgent(let reason), .exitLeavingPostgresUntouched(let reason):
+                memory.saveRuleState(from: cycle)
+                log.critical("\(reason.logLine(for: me))")
                 record.steps.append(CycleRecord.Step(verdict: verdict, began: start))
                 cycleReporter.record(record, of: cycle, endedWith: reason)
-                return .halt(reason, verdict.decision == .withdraw(reason) ? .neverJoined : .handingOver)
+                return .halt(reason, verdict.decision == .exitLeavingPostgresUntouched(reason) ? .neverJoinedCluster : .agentExitOrSwitchover)
             }
             let end = now
-            record.steps.append(CycleRecord.Step(verdict: verdict, result: learned, began: start, took: end - start))
-            cycle.record(learned, at: end)
-            memory.commit(cycle)
+            record.steps.append(CycleRecord.Step(verdict: verdict, result: stepResult, began: start, took: end - start))
+            cycle.record(stepResult, at: end)
+            memory.saveRuleState(from: cycle)
         }
     }
 }

@@ -61,14 +61,14 @@ final class Startup {
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
     /// Verifies that no other agent is running under this member's name (HA-369, DCS-058, DCS-059). An unreachable DCS does not
     /// prevent the start, because read-only clients, health checks and a primary in failsafe mode depend on this member. Returns
     /// false if a shutdown has been requested.
-    func connect(isolation: isolated any Actor = #isolation) async throws(StartFailure) -> Bool {
+    func connectAndVerifyName(isolation: isolated any Actor = #isolation) async throws(StartFailure) -> Bool {
         await dcs.apply(DCSTimings(settings))
         let savedLease = await leaseFile.load()
         // An inherited lease must leave time for a failsafe check.
@@ -78,8 +78,8 @@ final class Startup {
             memory.recordRead(of: state, me: me)
             if let existing = state.member(me), await peers.isAlive(existing, by: now + .seconds(3)) {
                 // The running agent reports the duplicate and then restores its member key.
-                _ = await dcs.publishMember(existing.contended(by: instance).json, by: now + .seconds(1))
-                throw DCSError(.denied, Reason.nameIsTaken.text(me))
+                _ = await dcs.publishMember(existing.withConflictingInstance(instance).json, by: now + .seconds(1))
+                throw DCSError(.denied, Reason.memberNameIsTaken.logLine(for: me))
             }
         } catch {
             if error.kind == .denied { throw StartFailure(error.description) }
@@ -93,10 +93,10 @@ final class Startup {
 
     /// Loads the state that previous agent processes have left on disk.
     func restoreState(isolation: isolated any Actor = #isolation) async {
-        flightRecord.record(.started(version: PatroniVersion.text))
+        flightRecord.record(.agentStarted(version: PatroniVersion.text))
         await seals.load()
         await upgrader.recoverInterruptedUpgrade()
-        if await stateFiles.loadPeerMarker() { leaseKeeper.record(.peersKnown) }
+        if await stateFiles.loadOtherMembersMarker() { leaseKeeper.record(.clusterHasHadOtherMembers) }
         flightRecord.loadInBackground()
         lostWALReporter.loadInBackground()
     }

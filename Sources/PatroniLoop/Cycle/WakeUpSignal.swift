@@ -9,19 +9,19 @@ import Synchronization
 final class WakeUpSignal: Sendable {
     /// The kind of event. The raw value is logged when cycles run too often.
     enum Cause: String, Sendable, Hashable {
-        case leaderKey = "the leader key"
-        case dcs = "news in the store"
-        case member = "a member's news"
-        case postgres = "PostgreSQL"
-        case receiver = "the WAL receiver"
-        case synchronous = "synchronous replication"
-        case heartbeat = "the leader's silence"
-        case checkpoint = "a checkpoint's end"
-        case job = "a task's end"
-        case request = "an operator's request"
-        case signal = "a signal"
+        case leaderKeyChanged = "the leader key"
+        case dcsChanged = "news in the store"
+        case memberKeyChanged = "a member's news"
+        case postgresChanged = "PostgreSQL"
+        case walReceiver = "the WAL receiver"
+        case synchronousReplication = "synchronous replication"
+        case heartbeatStatusChanged = "the leader's silence"
+        case checkpointFinished = "a checkpoint's end"
+        case jobFinished = "a task's end"
+        case apiRequest = "an operator's request"
+        case processSignal = "a signal"
         /// The rules requested another cycle immediately.
-        case rules = "the rules"
+        case requestedByRules = "the rules"
     }
 
     private struct State {
@@ -56,11 +56,11 @@ final class WakeUpSignal: Sendable {
                 return (state.waitID, pending)
             }
             if let pending { return continuation.resume(returning: pending) }
-            alarm = time.alarm(at: deadline) { [self] in expire(waitID) }
+            alarm = time.alarm(at: deadline) { [self] in timeOutWait(id: waitID) }
         }
     }
 
-    private func expire(_ waitID: Int) {
+    private func timeOutWait(id waitID: Int) {
         let waiter = state.withLock { state in state.waitID == waitID ? state.waiter.take() : nil }
         waiter?.resume(returning: nil)
     }

@@ -10,13 +10,13 @@ import PatroniSupport
 final class FailsafeMembership {
     private var map = FailsafeMap()
     /// The content of the `failsafe` key, for `GET /failsafe`. Nil if the key is malformed.
-    private(set) var published: [MemberName: String]? = [:]
+    private(set) var failsafeKeyContent: [MemberName: String]? = [:]
     private var lastLeader: FailsafeView.ObservedLockHolder?
     /// The leaders that have notified this agent that they stepped down.
-    private var steppedDown: [MemberName] = []
+    private var steppedDownLeaders: [MemberName] = []
     /// The members' WAL positions from the last unanimous failsafe check.
-    private var positions: [MemberName: LSN] = [:]
-    private let startedAt: Moment
+    private var memberLSNs: [MemberName: LSN] = [:]
+    private let agentStartedAt: Moment
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
@@ -28,22 +28,22 @@ final class FailsafeMembership {
         self.cluster = cluster
         self.lease = lease
         self.time = time
-        startedAt = time.now
+        agentStartedAt = time.now
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
     /// The members that must accept this leader during a DCS outage, with their API URLs.
-    var requiredMembers: [MemberName: String]? { map.peers(of: me) }
+    var membersRequiredToConsent: [MemberName: String]? { map.peersThatMustConsent(for: me) }
 
     /// The input for the failsafe rules.
     var view: FailsafeView {
         var view = FailsafeView(
-            peers: requiredMembers, promise: lease.current.failsafePromise, lastLeader: lastLeader, startedAt: startedAt
+            peersThatMustConsent: membersRequiredToConsent, promise: lease.current.failsafePromise, lastLeader: lastLeader, startedAt: agentStartedAt
         )
-        if !steppedDown.isEmpty { view.steppedDownMembers = steppedDown }
+        if !steppedDownLeaders.isEmpty { view.steppedDownMembers = steppedDownLeaders }
         return view
     }
 
@@ -51,20 +51,20 @@ final class FailsafeMembership {
     /// the positions from failsafe checks (HA-040, HA-042, HA-217).
     var clusterForSlots: Cluster? {
         let promise = lease.current.failsafePromise.flatMap { $0.isValid(at: now) && $0.leader != me ? $0 : nil }
-        if let state = cluster.current { return state.isUnlocked ? promise?.applied(to: state) ?? state : state }
+        if let state = cluster.current { return state.isLeaderLockFree ? promise?.insertingLeader(into: state) ?? state : state }
         guard settings.isFailsafeModeEnabled, var last = cluster.lastWithLeader else { return nil }
-        if let promise { return promise.applied(to: last) }
+        if let promise { return promise.insertingLeader(into: last) }
         guard let agreedUntil = lease.current.failsafeAgreedUntil, now < agreedUntil else { return nil }
-        for index in last.members.indices where last.members[index].tags.upstream != nil {
-            last.members[index].position = positions[last.members[index].name] ?? last.members[index].position
+        for index in last.members.indices where last.members[index].tags.replicateFrom != nil {
+            last.members[index].position = memberLSNs[last.members[index].name] ?? last.members[index].position
         }
         return last
     }
 
     func observe(_ state: Cluster) {
         map.recordRead(state.failsafe)
-        published = state.failsafe
-        lastLeader = state.isUnlocked ? nil : state.leader.map { .init(name: $0.name, at: now) }
+        failsafeKeyContent = state.failsafe
+        lastLeader = state.isLeaderLockFree ? nil : state.leader.map { .init(name: $0.name, at: now) }
     }
 
     /// Restores the required members that the previous agent process has saved.
@@ -72,23 +72,23 @@ final class FailsafeMembership {
         map = FailsafeMap(confirmedMembers: members.merging([me: config.local.restAPI.apiURL]) { $1 })
     }
 
-    func recordCheck(_ responses: FailsafeResponses) { if responses.areUnanimous { positions = responses.positions } }
+    func recordCheck(_ responses: FailsafeResponses) { if responses.haveAllAccepted { memberLSNs = responses.positions } }
 
-    func recordStepDown(of leader: MemberName) { if !steppedDown.contains(leader) { steppedDown.append(leader) } }
+    func recordStepDown(of leader: MemberName) { if !steppedDownLeaders.contains(leader) { steppedDownLeaders.append(leader) } }
 
     /// Returns the content that the leader must write to the `failsafe` key, or nil if the key is up to date. The returned members
     /// are required from this call on, because the write might take effect without a response.
-    func beginUpdate() -> [MemberName: String]? {
+    func beginKeyUpdate() -> [MemberName: String]? {
         guard settings.isFailsafeModeEnabled, lease.isValid, let state = cluster.current else { return nil }
-        let members = map.nextMap(
-            state.members, me: me, apiURL: config.local.restAPI.apiURL, at: now, ttl: settings.ttl)
+        let members = map.mapToPublish(
+            members: state.members, me: me, apiURL: config.local.restAPI.apiURL, at: now, ttl: settings.ttl)
         if members == map.confirmedMembers { return nil }
         map.recordWrite(members, .unknown(DCSError(.unreachable, "it is being written")))
         return members
     }
 
-    func finishUpdate(_ members: [MemberName: String], _ outcome: WriteOutcome) {
+    func finishKeyUpdate(members: [MemberName: String], outcome: WriteOutcome) {
         map.recordWrite(members, outcome)
-        if case .written = outcome { published = members }
+        if case .written = outcome { failsafeKeyContent = members }
     }
 }

@@ -44,49 +44,49 @@ final class FailsafeService {
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
     /// Sends the failsafe request to `members`, and extends the lease if all of them accept it.
-    func check(_ members: [MemberName: String], by deadline: Moment, isolation: isolated any Actor = #isolation) async
-        -> StepResult
+    func requestConsent(from members: [MemberName: String], by deadline: Moment, isolation: isolated any Actor = #isolation) async
+        -> CycleStepResult
     {
-        let attempt = lease.current.makeRequest(at: now)
-        let own = publisher.member
+        let attempt = lease.current.captureStateForRequest(at: now)
+        let own = publisher.memberKeyContent
         let request = FailsafeRequest(
             name: me, connectionURL: own.connectionURL, apiURL: own.apiURL,
             slots: publisher.slotPositions(ownLSN: postgres.primaryLSN))
         let responses = FailsafeResponses(await peers.requestFailsafeConsent(request, to: members, by: deadline))
-        for reply in responses.replies { report(reply, from: members[reply.name] ?? "") }
+        for reply in responses.replies { logReply(reply, from: members[reply.name] ?? "") }
         let claim = leaseKeeper.extend(with: responses, to: attempt)
         failsafe.recordCheck(responses)
-        board.publish()
-        return .failsafe(responses, claim)
+        board.publishSnapshot()
+        return .failsafeResponses(responses, claim)
     }
 
     /// Handles a primary's failsafe request. An acceptance is a promise, so it is recorded before it is returned.
     func handle(_ request: FailsafeRequest, isolation: isolated any Actor = #isolation) -> FailsafeConsent {
         // A pending request for the leader lock might succeed, or might have succeeded already.
-        let isAcquiring = lease.current.hasPendingRequest
+        let isAcquiring = lease.current.hasPendingLockRequest
         if let refusal = observations.situation.failsafeRefusal(to: request.name, isAcquiringLock: isAcquiring) {
             return .refused(refusal)
         }
         leaseKeeper.recordPromise(
             FailsafePromise(
                 leader: request.name, connectionURL: request.connectionURL, apiURL: request.apiURL,
-                slots: request.slots, until: now + settings.ttl))
-        board.publish()
+                leaderSlotLSNs: request.slots, until: now + settings.ttl))
+        board.publishSnapshot()
         return .accepted(postgres.status.running?.position, for: settings.ttl)
     }
 
     /// Records that `leader` does not rely on a promise by this member's previous agent process.
     func handleStepDown(of leader: MemberName) {
         failsafe.recordStepDown(of: leader)
-        if cluster.current?.isUnlocked == true { wakeUp.wake(.request) }
+        if cluster.current?.isLeaderLockFree == true { wakeUp.wake(.apiRequest) }
     }
 
-    private func report(_ reply: FailsafeReply, from address: String) {
+    private func logReply(_ reply: FailsafeReply, from address: String) {
         let endpoint = MemberURL.failsafeURL(address)
         switch reply.response {
         case .accepted: log.info("Got response from \(reply.name) \(endpoint): Accepted")

@@ -8,31 +8,31 @@ import PatroniSupport
 /// change of leader.
 final class HeartbeatFailures {
     private var failingSince: [MemberName: Moment] = [:]
-    private var reported: Set<MemberName> = []
+    private var reportedAsFailing: Set<MemberName> = []
 
     /// The reported members, or nil if there are none.
-    var reportedMembers: [MemberName]? { reported.isEmpty ? nil : reported.sorted() }
+    var persistentlyFailingMembers: [MemberName]? { reportedAsFailing.isEmpty ? nil : reportedAsFailing.sorted() }
 
     /// Returns true if the member is newly reported.
     func recordFailure(of name: MemberName, at now: Moment) -> Bool {
         let since = failingSince[name] ?? now
         failingSince[name] = since
-        return now - since >= Heartbeat.promiseDuration && reported.insert(name).inserted
+        return now - since >= Heartbeat.noTakeoverPromiseDuration && reportedAsFailing.insert(name).inserted
     }
 
     /// Returns true if the member had been reported.
     func recordSuccess(of name: MemberName) -> Bool {
         failingSince[name] = nil
-        return reported.remove(name) != nil
+        return reportedAsFailing.remove(name) != nil
     }
 
     /// Removes the members that have left the cluster.
-    func retain(_ members: [Member]) {
+    func removeMembers(notIn members: [Member]) {
         for name in failingSince.keys where !members.contains(where: { $0.name == name }) {
             failingSince[name] = nil
-            reported.remove(name)
+            reportedAsFailing.remove(name)
         }
     }
 
-    func removeAll() { (failingSince, reported) = ([:], []) }
+    func removeAll() { (failingSince, reportedAsFailing) = ([:], []) }
 }

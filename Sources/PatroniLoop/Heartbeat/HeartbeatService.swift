@@ -14,10 +14,10 @@ import PatroniSupport
 /// requires a new round of heartbeats.
 final class HeartbeatService {
     private var isRunning = false
-    private var nextHeartbeat = Moment(nanoseconds: 0)
+    private var nextHeartbeatAt = Moment(nanoseconds: 0)
     /// Whether any member was acknowledging heartbeats at the last check.
     private var wasAcknowledged = true
-    private var isRewritingSync = false
+    private var isRewritingSyncKey = false
     private var isWritingSuccessors = false
 
     private let config: ActiveConfiguration
@@ -63,32 +63,32 @@ final class HeartbeatService {
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
-    private var allowances: WriteAllowances { takeoverLists.allowances }
+    private var allowances: CombinedWriteDeadlines { takeoverLists.allowances }
 
     /// A leader continues until the DCS has accepted a list on which no standby can seal, even if the settings have changed. A
     /// standby might have older settings, or might have taken over already.
-    private var isNeeded: Bool {
+    private var areHeartbeatsNeeded: Bool {
         if lease.allowsWrites {
-            return takeoverLists.allowsSealing || allowances.isEarlyTakeoverPossible || suspension.isActive
+            return takeoverLists.allowsSealing || allowances.isEarlyTakeoverPossible || suspension.isSuspensionRequiredOrInEffect
         }
-        return takeoverLists.isSealedFailoverActive && leaderMonitor.leader != nil
+        return takeoverLists.isSealedFailoverActive && leaderMonitor.lastHeartbeatSender != nil
     }
 
     /// Starts the background task if there are heartbeats to send or to monitor. The task ends when there are none.
     func startIfNeeded(isolation: isolated any Actor = #isolation) {
-        guard !isRunning, isNeeded else { return }
+        guard !isRunning, areHeartbeatsNeeded else { return }
         isRunning = true
         Task {
             _ = isolation
-            while isNeeded {
+            while areHeartbeatsNeeded {
                 let next = lease.allowsWrites ? await runLeaderStep() : runStandbyStep()
                 await time.sleep(until: next)
             }
-            fencing.cancelScheduledSuspension()
+            fencing.clearFencerSuspensionDeadline()
             takeoverLists.recordHeartbeatsStopped()
             heartbeatFailures.removeAll()
             // A leader that has deliberately stopped its heartbeats must not count as unresponsive when it resumes them.
@@ -103,22 +103,22 @@ final class HeartbeatService {
     private func runLeaderStep(isolation: isolated any Actor = #isolation) async -> Moment {
         // The previous leader was unresponsive when this member took over, but it might have recovered.
         leaderMonitor.reset()
-        if now >= nextHeartbeat { await sendHeartbeats() } else { await enforcePromises() }
+        if now >= nextHeartbeatAt { await sendHeartbeats() } else { await suspendOrResumeAsPromisesRequire() }
         // If no member acknowledges the heartbeats any more, the leader might have to step down.
-        let isAcknowledged = allowances.isReachable(at: now)
-        if wasAcknowledged, !isAcknowledged { wakeUp.wake(.heartbeat) }
+        let isAcknowledged = allowances.isInContactWithAnyMember(at: now)
+        if wasAcknowledged, !isAcknowledged { wakeUp.wake(.heartbeatStatusChanged) }
         wasAcknowledged = isAcknowledged
-        let deadlines = [allowances.nextStep(after: now, me), allowances.reachableUntil]
-        return deadlines.compactMap { $0 }.filter { $0 > now }.reduce(nextHeartbeat, min)
+        let deadlines = [allowances.nextStepChangeTime(after: now, me: me), allowances.inContactWithAnyMemberUntil]
+        return deadlines.compactMap { $0 }.filter { $0 > now }.reduce(nextHeartbeatAt, min)
     }
 
     private func sendHeartbeats(isolation: isolated any Actor = #isolation) async {
-        nextHeartbeat = now + Heartbeat.period
-        let version = takeoverLists.exposeVersion()
+        nextHeartbeatAt = now + Heartbeat.period
+        let version = takeoverLists.beginHeartbeatRound()
         // The fencer must have its deadline before a standby can rely on this heartbeat.
-        await enforcePromises()
+        await suspendOrResumeAsPromisesRequire()
         let (members, sent) = (cluster.lastKnown?.members ?? [], now)
-        heartbeatFailures.retain(members)
+        heartbeatFailures.removeMembers(notIn: members)
         for member in members where member.name != me {
             // A slow member must not delay the promises of the others.
             Task { await sendHeartbeat(to: member, version: version, at: sent, isolation: isolation) }
@@ -128,20 +128,20 @@ final class HeartbeatService {
     private func sendHeartbeat(
         to member: Member, version: KeyVersion?, at sent: Moment, isolation: isolated any Actor = #isolation
     ) async {
-        let response = await peers.sendHeartbeat(of: me, on: version, to: member, by: sent + Heartbeat.promiseDuration)
-        report(response, from: member.name)
+        let response = await peers.sendHeartbeat(of: me, on: version, to: member, by: sent + Heartbeat.noTakeoverPromiseDuration)
+        trackAndLogResponse(response, from: member.name)
         switch response {
-        case .promised(let duration):
+        case .promisedNoTakeover(let duration):
             takeoverLists.recordPromise(by: member.name, for: duration, sentAt: sent)
             updateSuccessors()
         case .sealed:
             await handleRefusal(by: member.name, sentAt: sent)
             rewriteSyncKey()
             updateSuccessors(force: true)
-        case .refused: return await handleRefusal(by: member.name, sentAt: sent)
+        case .refusedBecauseOfOtherLeader: return await handleRefusal(by: member.name, sentAt: sent)
         case .failed, nil: return
         }
-        if suspension.requiredSince != nil { await enforcePromises() }
+        if suspension.requiredSince != nil { await suspendOrResumeAsPromisesRequire() }
     }
 
     /// The clock of a paused virtual machine does not advance, so a refusal can be the first sign that time has passed.
@@ -149,24 +149,24 @@ final class HeartbeatService {
         async
     {
         guard lease.allowsWrites, takeoverLists.recordRefusal(by: name, sentAt: sent) else { return }
-        wakeUp.wake(.heartbeat)
-        await enforcePromises()
+        wakeUp.wake(.heartbeatStatusChanged)
+        await suspendOrResumeAsPromisesRequire()
         log.warning("member \"\(name)\" refused a heartbeat: checking whether another member has taken over")
     }
 
-    private func report(_ response: HeartbeatResponse?, from name: MemberName) {
+    private func trackAndLogResponse(_ response: HeartbeatResponse?, from name: MemberName) {
         let reason: String
         switch response {
-        case .promised:
+        case .promisedNoTakeover:
             if heartbeatFailures.recordSuccess(of: name) { log.info("member \"\(name)\" accepts heartbeats again") }
             return
         case .sealed: return
-        case .refused: reason = "refused, the member does not recognize this leader"
+        case .refusedBecauseOfOtherLeader: reason = "refused, the member does not recognize this leader"
         case .failed(let text): reason = text
         case nil: reason = "no response"
         }
         guard lease.allowsWrites, heartbeatFailures.recordFailure(of: name, at: now) else { return }
-        board.publish()
+        board.publishSnapshot()
         log.warning(
             "could not send heartbeats to member \"\(name)\": \(reason). The member cannot take part in sealed failover. HINT: If it is running, check its restapi.allowlist, restapi.authentication and TLS settings."
         )
@@ -174,76 +174,76 @@ final class HeartbeatService {
 
     /// Lets PostgreSQL accept writes only while no standby can have taken over. If the promises are about to expire, the lists are
     /// rewritten, which prevents a takeover on their old versions.
-    private func enforcePromises(isolation: isolated any Actor = #isolation) async {
+    private func suspendOrResumeAsPromisesRequire(isolation: isolated any Actor = #isolation) async {
         guard lease.allowsWrites else { return }
         let allowances = allowances
-        fencing.scheduleSuspension()
-        let isSyncInUse = takeoverLists.allowsSealing && settings.takeoverKey == .sync
-        if allowances.sync.step(at: now, me) != .allowWrites || allowances.sync.isEarlyTakeoverPossible && !isSyncInUse
+        fencing.setFencerSuspensionDeadline()
+        let isSyncInUse = takeoverLists.allowsSealing && settings.takeoverListKey == .sync
+        if allowances.forSyncKey.requiredStep(at: now, me: me) != .allowWrites || allowances.forSyncKey.isEarlyTakeoverPossible && !isSyncInUse
         {
             rewriteSyncKey()
         }
-        updateSuccessors(force: allowances.successors.step(at: now, me) != .allowWrites)
-        if allowances.mustSuspend(at: now, me) { await suspension.suspend() } else { await suspension.resume() }
-        await suspension.verify()
+        updateSuccessors(force: allowances.forSuccessorsKey.requiredStep(at: now, me: me) != .allowWrites)
+        if allowances.mustSuspendWrites(at: now, me: me) { await suspension.suspend() } else { await suspension.resume() }
+        await suspension.suspendAgainIfRunning()
     }
 
     // MARK: The takeover lists
 
     /// Must be called after every attempt to write `/sync` or `successors`. The standbys cannot take over from a failed leader
     /// until a heartbeat has carried the new version.
-    func listWasWritten(_ list: TakeoverList, _ outcome: WriteOutcome, isolation: isolated any Actor = #isolation) async
+    func handleTakeoverListWrite(_ list: TakeoverList, outcome: WriteOutcome, isolation: isolated any Actor = #isolation) async
     {
         takeoverLists.recordWrite(list, outcome)
-        if list.key == .successors { fencing.refreshDeadlines(isSuspended: suspension.isInEffect) }
-        if suspension.requiredSince != nil { await enforcePromises() }
+        if list.key == .successors { fencing.refreshDeadlines(isSuspended: suspension.isPostgresSuspended) }
+        if suspension.requiredSince != nil { await suspendOrResumeAsPromisesRequire() }
         if outcome.isWritten, isRunning, lease.allowsWrites, takeoverLists.allowsSealing { await sendHeartbeats() }
     }
 
     /// Writes the key `successors` in the background if it is out of date. With `force`, an unchanged list is written too. Its new
     /// version releases the standbys that have sealed, and makes a takeover on the old version fail.
     func updateSuccessors(force: Bool = false, isolation: isolated any Actor = #isolation) {
-        let allowance = allowances.successors
-        let list = allowance.list
-        guard list.leader != nil || settings.takeoverKey == .successors, lease.allowsWrites else { return }
-        fencing.refreshDeadlines(isSuspended: suspension.isInEffect)
+        let allowance = allowances.forSuccessorsKey
+        let list = allowance.takeoverList
+        guard list.leader != nil || settings.takeoverListKey == .successors, lease.allowsWrites else { return }
+        fencing.refreshDeadlines(isSuspended: suspension.isPostgresSuspended)
         // If the list has changed its owner or was deleted since a heartbeat carried it, a successor might have taken over.
         let isUnclaimed =
-            lease.isValid && !allowance.isEarlyTakeoverPossible && cluster.lastKnown?.successor(of: me, in: list) == nil
+            lease.isValid && !allowance.isEarlyTakeoverPossible && cluster.lastKnown?.memberThatReplaced(leader: me, in: list) == nil
         let desired = takeoverLists.desiredSuccessors
-        guard list.isLed(by: me) || isUnclaimed, force || desired != list.with(nil), !isWritingSuccessors else {
+        guard list.isLed(by: me) || isUnclaimed, force || desired != list.withVersion(nil), !isWritingSuccessors else {
             return
         }
         isWritingSuccessors = true
         Task {
             let outcome = await takeoverLists.writeSuccessors(
-                desired, replacing: list, by: now + list.silenceTimeout / 2)
+                desired, replacing: list, by: now + list.heartbeatSilenceTimeout / 2)
             isWritingSuccessors = false
-            if outcome == .conflict { wakeUp.wake(.dcs) }
-            await listWasWritten(desired, outcome, isolation: isolation)
+            if outcome == .conflict { wakeUp.wake(.dcsChanged) }
+            await handleTakeoverListWrite(desired, outcome: outcome, isolation: isolation)
         }
     }
 
     /// Writes `/sync` unchanged in the background. Its new version releases the standbys that have sealed, and makes a takeover on
     /// the old version fail.
     private func rewriteSyncKey(isolation: isolated any Actor = #isolation) {
-        let list = allowances.sync.list
+        let list = allowances.forSyncKey.takeoverList
         let sync = SyncState(leader: list.leader, quorum: list.quorum, standbys: list.standbys, version: list.version)
-        guard list.isLed(by: me), sync.version != nil, !isRewritingSync else { return }
-        isRewritingSync = true
+        guard list.isLed(by: me), sync.version != nil, !isRewritingSyncKey else { return }
+        isRewritingSyncKey = true
         let sent = now
         Task {
             let state = sync.unversioned
-            let outcome = await dcs.writeSync(state, ifVersion: sync.version, by: sent + Heartbeat.promiseDuration / 2)
-            isRewritingSync = false
+            let outcome = await dcs.writeSync(state, ifVersion: sync.version, by: sent + Heartbeat.noTakeoverPromiseDuration / 2)
+            isRewritingSyncKey = false
             syncPlanner.recordWrite(outcome)
             switch outcome {
             case .written(let version):
                 if cluster.current?.sync == sync, let version { cluster.recordWrite(state, version: version) }
-            case .conflict: wakeUp.wake(.synchronous)
+            case .conflict: wakeUp.wake(.synchronousReplication)
             case .unknown(let failure): log.debug("/sync could not be written anew: \(failure)")
             }
-            await listWasWritten(TakeoverList(state), outcome, isolation: isolation)
+            await handleTakeoverListWrite(TakeoverList(state), outcome: outcome, isolation: isolation)
         }
     }
 
@@ -256,34 +256,34 @@ final class HeartbeatService {
     func handleHeartbeat(from leader: MemberName, version: KeyVersion?, isolation: isolated any Actor = #isolation)
         -> HeartbeatResponse
     {
-        guard leader != me else { return .refused }
+        guard leader != me else { return .refusedBecauseOfOtherLeader }
         let rejection =
-            if let state = cluster.lastKnown { rejection(of: leader, in: state) } else {
-                rejectionWithoutDCS(of: leader, version: version)
+            if let state = cluster.lastKnown { heartbeatRejection(for: leader, in: state) } else {
+                heartbeatRejectionWithoutDCS(for: leader, version: version)
             }
         if let rejection { return rejection }
         leaderMonitor.recordHeartbeat(from: leader, version: version)
         startIfNeeded()
-        return .promised(settings.heartbeatPromiseDuration)
+        return .promisedNoTakeover(settings.heartbeatPromiseDuration)
     }
 
-    private func rejection(of leader: MemberName, in state: Cluster) -> HeartbeatResponse? {
+    private func heartbeatRejection(for leader: MemberName, in state: Cluster) -> HeartbeatResponse? {
         // In failsafe mode a leader outlives its lock.
-        guard (state.leader?.name ?? lease.failsafeLeader) == leader else { return .refused }
+        guard (state.leader?.name ?? lease.failsafeLeader) == leader else { return .refusedBecauseOfOtherLeader }
         // If the list and the leader lock name different leaders, the list takes precedence.
-        if let other = state.takeoverList(settings).leader, !other.matches(leader) { return .refused }
+        if let other = state.takeoverList(settings).leader, !other.matches(leader) { return .refusedBecauseOfOtherLeader }
         if let seal = seals.current, seal.leader == leader, seal.applies(to: state) { return .sealed }
         return nil
     }
 
     /// An agent that started during a DCS outage accepts the leader that it has accepted in failsafe mode, unless the seal on
     /// disk might still apply. The role is assigned only after that seal has been read.
-    private func rejectionWithoutDCS(of leader: MemberName, version: KeyVersion?) -> HeartbeatResponse? {
+    private func heartbeatRejectionWithoutDCS(for leader: MemberName, version: KeyVersion?) -> HeartbeatResponse? {
         let unknown = HeartbeatResponse.failed("the member has not read the DCS yet")
         guard memory.role == .replica, lease.failsafeLeader == leader else { return unknown }
         guard let seal = seals.current else { return nil }
         guard seal.leader == leader, let version else { return unknown }
-        return seal.version == version ? .sealed : nil
+        return seal.takeoverListVersion == version ? .sealed : nil
     }
 
     /// Returns the time of the next step.
@@ -291,7 +291,7 @@ final class HeartbeatService {
         takeoverLists.recordHeartbeatsStopped()
         heartbeatFailures.removeAll()
         suspension.clearAfterDemotion()
-        fencing.cancelScheduledSuspension()
-        return leaderMonitor.check()
+        fencing.clearFencerSuspensionDeadline()
+        return leaderMonitor.checkLeader()
     }
 }

@@ -10,8 +10,8 @@ import PatroniSupport
 final class LeaderMonitor {
     private var detector = LeaderFailureDetector()
     /// The unresponsive leader for which the last cycle was started.
-    private var reportedLeader: MemberName?
-    private var isProbing = false
+    private var lastReportedUnresponsiveLeader: MemberName?
+    private var isProbingLeaderPostgres = false
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
@@ -34,25 +34,25 @@ final class LeaderMonitor {
     private var now: Moment { time.now }
 
     /// The sender of the last heartbeat.
-    var leader: MemberName? { detector.leader }
+    var lastHeartbeatSender: MemberName? { detector.leader }
     var responsiveLeader: MemberName? { detector.reachableLeader(at: now) }
     var unresponsiveLeader: MemberName? { detector.unreachableLeader(at: now) }
     /// Whether the leader has been unresponsive for so long that the other standbys must have detected it too.
-    var isUnresponsiveForAll: Bool { detector.isUnreachableForAll(at: now) }
+    var isLeaderUnresponsiveForAllStandbys: Bool { detector.haveAllStandbysHadTimeToDetectFailure(at: now) }
 
     /// Returns whether this standby's promises allow it to seal on `list`.
     func allowsSeal(on list: TakeoverList) -> Bool { detector.maySeal(on: list, at: now) }
 
     func recordHeartbeat(from leader: MemberName, version: KeyVersion?) {
-        detector.recordHeartbeat(from: leader, on: version, at: now, settings)
-        wakeOnChange()
+        detector.recordHeartbeat(from: leader, takeoverListVersion: version, at: now, settings)
+        wakeLoopIfResponsivenessChanged()
     }
 
     /// Probes the leader's PostgreSQL if heartbeats are overdue. Returns the time of the next check.
-    func check(isolation: isolated any Actor = #isolation) -> Moment {
-        if let due = detector.nextProbe, now >= due { probeLeaderPostgres() }
-        wakeOnChange()
-        let deadlines = [detector.nextProbe, detector.nextReachabilityChange, now + Heartbeat.period]
+    func checkLeader(isolation: isolated any Actor = #isolation) -> Moment {
+        if let due = detector.nextPostgresProbeAt, now >= due { probeLeaderPostgres() }
+        wakeLoopIfResponsivenessChanged()
+        let deadlines = [detector.nextPostgresProbeAt, detector.nextReachabilityChange, now + Heartbeat.period]
         return deadlines.compactMap { $0 }.filter { $0 > now }.min() ?? now + Heartbeat.period
     }
 
@@ -60,20 +60,20 @@ final class LeaderMonitor {
 
     /// An unresponsive agent is not a reason for a failover while its PostgreSQL is running.
     private func probeLeaderPostgres(isolation: isolated any Actor = #isolation) {
-        guard let leader, let member = cluster.lastKnownMember(leader), !isProbing else { return }
-        isProbing = true
+        guard let lastHeartbeatSender, let member = cluster.lastKnownMember(lastHeartbeatSender), !isProbingLeaderPostgres else { return }
+        isProbingLeaderPostgres = true
         Task {
             _ = isolation
-            let isAlive = await monitor.isReachable(member, by: now + Heartbeat.promiseDuration / 2)
-            isProbing = false
+            let isAlive = await monitor.isReachable(member, by: now + Heartbeat.noTakeoverPromiseDuration / 2)
+            isProbingLeaderPostgres = false
             detector.recordProbe(isServerAlive: isAlive, at: now)
-            wakeOnChange()
+            wakeLoopIfResponsivenessChanged()
         }
     }
 
-    private func wakeOnChange() {
+    private func wakeLoopIfResponsivenessChanged() {
         let unresponsive = unresponsiveLeader
-        if unresponsive != reportedLeader { wakeUp.wake(.heartbeat) }
-        reportedLeader = unresponsive
+        if unresponsive != lastReportedUnresponsiveLeader { wakeUp.wake(.heartbeatStatusChanged) }
+        lastReportedUnresponsiveLeader = unresponsive
     }
 }

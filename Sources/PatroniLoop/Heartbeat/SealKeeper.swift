@@ -40,7 +40,7 @@ final class SealKeeper {
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
@@ -48,28 +48,28 @@ final class SealKeeper {
     private var isSealed: Bool { completedAt.map { $0 <= postgres.observedAt } ?? false }
 
     /// The input for the rules of sealed failover.
-    var view: SealingView {
+    var view: SealedFailoverView {
         let allowances = takeoverLists.allowances
-        var view = SealingView()
+        var view = SealedFailoverView()
         view.unreachableLeader = leaderMonitor.unresponsiveLeader
-        view.isUnreachableForAll = leaderMonitor.isUnresponsiveForAll
+        view.haveAllStandbysHadTimeToDetectFailure = leaderMonitor.isLeaderUnresponsiveForAllStandbys
         view.maySeal = cluster.current.map { leaderMonitor.allowsSeal(on: $0.takeoverList(settings)) } ?? false
         view.seal = current
         view.isSealed = isSealed
-        view.isReachableByAnyMember = allowances.isReachable(at: now)
-        view.isReplaced = allowances.isReplaced(me)
-        view.successor = allowances.successors.isReplaced(me) ? allowances.successors.list.leader : nil
+        view.isReachableByAnyMember = allowances.isInContactWithAnyMember(at: now)
+        view.isReplacedAsLeader = allowances.isReplacedAsLeader(me)
+        view.replacementLeader = allowances.forSuccessorsKey.isReplacedAsLeader(me) ? allowances.forSuccessorsKey.takeoverList.leader : nil
         return view
     }
 
     /// The entry for the member key. It is published in synchronous mode even without sealed failover, because voters also detach
     /// from an unresponsive leader before they are counted. PostgreSQL before 13 would need a restart to detach.
-    var publishedState: SealingStatus? {
-        guard settings.isSynchronous || settings.takeoverKey != nil,
+    var publishedState: SealedFailoverStatus? {
+        guard settings.isSynchronous || settings.takeoverListKey != nil,
             postgres.status.running?.version ?? 130_000 >= 130_000
         else { return nil }
         let seal = current.flatMap { isSealed && cluster.current.map($0.applies) == true ? $0 : nil }
-        return SealingStatus(unreachableLeader: leaderMonitor.unresponsiveLeader, sealedVersion: seal?.version)
+        return SealedFailoverStatus(unreachableLeader: leaderMonitor.unresponsiveLeader, sealedTakeoverListVersion: seal?.takeoverListVersion)
     }
 
     /// Loads the seal of a previous agent process, which still binds this member.
@@ -81,8 +81,8 @@ final class SealKeeper {
     /// Stops making promises, writes the seal to disk, and stops the WAL receiver, in that order.
     func seal(_ seal: Seal) async {
         // A heartbeat might have arrived since the rules decided.
-        guard let list = cluster.current?.takeoverList(settings), list.qualifiedVersion == seal.version,
-            leaderMonitor.allowsSeal(on: list), leaderMonitor.leader == seal.leader
+        guard let list = cluster.current?.takeoverList(settings), list.versionQualifiedByKey == seal.takeoverListVersion,
+            leaderMonitor.allowsSeal(on: list), leaderMonitor.lastHeartbeatSender == seal.leader
         else { return }
         if current == seal, completedAt != nil { return }
         (current, completedAt) = (seal, nil)
@@ -90,7 +90,7 @@ final class SealKeeper {
         if let problem = await host.save(seal, of: me, in: directory, by: now + .seconds(1), time: time) {
             return log.error("the seal could not be kept, so it doesn't count: \(problem)")
         }
-        do throws(JobFailure) { try await replication.stopReceiver(by: now + .seconds(1)) } catch {
+        do throws(JobFailure) { try await replication.stopWALReceiver(by: now + .seconds(1)) } catch {
             return log.error("the WAL receiver could not be ended, so the seal doesn't count: \(error)")
         }
         completedAt = now

@@ -46,29 +46,29 @@ final class SuspensionController {
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
     /// Since when PostgreSQL must be suspended, or nil if it is allowed to run.
     var requiredSince: Moment? { state.requiredSince }
     /// Whether PostgreSQL must be suspended or has not been resumed yet.
-    var isActive: Bool { state.isActive }
+    var isSuspensionRequiredOrInEffect: Bool { state.isRequiredOrInEffect }
     /// Whether all PostgreSQL processes have received the signal to suspend.
-    var isInEffect: Bool { state.isSignalled && !isSignalling }
+    var isPostgresSuspended: Bool { state.isRequiredAndSignalSent && !isSignalling }
 
     /// Returns whether a status query that began at `start` might have failed because of the suspension.
     func wasActive(since start: Moment) -> Bool { state.wasActive(since: start) }
 
     /// Takes in the result of a status query.
     func observe(isSuspended: Bool, isStopped: Bool) {
-        if isSuspended { state.inherit(at: now) }
+        if isSuspended { state.adoptPreviousAgentSuspension(at: now) }
         if isStopped { state.markPostmasterExited() }
     }
 
     /// Clears the suspension of a former primary. It was stopped and restarts as a standby, which is not suspended.
     func clearAfterDemotion() {
-        if memory.role != .primary, state.isActive, !jobs.isDemoting { state.markPostmasterExited() }
+        if memory.role != .primary, state.isRequiredOrInEffect, !jobs.isDemoting { state.markPostmasterExited() }
     }
 
     /// Suspends a primary, or stops a server that is being promoted.
@@ -86,28 +86,28 @@ final class SuspensionController {
                 "neither enough standbys nor the store answer, so another member may lead soon: PostgreSQL stands still until they do"
             )
             board.countSuspension()
-            flightRecord.record(.suspended)
+            flightRecord.record(.primarySuspended)
         }
     }
 
     /// Resumes PostgreSQL, unless it is being demoted or the lease has expired.
     func resume() async {
-        if jobs.isDemoting || state.isInherited && !lease.isValid { return }
+        if jobs.isDemoting || state.wasSuspendedByPreviousAgent && !lease.isValid { return }
         let start = state.end()
-        if start != nil { fencing.refreshDeadlines(isSuspended: isInEffect) }
+        if start != nil { fencing.refreshDeadlines(isSuspended: isPostgresSuspended) }
         await sendPendingSignals()
-        guard let start, !state.isActive else { return }
+        guard let start, !state.isRequiredOrInEffect else { return }
         let duration = now - start
         if duration < Self.reportingThreshold { return }
         log.warning("PostgreSQL goes on after \(duration.preciseDescription)")
-        flightRecord.record(.resumed(after: duration))
+        flightRecord.record(.primaryResumed(after: duration))
     }
 
     /// Suspends PostgreSQL again if one of its processes is running. Any program of the same user can send SIGCONT.
-    func verify() async {
+    func suspendAgainIfRunning() async {
         let start = state.requiredSince
-        guard state.beginVerification(at: now), await postmaster.hasRunningProcesses(), state.requiredSince == start,
-            state.isSignalled, !jobs.isDemoting
+        guard state.beginVerificationIfDue(at: now), await postmaster.hasRunningProcesses(), state.requiredSince == start,
+            state.isRequiredAndSignalSent, !jobs.isDemoting
         else { return }
         state.markSignalLost()
         await sendPendingSignals()
@@ -117,11 +117,11 @@ final class SuspensionController {
     /// Starts PostgreSQL as a primary. A new postmaster would accept writes, so the start waits while a suspension is required.
     func startPrimary(timeout: Duration) async throws(JobFailure) {
         while lease.isValid, !settings.isPaused, !JobToken.current.isCancelled, takeoverLists.requiresSuspension {
-            if takeoverLists.allowances.successors.isReplaced(me) { throw JobFailure("another member has taken over") }
+            if takeoverLists.allowances.forSuccessorsKey.isReplacedAsLeader(me) { throw JobFailure("another member has taken over") }
             await time.sleep(until: now + .milliseconds(50))
         }
         state.markPostmasterExited()
-        fencing.refreshDeadlines(isSuspended: isInEffect)
+        fencing.refreshDeadlines(isSuspended: isPostgresSuspended)
         try await postmaster.start(.primary, timeout: timeout)
         guard state.requiredSince != nil else { return }
         state.markSignalLost()
@@ -131,7 +131,7 @@ final class SuspensionController {
     /// Stops a suspended server before the agent exits in maintenance mode, which normally leaves PostgreSQL running. Nothing
     /// would resume the server later, and resuming it now could cause split-brain.
     func stopIfSuspended() async {
-        guard state.isActive, settings.isPaused else { return }
+        guard state.isRequiredOrInEffect, settings.isPaused else { return }
         log.warning(
             "stopping PostgreSQL before the agent exits: it is suspended, and another member might be the leader")
         do throws(JobFailure) { try await postmaster.stop(.immediate, by: now + Timeouts.immediateStop) } catch {
@@ -158,7 +158,7 @@ final class SuspensionController {
             if signal == .suspend {
                 state.markSuspended()
                 await postmaster.suspend()
-            } else if await postmaster.resume(before: lease.current.limitForJobs.end) {
+            } else if await postmaster.resume(before: lease.current.jobDeadline.end) {
                 state.markResumed(at: now)
             } else {
                 // The lease has expired. If another member has become the leader, this server is stopped without being resumed.
@@ -166,6 +166,6 @@ final class SuspensionController {
             }
         }
         isSignalling = false
-        if state.isSignalled { fencing.refreshDeadlines(isSuspended: true) }
+        if state.isRequiredAndSignalSent { fencing.refreshDeadlines(isSuspended: true) }
     }
 }

@@ -11,16 +11,16 @@ struct SuspensionState {
     /// The last signal to the running postmaster. Nil means unknown, because a previous agent process might have suspended it.
     private var lastSignal: Signal?
     /// A previous agent process suspended PostgreSQL for an unknown reason, so only a valid lease allows resuming it.
-    private(set) var isInherited = false
+    private(set) var wasSuspendedByPreviousAgent = false
     /// False once this agent has sent a signal or has observed the postmaster's exit.
-    private var canInherit = true
+    private var canAdoptPreviousSuspension = true
     private var resumedAt: Moment?
     private var verifiedAt: Moment?
 
     /// Whether PostgreSQL must be suspended or has not been resumed yet.
-    var isActive: Bool { requiredSince != nil || lastSignal == .suspend }
+    var isRequiredOrInEffect: Bool { requiredSince != nil || lastSignal == .suspend }
     /// Whether PostgreSQL must be suspended and the signal has been sent.
-    var isSignalled: Bool { requiredSince != nil && lastSignal == .suspend }
+    var isRequiredAndSignalSent: Bool { requiredSince != nil && lastSignal == .suspend }
 
     /// The signal that the running postmaster has yet to receive.
     var pendingSignal: Signal? {
@@ -29,33 +29,33 @@ struct SuspensionState {
     }
 
     /// Returns whether a status query that began at `start` might have failed because of the suspension.
-    func wasActive(since start: Moment) -> Bool { isActive || resumedAt.map { $0 >= start } == true }
+    func wasActive(since start: Moment) -> Bool { isRequiredOrInEffect || resumedAt.map { $0 >= start } == true }
 
     mutating func begin(at now: Moment) { (requiredSince, verifiedAt) = (now, now) }
 
     /// Returns when the suspension began, or nil if there was none.
     mutating func end() -> Moment? {
-        isInherited = false
+        wasSuspendedByPreviousAgent = false
         return requiredSince.take()
     }
 
     /// Adopts the suspension that a previous agent process has left behind.
-    mutating func inherit(at now: Moment) {
-        guard canInherit else { return }
+    mutating func adoptPreviousAgentSuspension(at now: Moment) {
+        guard canAdoptPreviousSuspension else { return }
         if requiredSince == nil { begin(at: now) }
-        (lastSignal, isInherited, canInherit) = (.suspend, true, false)
+        (lastSignal, wasSuspendedByPreviousAgent, canAdoptPreviousSuspension) = (.suspend, true, false)
     }
 
-    mutating func markSuspended() { (lastSignal, canInherit) = (.suspend, false) }
+    mutating func markSuspended() { (lastSignal, canAdoptPreviousSuspension) = (.suspend, false) }
 
     mutating func markResumed(at now: Moment) {
         if lastSignal == .suspend { resumedAt = now }
-        (lastSignal, canInherit) = (.resume, false)
+        (lastSignal, canAdoptPreviousSuspension) = (.resume, false)
     }
 
     /// Returns true once per heartbeat period while PostgreSQL should be suspended.
-    mutating func beginVerification(at now: Moment) -> Bool {
-        guard isSignalled, let last = verifiedAt, now - last >= Heartbeat.period else { return false }
+    mutating func beginVerificationIfDue(at now: Moment) -> Bool {
+        guard isRequiredAndSignalSent, let last = verifiedAt, now - last >= Heartbeat.period else { return false }
         verifiedAt = now
         return true
     }
@@ -65,6 +65,6 @@ struct SuspensionState {
 
     /// Resets the state, because the next postmaster starts unsuspended.
     mutating func markPostmasterExited() {
-        (requiredSince, lastSignal, isInherited, canInherit) = (nil, nil, false, false)
+        (requiredSince, lastSignal, wasSuspendedByPreviousAgent, canAdoptPreviousSuspension) = (nil, nil, false, false)
     }
 }

@@ -9,7 +9,7 @@ import PatroniSupport
 
 /// Determines until when no standby can have taken over from this leader.
 final class TakeoverLists {
-    private(set) var allowances = WriteAllowances()
+    private(set) var allowances = CombinedWriteDeadlines()
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
@@ -37,30 +37,30 @@ final class TakeoverLists {
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
     /// Whether this member currently takes part in sealed failover, as the leader or as a standby.
-    var isSealedFailoverActive: Bool { settings.takeoverKey != nil && !settings.isPaused && !requests.isClosed }
+    var isSealedFailoverActive: Bool { settings.takeoverListKey != nil && !settings.isPaused && !requests.isClosed }
 
     /// Whether this leader's heartbeats carry a list version. A standby can seal only on a version that a heartbeat has carried.
     var allowsSealing: Bool {
-        guard isSealedFailoverActive, settings.takeoverKey == .sync || leaseGuard.hasFencer else { return false }
-        return cluster.lastKnown?.sealingObstacle(settings)?.isEmptyTakeoverList ?? true
+        guard isSealedFailoverActive, settings.takeoverListKey == .sync || leaseGuard.hasFencer else { return false }
+        return cluster.lastKnown?.sealedFailoverObstacle(settings)?.isEmptyTakeoverList ?? true
     }
 
     /// Whether PostgreSQL must be suspended, because a standby might take over.
-    var requiresSuspension: Bool { allowances.mustSuspend(at: now, me) }
+    var requiresSuspension: Bool { allowances.mustSuspendWrites(at: now, me: me) }
 
     /// The members that are eligible for promotion and respond to heartbeats. An unresponsive standby is removed before its
     /// promise expires, so that writes continue.
     var desiredSuccessors: TakeoverList {
-        guard settings.takeoverKey == .successors, allowsSealing else { return .noSuccessors }
+        guard settings.takeoverListKey == .successors, allowsSealing else { return .noSuccessors }
         let others = cluster.lastKnown?.members.filter { $0.name != me && $0.isEligibleForPromotion } ?? []
         let isPrimary = memory.role == .primary && !jobs.isPromoting
-        let names = allowances.successors.eligibleStandbys(among: isPrimary ? others.map(\.name) : [], at: now)
-        return TakeoverList(of: me, names, after: settings.takeoverSilence)
+        let names = allowances.forSuccessorsKey.standbysEligibleForTakeoverList(among: isPrimary ? others.map(\.name) : [], at: now)
+        return TakeoverList(of: me, names, after: settings.effectiveSealedFailoverSilence)
     }
 
     // MARK: The lists in the DCS
@@ -74,14 +74,14 @@ final class TakeoverLists {
     /// Adopts the older lists of a restored DCS. No standby can take over on a version that has been lost, and an older list was
     /// not written by a successor.
     func revert(to restored: Cluster, requestedAt start: Moment) {
-        let lists = [(TakeoverList(restored.sync), allowances.sync), (restored.successors, allowances.successors)]
-        for (list, allowance) in lists where list.version.precedes(allowance.list.version) {
-            allowances.recordWrite(list, .written(list.version), receivedAt: start)
+        let lists = [(TakeoverList(restored.sync), allowances.forSyncKey), (restored.successors, allowances.forSuccessorsKey)]
+        for (list, allowance) in lists where list.version.precedes(allowance.takeoverList.version) {
+            allowances.recordListWrite(list, .written(list.version), receivedAt: start)
         }
     }
 
     func recordWrite(_ list: TakeoverList, _ outcome: WriteOutcome) {
-        allowances.recordWrite(list, outcome, receivedAt: now)
+        allowances.recordListWrite(list, outcome, receivedAt: now)
     }
 
     func recordLockHeld(at requestTime: Moment) { allowances.recordLockHeld(at: requestTime) }
@@ -92,13 +92,13 @@ final class TakeoverLists {
         let outcome = await dcs.writeSuccessors(new, ifVersion: old.version, by: deadline)
         switch outcome {
         case .written(let version):
-            if cluster.current?.successors == old { cluster.recordWrite(new.with(version)) }
+            if cluster.current?.successors == old { cluster.recordWrite(new.withVersion(version)) }
             guard new.standbys != old.standbys, old.isLed(by: me) else { break }
             let names = new.standbys.map(\.text).joined(separator: ", ")
             log.info(
                 names.isEmpty
                     ? "no standby may take over before the lease ends"
-                    : "\(names) may take over after a silence of \(new.silenceTimeout.wholeSeconds) s")
+                    : "\(names) may take over after a silence of \(new.heartbeatSilenceTimeout.wholeSeconds) s")
         case .conflict: break
         case .unknown(let failure): log.debug("the key successors could not be written: \(failure)")
         }
@@ -109,18 +109,18 @@ final class TakeoverLists {
 
     /// Returns the list version for the next heartbeats, or nil if sealing is not allowed. From this call on, that version limits
     /// writes.
-    func exposeVersion() -> KeyVersion? {
-        guard allowsSealing, let key = settings.takeoverKey else { return nil }
+    func beginHeartbeatRound() -> KeyVersion? {
+        guard allowsSealing, let key = settings.takeoverListKey else { return nil }
         return allowances.beginHeartbeatRound(key, at: now, by: me)
     }
 
     func recordPromise(by name: MemberName, for duration: Duration, sentAt sent: Moment) {
-        allowances.recordPromise(by: name, for: min(duration, settings.heartbeatPromiseDuration), sent: sent)
+        allowances.recordNoTakeoverPromise(by: name, for: min(duration, settings.heartbeatPromiseDuration), heartbeatSentAt: sent)
     }
 
     /// Returns true if the refusal contradicts a promise that has not expired.
     func recordRefusal(by name: MemberName, sentAt sent: Moment) -> Bool {
-        allowances.recordRefusal(by: name, sent: sent, at: now)
+        allowances.recordHeartbeatRefusal(by: name, heartbeatSentAt: sent, at: now)
     }
 
     func recordHeartbeatsStopped() { allowances.stopHeartbeats() }

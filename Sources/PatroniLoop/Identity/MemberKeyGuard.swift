@@ -11,7 +11,7 @@ final class MemberKeyGuard {
     /// How long `GET /why` reports another agent after it was last seen.
     private static let warningLifetime: Duration = .seconds(3600)
 
-    private var detector: DuplicateDetector
+    private var detector: DuplicateAgentDetector
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
@@ -32,30 +32,30 @@ final class MemberKeyGuard {
         self.dcs = dcs
         self.time = time
         self.log = log
-        detector = DuplicateDetector(instance)
+        detector = DuplicateAgentDetector(instance)
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
     var conflict: NameConflict? { detector.conflict }
 
-    var warning: String? { detector.otherAgent.flatMap { now - $0.at < Self.warningLifetime ? $0.text(me) : nil } }
+    var duplicateAgentWarning: String? { detector.otherAgent.flatMap { now - $0.seenAt < Self.warningLifetime ? $0.conflictMessage(for: me) : nil } }
 
     /// Checks the state that the cycle has just read. Returns true if this agent is the duplicate.
-    func check() -> Bool {
-        detector.recordFirstStatus(postgres.status)
+    func checkWhetherThisAgentIsDuplicate() -> Bool {
+        detector.recordServerStatusAtAgentStart(postgres.status)
         guard let state = cluster.current else { return false }
         let previous = detector.otherAgent
         let claimsLock = lease.isValid || lease.current.raceSnapshot != nil
         detector.observe(state, me: me, claimsLock: claimsLock, at: now, ttl: settings.ttl)
-        if let report = detector.otherAgent, report != previous { log.error("\(report.text(me))") }
-        return detector.conflict == .duplicate
+        if let report = detector.otherAgent, report != previous { log.error("\(report.conflictMessage(for: me))") }
+        return detector.conflict == .originalAgentIsRunning
     }
 
     /// Prevents an older member key in a restored DCS from being mistaken for another agent's key.
-    func recordRollback() { detector.recordRollback() }
+    func recordDCSRollback() { detector.resetAfterDCSRollback() }
 
     /// Writes the member key, unless it belongs to another agent.
     func write(_ member: Member, by deadline: Moment) async -> WriteOutcome {
@@ -63,7 +63,7 @@ final class MemberKeyGuard {
             return .conflict
         }
         let outcome = await dcs.publishMember(value.json, by: deadline)
-        if outcome.isWritten { detector.recordWrite() }
+        if outcome.isWritten { detector.recordMemberKeyWrite() }
         return outcome
     }
 }

@@ -7,7 +7,7 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-final class RollbackHandler {
+final class DCSRollbackHandler {
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
     private let postgres: PostgresStateCache
@@ -36,14 +36,14 @@ final class RollbackHandler {
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
     /// The versions that any later read of the DCS must include.
-    var knownState: RollbackDetector {
+    var newestKnownVersions: DCSRollbackDetector {
         var known = cluster.rollbackDetector
-        known.recordSyncVersion(syncPlanner.lastWrittenVersion)
+        known.recordSyncVersion(syncPlanner.lastWrittenSyncKeyVersion)
         return known
     }
 
@@ -52,29 +52,29 @@ final class RollbackHandler {
         log.warning(
             "the DCS has lost changes that this member has already seen: it was restored or re-created, or keys were deleted"
         )
-        let deadline = reclaimDeadline
+        let deadline = leaderLockReclaimDeadline
         cluster.recordRollback(to: restored, at: now, ttl: settings.ttl, reclaimDeadline: deadline)
-        duplicates.recordRollback()
+        duplicates.recordDCSRollback()
         syncPlanner.reset()
         if deadline != nil { takeoverLists.revert(to: restored, requestedAt: start) }
     }
 
     /// Replaces a "lost" result with "unknown" if a rollback explains it. A renewal can be the first request to reach a restored
     /// DCS. The lease then remains valid, and the next cycle reclaims the lock.
-    func verifyRenewal(_ response: LeaderLockResponse) async -> LeaderLockResponse {
-        guard case .lostTo = response, reclaimDeadline != nil else { return response }
-        let known = knownState
-        guard let state = try? await dcs.readLatestCluster(by: now + .seconds(1)), known.isAhead(of: state) else {
+    func correctRenewalResultForRollback(_ response: LeaderLockResponse) async -> LeaderLockResponse {
+        guard case .lostTo = response, leaderLockReclaimDeadline != nil else { return response }
+        let known = newestKnownVersions
+        guard let state = try? await dcs.readLatestCluster(by: now + .seconds(1)), known.hasSeenChangesMissing(from: state) else {
             return response
         }
         return .unknown(DCSError(.unavailable, "the DCS has lost recent changes"))
     }
 
     /// Nil unless this member is the leader. In maintenance mode a primary remains the leader without a lease.
-    private var reclaimDeadline: Moment? {
-        guard !takeoverLists.allowances.isReplaced(me) else { return nil }
+    private var leaderLockReclaimDeadline: Moment? {
+        guard !takeoverLists.allowances.isReplacedAsLeader(me) else { return nil }
         if let expiry = lease.expiry, now < expiry {
-            return max(expiry - settings.safetyMargin, min(expiry, now + .seconds(1)))
+            return max(expiry - settings.shutdownMarginBeforeLeaseExpiry, min(expiry, now + .seconds(1)))
         }
         let isLeader = settings.isPaused && postgres.status.isPrimary && cluster.lastWithLeader?.leaderName == me
         return isLeader ? now + settings.retryTimeout : nil

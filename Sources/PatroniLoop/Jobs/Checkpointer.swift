@@ -39,11 +39,11 @@ final class Checkpointer {
     /// timeline from the checkpoint (HA-130). The condition comes from the server, because a previous agent process might have
     /// promoted it.
     func checkpointIfPromoted(isolation: isolated any Actor = #isolation) {
-        guard postgres.latest.awaitsCheckpoint, lease.isValid, !isCheckpointing else { return }
+        guard postgres.latest.needsCheckpointAfterPromotion, lease.isValid, !isCheckpointing else { return }
         isCheckpointing = true
         Task {
             _ = isolation
-            while postgres.latest.awaitsCheckpoint, !requests.isClosed {
+            while postgres.latest.needsCheckpointAfterPromotion, !requests.isClosed {
                 do throws(JobFailure) {
                     try await postmaster.checkpoint(by: now + .seconds(600))
                     break
@@ -53,7 +53,7 @@ final class Checkpointer {
                 }
             }
             isCheckpointing = false
-            wakeUp.wake(.checkpoint)
+            wakeUp.wake(.checkpointFinished)
         }
     }
 

@@ -24,29 +24,29 @@ final class DataDeletionCheck {
         self.time = time
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
     /// Returns nil if the data can be deleted and cloned from `source`, or the reason why it must be kept.
     func reasonToKeepData(cloningFrom source: CloneSource) async -> String? {
-        await obstacle(for: source).map { "nothing is thrown away, as \($0)" }
+        await deletionObstacle(cloningFrom: source).map { "nothing is thrown away, as \($0)" }
     }
 
     /// The leader might have failed since the rules decided, and this member might be its successor. This member might even hold
     /// the leader lock already, through a request whose response was lost.
-    private func obstacle(for source: CloneSource) async -> String? {
+    private func deletionObstacle(cloningFrom source: CloneSource) async -> String? {
         let sourceName: MemberName
         switch source {
         case .remote:
             do throws(JobFailure) { _ = try settings.requireRemoteSource() } catch { return error.explanation }
             return nil
-        case .noLeader: return "nobody leads"
+        case .backup: return "nobody leads"
         case .leader(let name), .replica(let name): sourceName = name
         }
-        if lease.current.hasPendingRequest { return "this member has asked for the leader key" }
+        if lease.current.hasPendingLockRequest { return "this member has asked for the leader key" }
         let state: Cluster
-        do throws(DCSError) { state = try await dcs.readLatestCluster(by: lease.dcsDeadline()) } catch {
+        do throws(DCSError) { state = try await dcs.readLatestCluster(by: lease.dcsRequestDeadline()) } catch {
             return "the store doesn't say who leads: \(error)"
         }
         guard let leader = state.leader?.name else { return "nobody leads" }

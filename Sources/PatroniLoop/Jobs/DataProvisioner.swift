@@ -60,7 +60,7 @@ final class DataProvisioner {
     func clone(from source: CloneSource, isolation: isolated any Actor = #isolation) async throws(JobFailure) {
         try await upgradeActivator.switchBinariesIfUpgraded()
         switch source {
-        case .noLeader: try await bootstrapper.clone(from: nil)
+        case .backup: try await bootstrapper.clone(from: nil)
         case .remote: try await bootstrapper.clone(from: try settings.requireRemoteSource())
         case .leader(let name), .replica(let name):
             let member = try cluster.requireMember(name)
@@ -86,8 +86,8 @@ final class DataProvisioner {
     /// Deletes the data only if the clone can succeed. A server that does not stop in time is killed (HA-412).
     private func deleteData(beforeCloningFrom source: CloneSource) async throws(JobFailure) {
         _ = try await upgradeActivator.findUpgradedBinaries()
-        await publisher.beginSyncOptOut()
-        defer { publisher.endSyncOptOut() }
+        await publisher.beginSyncStandbyOptOut()
+        defer { publisher.endSyncStandbyOptOut() }
         if let reason = await deletionCheck.reasonToKeepData(cloningFrom: source) { throw JobFailure(reason) }
         try await postmaster.stop(.immediate, by: now + settings.retryTimeout)
         let leader =
@@ -105,7 +105,7 @@ final class DataProvisioner {
         else {
             return false
         }
-        return plan.task(own: control.systemIdentifier, isLeader: false) == .reinitialize
+        return plan.memberTask(systemIdentifier: control.systemIdentifier, isLeader: false) == .reinitialize
     }
 
     /// Clones the upgraded cluster. The old data is kept until the clone is complete, unless it has to be deleted first. That
@@ -119,10 +119,10 @@ final class DataProvisioner {
         if let reason = await deletionCheck.reasonToKeepData(cloningFrom: .leader(leader.name)) {
             throw JobFailure(reason)
         }
-        var deletion: OldDataDeletion = allowsDeletion ? .requested : .forbidden
+        var deletion: OldDataDeletion = allowsDeletion ? .requestedByOperator : .forbidden
         for replica in upgradeCleanup.upToDateReplicas(in: state) where deletion == .forbidden {
             // A member key outlives its member.
-            if await monitor.isReachable(replica, by: now + Timeouts.query) { deletion = .redundant }
+            if await monitor.isReachable(replica, by: now + Timeouts.query) { deletion = .allowedIfRedundant }
         }
         try await postmaster.stop(.immediate, by: now + settings.retryTimeout)
         switch try await upgrader.cloneUpgradedCluster(from: leader, plan, deletion: deletion) {

@@ -38,19 +38,19 @@ final class Demoter {
 
     private var now: Moment { time.now }
 
-    func demote(_ demotion: Demotion, isolation: isolated any Actor = #isolation) async throws(JobFailure) {
+    func demote(_ demotion: DemotionMode, isolation: isolated any Actor = #isolation) async throws(JobFailure) {
         switch demotion {
         case .graceful:
             await checkpointer.checkpointBeforeStop()
-            try await shutdown.stopForDemotion(.handingOver)
-        case .offline: try await stopBeforeLeaseExpires(demotion.stopMode)
+            try await shutdown.stopForDemotion(.agentExitOrSwitchover)
+        case .withoutDCS: try await stopBeforeLeaseExpires(demotion.stopMode)
         case .immediate:
             // A hung server is killed, so that the next primary does not have to wait for it.
             try await postmaster.stop(.immediate, by: now + Timeouts.immediateStop)
             await leaseKeeper.release(lastLSN: nil)
         case .toStandbyCluster: try await demoteToStandbyCluster()
         case .immediateWithoutLock:
-            leaseKeeper.abandon()
+            leaseKeeper.endLeaseWithoutReleasingLock()
             try await stopBeforeLeaseExpires(demotion.stopMode)
         }
         leaseKeeper.record(.writesStopped)
@@ -62,7 +62,7 @@ final class Demoter {
         var escalation = now + .seconds(2)
         var deadline = escalation + .seconds(2)
         if let expiry = lease.expiry {
-            escalation = max(expiry - Timeouts.stopMargin, now + .milliseconds(500))
+            escalation = max(expiry - Timeouts.stopMarginBeforeLeaseExpiry, now + .milliseconds(500))
             deadline = max(expiry - .seconds(1), escalation + .milliseconds(500))
         }
         do throws(JobFailure) {
@@ -77,7 +77,7 @@ final class Demoter {
     /// archive (HA-144, HA-407).
     private func demoteToStandbyCluster(isolation: isolated any Actor = #isolation) async throws(JobFailure) {
         let isArchiving = await archiver.isArchiving(by: now + .seconds(5))
-        try await shutdown.stopForDemotion(.becomingStandby(isArchiving: isArchiving))
+        try await shutdown.stopForDemotion(.becomingStandbyCluster(isArchiving: isArchiving))
         guard isArchiving else {
             return log.info("Not archiving latest checkpoint WAL file. Archiving is not configured.")
         }

@@ -29,7 +29,7 @@ final class DivergenceResolver {
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
@@ -42,13 +42,13 @@ final class DivergenceResolver {
     }
 
     /// Throws if a former primary has WAL that the leader lacks. In maintenance mode the rules neither check for that nor rewind.
-    func checkFormerPrimary() async throws(JobFailure) {
+    func requireFormerPrimaryHasNotDiverged() async throws(JobFailure) {
         guard memory.role == .primary || memory.role == .demoted, let leader = cluster.current?.leaderMember,
             leader.name != me
         else { return }
         switch await rewinder.divergence(from: leader) {
         // If the result is unknown, for example for a clone that has never started, a divergence shows when streaming begins.
-        case .none, .unknown: return
+        case .none, .comparisonFailed: return
         case .unchecked, .diverged, .rewindFailed, .needsReinit:
             throw JobFailure(
                 "\(leader.name) leads and has another history: end maintenance mode, then this member is rewound or copied"

@@ -54,9 +54,9 @@ final class JobDispatcher {
                 try await provisioner.replacePreUpgradeData(allowsDeletion: allowsDataDeletion)
             case .reinitialize(let source): try await provisioner.reinitialize(from: source)
             case .reinitializeFromLeader(let leader): try await provisioner.reinitialize(fromLeader: leader)
-            case .checkDivergence(let source): return .divergence(try await divergence.check(against: source))
+            case .checkDivergence(let source): return .divergenceChecked(try await divergence.check(against: source))
             case .rewind(let source): return try await divergence.rewind(from: source)
-            case .upgrade: try await upgradeCoordinator.upgrade()
+            case .majorUpgrade: try await upgradeCoordinator.upgrade()
             }
             return .succeeded
         } catch {

@@ -12,7 +12,7 @@ import PatroniSupport
 final class JobStatus {
     /// A finished job remains current until its outcome has been passed to the rules.
     fileprivate(set) var current: RunningJob?
-    fileprivate var token = JobToken()
+    fileprivate var cancellationToken = JobToken()
 
     var isIdle: Bool { current == nil }
     var isPromoting: Bool { current?.job == .promote }
@@ -22,7 +22,7 @@ final class JobStatus {
     /// files must stay up to date, because any job can run for a long time.
     var isRewritingDataDirectory: Bool {
         switch current?.job {
-        case .bootstrap, .bootstrapStandbyLeader, .clone, .reinitialize, .reinitializeFromLeader, .rewind, .upgrade:
+        case .bootstrap, .bootstrapStandbyLeader, .clone, .reinitialize, .reinitializeFromLeader, .rewind, .majorUpgrade:
             true
         case nil, .start, .promote, .demote, .restart, .follow, .checkDivergence, .copySlots: false
         }
@@ -32,12 +32,12 @@ final class JobStatus {
     func markIrreversible() { current?.isIrreversible = true }
 
     /// Sets until when the job is allowed to start, promote or keep a primary. Nil removes the limit.
-    func limitPrimary(until end: Moment?) { token.limitPrimary(until: end) }
+    func allowPrimaryRole(until end: Moment?) { cancellationToken.allowRunningAsPrimary(until: end) }
 }
 
 /// Starts and cancels jobs, and delivers their outcomes. No two jobs ever operate on PostgreSQL at the same time (HA-386).
 final class JobRunner {
-    private struct Running {
+    private struct ActiveJob {
         /// Distinguishes the job from later ones, so that an abandoned job cannot end its successor.
         let id: Int
         let job: Job
@@ -45,10 +45,10 @@ final class JobRunner {
         let outcome: PendingValue<JobOutcome>
     }
 
-    private var running: Running?
+    private var running: ActiveJob?
     /// The job whose outcome has not been passed to the rules yet.
-    private(set) var finished: (job: Job, outcome: JobOutcome)?
-    private(set) var startedCount = 0
+    private(set) var uncollectedResult: (job: Job, outcome: JobOutcome)?
+    private(set) var startedJobCount = 0
 
     private let config: ActiveConfiguration
     private let memory: DecisionMemory
@@ -89,11 +89,11 @@ final class JobRunner {
         -> PendingValue<JobOutcome>?
     {
         guard jobs.isIdle else { return nil }
-        startedCount += 1
-        let (id, token, outcome) = (startedCount, JobToken(), PendingValue<JobOutcome>())
+        startedJobCount += 1
+        let (id, token, outcome) = (startedJobCount, JobToken(), PendingValue<JobOutcome>())
         jobs.current = RunningJob(job: job, since: now)
-        jobs.token = token
-        board.publish()
+        jobs.cancellationToken = token
+        board.publishSnapshot()
         leaseKeeper.record(.jobStarted(job))
         let task = Task {
             let result = await JobToken.$current.withValue(token) {
@@ -103,7 +103,7 @@ final class JobRunner {
             // A failure after the cancellation does not indicate a problem with the server.
             finish(id, with: token.isCancelled && result != .succeeded ? .cancelled : result, isolation: isolation)
         }
-        running = Running(id: id, job: job, task: task, outcome: outcome)
+        running = ActiveJob(id: id, job: job, task: task, outcome: outcome)
         return outcome
     }
 
@@ -113,7 +113,7 @@ final class JobRunner {
     func cancel(isolation: isolated any Actor = #isolation) async -> JobOutcome {
         if let running {
             // A demotion always completes. Cancelling its task only makes it faster.
-            if !running.job.isDemotion { jobs.token.cancel() }
+            if !running.job.isDemotion { jobs.cancellationToken.cancel() }
             running.task.cancel()
             let deadline = now + Self.cancellationTimeout(for: running.job)
             if await withDeadline(deadline, time: time, { [task = running.task] in await task.value }) == nil {
@@ -121,7 +121,7 @@ final class JobRunner {
                 finish(running.id, with: .cancelled)
             }
         }
-        let outcome = finished?.outcome ?? .cancelled
+        let outcome = uncollectedResult?.outcome ?? .cancelled
         collectFinishedJob()
         return outcome
     }
@@ -129,7 +129,7 @@ final class JobRunner {
     /// Passes the outcome of a finished job to the rules and allows the next job to start. A job that finishes during a cycle is
     /// not collected until the next one, because the cycle's observation might predate the end of the job.
     func collectFinishedJob() {
-        guard let finished = finished.take() else { return }
+        guard let finished = uncollectedResult.take() else { return }
         jobs.current = nil
         memory.recordEnd(of: finished.job, finished.outcome, at: now, settings: settings)
     }
@@ -139,27 +139,27 @@ final class JobRunner {
         guard let running, running.id == id else { return }
         let job = running.job
         if case .failed(let reason) = outcome {
-            log.error("\(memory.current.reportedJob(for: job).name) failed: \(reason)")
+            log.error("\(memory.current.jobShownToOperators(for: job).name) failed: \(reason)")
         }
         let duration = now - (jobs.current?.since ?? now)
-        flightRecord.record(.ended(job, outcome, took: duration))
-        lostWALReporter.check(after: job, duration: duration)
+        flightRecord.record(.jobEnded(job, outcome, took: duration))
+        lostWALReporter.checkForLostWAL(after: job, duration: duration)
         switch job {
-        case .bootstrap, .bootstrapStandbyLeader, .clone, .reinitialize, .reinitializeFromLeader, .upgrade:
+        case .bootstrap, .bootstrapStandbyLeader, .clone, .reinitialize, .reinitializeFromLeader, .majorUpgrade:
             stateFiles.invalidate()
         default: break
         }
-        (self.running, finished) = (nil, (job, outcome))
+        (self.running, uncollectedResult) = (nil, (job, outcome))
         leaseKeeper.record(.jobEnded(job))
         running.outcome.resolve(outcome)
         // The rules react to the outcome immediately (HA-165).
-        wakeUp.wake(.job)
+        wakeUp.wake(.jobFinished)
     }
 
     /// A program that fills or rewrites the data directory gets more time, because it must exit before the next one starts.
     private static func cancellationTimeout(for job: Job) -> Duration {
         switch job {
-        case .clone, .reinitialize, .reinitializeFromLeader, .rewind, .upgrade: .seconds(20)
+        case .clone, .reinitialize, .reinitializeFromLeader, .rewind, .majorUpgrade: .seconds(20)
         default: .seconds(3)
         }
     }

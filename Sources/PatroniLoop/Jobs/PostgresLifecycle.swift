@@ -63,25 +63,25 @@ final class PostgresLifecycle {
         case .primary:
             await syncReplication.prepareForPrimaryStart()
             try await suspension.startPrimary(timeout: settings.primaryStartTimeout)
-            syncPlanner.beginGracePeriod()
+            syncPlanner.beginStandbyReconnectGracePeriod()
             await callbacks.didStart(as: .primary)
         case .standby(let target):
             let wasLeader = memory.role == .demoted || memory.role == .primary || memory.role == .standbyLeader
             try await startStandby(
                 following: cluster.upstream(for: target, settings), as: .replica, isRoleChange: wasLeader)
         case .standbyLeader:
-            let isRoleChange = postgres.isStartAnnounced && memory.role != .standbyLeader
+            let isRoleChange = postgres.hasRunStartCallback && memory.role != .standbyLeader
             try await startStandby(
                 following: .remote(try settings.requireRemoteSource()), as: .standbyLeader, isRoleChange: isRoleChange)
         }
-        postgres.markStartAnnounced()
+        postgres.markStartCallbackRun()
     }
 
     /// Runs the start callback once for a server that was already running when the agent started (HA-303).
-    func announceRunningServer() async {
-        guard !postgres.isStartAnnounced, memory.current.bootstrap == .inactive, let running = postgres.status.running
+    func runStartCallbackIfAlreadyRunning() async {
+        guard !postgres.hasRunStartCallback, memory.current.bootstrap == .inactive, let running = postgres.status.running
         else { return }
-        postgres.markStartAnnounced()
+        postgres.markStartCallbackRun()
         await callbacks.didStart(as: running.isPrimary ? .primary : standbyRole)
     }
 
@@ -92,11 +92,11 @@ final class PostgresLifecycle {
             if asPrimary {
                 await syncReplication.prepareForPrimaryStart()
             } else {
-                try await divergence.checkFormerPrimary()
+                try await divergence.requireFormerPrimaryHasNotDiverged()
             }
         }
-        if !asPrimary { await publisher.beginSyncOptOut() }
-        defer { publisher.endSyncOptOut() }
+        if !asPrimary { await publisher.beginSyncStandbyOptOut() }
+        defer { publisher.endSyncStandbyOptOut() }
         let role = asPrimary ? .primary : standbyRole
         let upstream = asPrimary ? nil : cluster.upstream(for: situation.followTarget, settings)
         let isLeader = asPrimary && lease.isValid
@@ -108,7 +108,7 @@ final class PostgresLifecycle {
         } else {
             try JobToken.current.requireLeadership(at: now)
             try await suspension.startPrimary(timeout: timeout)
-            syncPlanner.beginGracePeriod()
+            syncPlanner.beginStandbyReconnectGracePeriod()
         }
         if isLeader { citusWorker.notifyCoordinator(.afterPromote) }
         walReceiver.recordServerStart()
@@ -131,8 +131,8 @@ final class PostgresLifecycle {
             throw JobFailure("\(leader) is not in the store any more")
         }
         let upstream = observations.desiredUpstream()
-        await publisher.beginSyncOptOut()
-        defer { publisher.endSyncOptOut() }
+        await publisher.beginSyncStandbyOptOut()
+        defer { publisher.endSyncStandbyOptOut() }
         try await slots.copySlots(names, from: member, following: upstream)
         walReceiver.recordServerStart()
         await callbacks.didRestart(as: .replica)

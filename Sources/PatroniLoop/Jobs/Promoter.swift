@@ -66,7 +66,7 @@ final class Promoter {
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
@@ -74,7 +74,7 @@ final class Promoter {
         var record = PromotionRecord(at: now, time.wallTime)
         var promotion = Promotion()
         while true {
-            let step = promotion.next()
+            let step = promotion.nextStep()
             if case .finished(let result) = step {
                 flightRecord.record(.promotion(record))
                 switch result {
@@ -88,7 +88,7 @@ final class Promoter {
             let start = now
             // The script, the DCS or the whole host might have been frozen for longer than the lease.
             let refusal = step.needsLease ? JobToken.current.reasonToAbort(at: start, asPrimary: true) : nil
-            let event = if let refusal { Promotion.Event.refused(refusal) } else { await execute(step) }
+            let event = if let refusal { Promotion.Event.leaseExpiredOrJobCancelled(refusal) } else { await execute(step) }
             record.append(PromotionRecord.Step(step, event, began: start, took: now - start))
             promotion.record(event)
         }
@@ -96,12 +96,12 @@ final class Promoter {
 
     private func execute(_ step: Promotion.Step, isolation: isolated any Actor = #isolation) async -> Promotion.Event {
         switch step {
-        case .armGuards: return await leaseGuard.promotionObstacle.map { .guardsMissing($0) } ?? .guardsArmed
-        case .runPrePromoteScript: return await callbacks.runPrePromote().map { .scriptFailed($0) } ?? .scriptEnded
-        case .verifyInDCS: return await verifyRace()
+        case .armFencerAndWatchdog: return await leaseGuard.promotionObstacle.map { .fencerOrWatchdogNotArmed($0) } ?? .fencerAndWatchdogArmed
+        case .runPrePromoteScript: return await callbacks.runPrePromote().map { .prePromoteScriptFailed($0) } ?? .prePromoteScriptSucceeded
+        case .checkForInterveningLeader: return await verifyNoInterveningLeader()
         case .writeSync(let state, let version): return await claimSyncKey(state, ifVersion: version)
-        case .setSynchronousStandbyNames(let names): return await setInitialNames(names)
-        case .claimTimeline: return await claimTimeline()
+        case .setSynchronousStandbyNames(let names): return await setInitialSynchronousStandbyNames(names)
+        case .reserveTimelineID: return await reserveNextTimelineID()
         case .promote(let claim): return await promoteServer(claim)
         case .stopServer:
             do throws(JobFailure) { try await postmaster.stop(.immediate, by: now + Timeouts.immediateStop) } catch {
@@ -113,34 +113,34 @@ final class Promoter {
             // A cancelled job must not release a lock that was acquired in a later race.
             if !JobToken.current.isCancelled { await leaseKeeper.release(lastLSN: nil) }
             return .lockReleased
-        case .pause(let duration):
+        case .waitBeforeRetry(let duration):
             await time.sleep(until: now + duration)
-            return .paused
-        case .finished: return .paused
+            return .retryDelayElapsed
+        case .finished: return .retryDelayElapsed
         }
     }
 
     /// Verifies that no other member has been the leader since the race began. This host might have been frozen between reading
     /// the DCS and acquiring the lock, for long enough that another member was promoted and failed. The result remains valid while
     /// this member holds the lock.
-    private func verifyRace(isolation: isolated any Actor = #isolation) async -> Promotion.Event {
+    private func verifyNoInterveningLeader(isolation: isolated any Actor = #isolation) async -> Promotion.Event {
         var state = cluster.lastKnown
-        if let race = lease.current.raceSnapshot, race.needsVerification {
+        if let race = lease.current.raceSnapshot, race.needsCheckForInterveningLeader {
             let newest: Cluster
-            do throws(DCSError) { newest = try await dcs.readLatestCluster(by: lease.dcsDeadline()) } catch {
+            do throws(DCSError) { newest = try await dcs.readLatestCluster(by: lease.dcsRequestDeadline()) } catch {
                 return .dcsUnreachable(error)
             }
-            if let change = race.change(in: newest) { return .interveningLeader(change) }
-            leaseKeeper.record(.raceVerified)
+            if let change = race.evidenceOfInterveningLeader(in: newest) { return .interveningLeader(change) }
+            leaseKeeper.record(.noInterveningLeaderVerified)
             state = newest
-            if let refusal = JobToken.current.reasonToAbort(at: now, asPrimary: true) { return .refused(refusal) }
+            if let refusal = JobToken.current.reasonToAbort(at: now, asPrimary: true) { return .leaseExpiredOrJobCancelled(refusal) }
         }
         if let obstacle = await revokeFormerSuccessors(in: state) { return obstacle }
         syncPlanner.resetForPromotion()
-        let sync = (lease.current.raceSnapshot?.sync ?? cluster.current?.sync ?? .none).publishable(
-            isReady: syncPlanner.hasPreparedNames)
+        let sync = (lease.current.raceSnapshot?.syncAtRace ?? cluster.current?.sync ?? .none).safeToPublish(
+            isFirstCommitSynchronous: syncPlanner.hasStandbyNamesForPromotion)
         return .noInterveningLeader(
-            Promotion.SynchronousInputs(
+            Promotion.SynchronousReplicationInputs(
                 me: me, settings: settings, sync: sync,
                 supportsQuorumCommit: postgres.status.running?.version ?? 0 >= 100_000)
         )
@@ -154,18 +154,18 @@ final class Promoter {
         var state = initial
         for _ in 0..<3 {
             guard let list = state?.successors, list.leader != nil else { return nil }
-            if list.isLed(by: me), list.standbys.isEmpty, !takeoverLists.allowances.successors.isEarlyTakeoverPossible {
+            if list.isLed(by: me), list.standbys.isEmpty, !takeoverLists.allowances.forSuccessorsKey.isEarlyTakeoverPossible {
                 return nil
             }
             guard state?.leader?.name == me else { return .interveningLeader("the leader key has changed hands") }
             let own = takeoverLists.desiredSuccessors
-            let outcome = await takeoverLists.writeSuccessors(own, replacing: list, by: lease.dcsDeadline())
-            await heartbeats.listWasWritten(own, outcome)
+            let outcome = await takeoverLists.writeSuccessors(own, replacing: list, by: lease.dcsRequestDeadline())
+            await heartbeats.handleTakeoverListWrite(own, outcome: outcome)
             switch outcome {
             case .written: return nil
             case .unknown(let failure): return .dcsUnreachable(failure)
             case .conflict:
-                do throws(DCSError) { state = try await dcs.readLatestCluster(by: lease.dcsDeadline()) } catch {
+                do throws(DCSError) { state = try await dcs.readLatestCluster(by: lease.dcsRequestDeadline()) } catch {
                     return .dcsUnreachable(error)
                 }
             }
@@ -176,7 +176,7 @@ final class Promoter {
     private func claimSyncKey(
         _ state: SyncState, ifVersion version: KeyVersion?, isolation: isolated any Actor = #isolation
     ) async -> Promotion.Event {
-        if lease.current.raceSnapshot?.takeoverSync == state {
+        if lease.current.raceSnapshot?.syncWrittenInSealedFailover == state {
             syncPlanner.recordWrite(.written(nil))
             return .syncWritten(.written(nil), isOurs: true)
         }
@@ -184,13 +184,13 @@ final class Promoter {
         // If the key already names this member, the conflict is with its own earlier write, whose response was lost.
         let isOwnWrite =
             outcome == .conflict && cluster.current?.sync.leader == me && cluster.current?.sync.version != version
-        if outcome.isWritten || isOwnWrite { leaseKeeper.record(.syncKeyOwned) }
+        if outcome.isWritten || isOwnWrite { leaseKeeper.record(.syncKeyNamesThisLeader) }
         return .syncWritten(outcome, isOurs: isOwnWrite)
     }
 
-    private func setInitialNames(_ names: SynchronousNames?) async -> Promotion.Event {
+    private func setInitialSynchronousStandbyNames(_ names: SynchronousNames?) async -> Promotion.Event {
         guard let names else {
-            return await syncReplication.restoreConfiguredNames()
+            return await syncReplication.restoreConfiguredStandbyNames()
                 ? .standbyNamesSet : .standbyNamesNotSet("they stay as they were")
         }
         do throws(JobFailure) { try await syncReplication.applyForPromotion(names) } catch {
@@ -202,28 +202,28 @@ final class Promoter {
     }
 
     /// Reserves the next timeline ID. The DCS rejects a claim that is based on a stale read, in which case the claim is retried.
-    private func claimTimeline() async -> Promotion.Event {
-        if let obstacle = await upgradePlan.takeOverPendingUpgrade() { return .timelineNotClaimed(obstacle) }
+    private func reserveNextTimelineID() async -> Promotion.Event {
+        if let obstacle = await upgradePlan.takeOverPendingUpgrade() { return .timelineIDNotReserved(obstacle) }
         var state = cluster.current
         for _ in 0..<3 {
-            let claim = TimelineClaim(
+            let claim = TimelineIDReservation(
                 currentTimeline: postgres.status.running?.timeline ?? Timeline(1), in: state,
                 wasStandbyCluster: memory.role == .standbyLeader)
-            switch await dcs.claimTimeline(claim.newTimeline, after: state?.claimedTimeline, by: lease.dcsDeadline()) {
+            switch await dcs.claimTimeline(claim.newTimeline, after: state?.newestReservedTimeline, by: lease.dcsRequestDeadline()) {
             case .written:
-                cluster.recordClaim(of: claim.newTimeline)
-                return .timelineClaimed(claim)
-            case .unknown(let failure): return .timelineNotClaimed("\(failure)")
+                cluster.recordReservedTimeline(claim.newTimeline)
+                return .timelineIDReserved(claim)
+            case .unknown(let failure): return .timelineIDNotReserved("\(failure)")
             case .conflict:
-                do throws(DCSError) { state = try await dcs.readLatestCluster(by: lease.dcsDeadline()) } catch {
-                    return .timelineNotClaimed("\(error)")
+                do throws(DCSError) { state = try await dcs.readLatestCluster(by: lease.dcsRequestDeadline()) } catch {
+                    return .timelineIDNotReserved("\(error)")
                 }
             }
         }
-        return .timelineNotClaimed("others claim timelines faster")
+        return .timelineIDNotReserved("others claim timelines faster")
     }
 
-    private func promoteServer(_ claim: TimelineClaim, isolation: isolated any Actor = #isolation) async
+    private func promoteServer(_ claim: TimelineIDReservation, isolation: isolated any Actor = #isolation) async
         -> Promotion.Event
     {
         jobs.markIrreversible()
@@ -237,7 +237,7 @@ final class Promoter {
             let wasSignalled = lease.current.isPromotionRequested && !JobToken.current.isCancelled
             return .promotionFailed(error.explanation, wasTold: wasSignalled)
         }
-        syncPlanner.beginGracePeriod()
+        syncPlanner.beginStandbyReconnectGracePeriod()
         return .promoted
     }
 

@@ -69,28 +69,28 @@ final class ShutdownCoordinator {
 
     /// Shuts down before the agent exits (HA-012 to HA-015). In maintenance mode PostgreSQL keeps running. `isHalted` is true if
     /// the rules have stopped the agent because of a fatal condition.
-    func shutDown(_ purpose: Shutdown.Purpose, isHalted: Bool, isolation: isolated any Actor = #isolation) async {
-        if !isHalted { await publisher.beginSyncOptOut() }
+    func shutDown(_ purpose: ShutdownSequence.Purpose, isHalted: Bool, isolation: isolated any Actor = #isolation) async {
+        if !isHalted { await publisher.beginSyncStandbyOptOut() }
         let renewal = leaseKeeper.startRenewing()
         let result = await run(observations.current(), purpose: purpose)
         renewal.cancel()
         if let text = result.text { log.info("\(text)") }
-        if purpose != .neverJoined { await suspension.stopIfSuspended() }
+        if purpose != .neverJoinedCluster { await suspension.stopIfSuspended() }
         if case .stopFailed = result { return }
         leaseKeeper.record(.fencingUnneeded)
         if case .stopped = result { await callbacks.didStop(as: memory.role) }
     }
 
     /// Stops the primary as part of the running demotion job.
-    func stopForDemotion(_ purpose: Shutdown.Purpose, isolation: isolated any Actor = #isolation)
+    func stopForDemotion(_ purpose: ShutdownSequence.Purpose, isolation: isolated any Actor = #isolation)
         async throws(JobFailure)
     {
         let result = await run(observations.current(ignoringJob: true), purpose: purpose)
         if case .stopFailed(let reason) = result { throw JobFailure(reason) }
     }
 
-    private func run(_ observation: Observation, purpose: Shutdown.Purpose, isolation: isolated any Actor = #isolation)
-        async -> Shutdown.Outcome
+    private func run(_ observation: Observation, purpose: ShutdownSequence.Purpose, isolation: isolated any Actor = #isolation)
+        async -> ShutdownSequence.Outcome
     {
         var record = ShutdownRecord(observation, purpose: purpose)
         var shutdown = record.initialState
@@ -99,36 +99,36 @@ final class ShutdownCoordinator {
         let stopResult = StopResult()
         var hasCheckpoint = false
         while true {
-            let step = shutdown.next()
+            let step = shutdown.nextStep()
             let start = now
-            let event: Shutdown.Event
+            let event: ShutdownSequence.Event
             switch step {
             case .cancelJob:
                 await jobRunner.cancel()
                 event = .jobEnded
             case .requestStop(let mode):
-                if wasLeader, postgres.status.isPrimary, purpose == .handingOver { await citusWorker.pauseClients() }
+                if wasLeader, postgres.status.isPrimary, purpose == .agentExitOrSwitchover { await citusWorker.pauseClients() }
                 stopInBackground(mode, timeout: nil, reportingTo: stopResult)
                 event = .stopRequested
-            case .watchServer(let timeout):
-                event = await waitForProgress(
+            case .waitForCheckpointOrExit(let timeout):
+                event = await waitForShutdownCheckpointOrExit(
                     stopResult, timeout: timeout, hasCheckpoint: hasCheckpoint, wasLeader: wasLeader)
                 if case .checkpointWritten = event {
                     hasCheckpoint = true
                     leaseKeeper.record(.writesStopped)
                 }
-            case .queryPeers(let members):
+            case .queryPeerLSNs(let members):
                 let statuses = await peers.status(of: members, by: now + .seconds(2))
-                event = .peers(statuses, at: now)
+                event = .peerStatusesReceived(statuses, at: now)
             case .releaseLock(let position): event = .lockReleased(await leaseKeeper.release(lastLSN: position))
-            case .writePosition(let position):
-                _ = await dcs.writeStatus(ClusterStatus(position: position), by: now + .seconds(1))
-                event = .positionWritten
-            case .publishMember:
+            case .writeLastLSNToDCS(let position):
+                _ = await dcs.writeStatus(ClusterStatus(leaderLSN: position), by: now + .seconds(1))
+                event = .lastLSNWrittenToDCS
+            case .publishMemberAsStopped:
                 await postgresObserver.refresh()
                 if jobs.isIdle {
-                    board.publish()
-                    if cluster.current != nil { await publisher.publish() }
+                    board.publishSnapshot()
+                    if cluster.current != nil { await publisher.publishToDCS() }
                 }
                 event = .memberPublished
             case .finished(let result):
@@ -156,10 +156,10 @@ final class ShutdownCoordinator {
 
     /// Waits for the shutdown checkpoint, the postmaster's exit or the timeout. If a leader has not written its shutdown checkpoint
     /// when the lease is about to expire, it is stopped in immediate mode.
-    private func waitForProgress(
+    private func waitForShutdownCheckpointOrExit(
         _ stopResult: StopResult, timeout: Duration?, hasCheckpoint: Bool, wasLeader: Bool,
         isolation: isolated any Actor = #isolation
-    ) async -> Shutdown.Event {
+    ) async -> ShutdownSequence.Event {
         let deadline = timeout.map { now + $0 }
         var isEscalated = false
         while true {
@@ -175,7 +175,7 @@ final class ShutdownCoordinator {
             if wasLeader, !hasCheckpoint, !isEscalated, lease.isAboutToExpire {
                 isEscalated = true
                 log.error("the lease ends and PostgreSQL has not stopped, stopping it the hard way")
-                stopInBackground(.immediate, timeout: Timeouts.stopMargin - .seconds(1), reportingTo: stopResult)
+                stopInBackground(.immediate, timeout: Timeouts.stopMarginBeforeLeaseExpiry - .seconds(1), reportingTo: stopResult)
             }
             // The sleep needs a separate task, because it would return immediately in a cancelled job.
             await Task { [time] in await time.sleep(until: time.now + .milliseconds(10)) }.value

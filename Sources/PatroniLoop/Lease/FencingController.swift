@@ -33,26 +33,26 @@ final class FencingController {
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var now: Moment { time.now }
 
     /// Updates all deadlines. The running job might be about to promote, and the fencer must be able to act without this agent.
     func leaseDidChange(from previous: LeaderLease, isSuspended: Bool) {
-        limitWrites(previousLease: previous, isSuspended: isSuspended)
+        updateWriteDeadlines(previousLease: previous, isSuspended: isSuspended)
         leaseGuard.setWatchdogDeadline(lease.current.watchdogDeadline.end)
     }
 
     /// Updates the deadlines after a change to the successors' promises or to the suspension.
-    func refreshDeadlines(isSuspended: Bool) { limitWrites(previousLease: lease.current, isSuspended: isSuspended) }
+    func refreshDeadlines(isSuspended: Bool) { updateWriteDeadlines(previousLease: lease.current, isSuspended: isSuspended) }
 
     /// Passes the fencer the time at which the agent will suspend PostgreSQL unless the promises are renewed.
-    func scheduleSuspension() {
+    func setFencerSuspensionDeadline() {
         // A time in the past would make the fencer conclude that the host has slept through it.
-        let takeover = takeoverLists.allowances.earliestTakeover(from: me)
+        let takeover = takeoverLists.allowances.earliestTakeoverTime(from: me)
         leaseGuard.setSuspensionDeadline(takeover.map { max(now, $0 - Heartbeat.suspensionMargin) })
     }
 
-    func cancelScheduledSuspension() { leaseGuard.setSuspensionDeadline(nil) }
+    func clearFencerSuspensionDeadline() { leaseGuard.setSuspensionDeadline(nil) }
 
     /// Logs and records that the fencer has killed PostgreSQL, if it has done so since the last call.
     func reportFencing() {
@@ -66,11 +66,11 @@ final class FencingController {
 
     /// With asynchronous replication, a primary whose agent has died would acknowledge writes after its successor's promotion.
     /// The successors' promises therefore limit the job and the fencer as the lease does, until PostgreSQL is suspended.
-    private func limitWrites(previousLease: LeaderLease, isSuspended: Bool) {
+    private func updateWriteDeadlines(previousLease: LeaderLease, isSuspended: Bool) {
         // A promotion rewrites the successor list first.
-        let promised = jobs.isPromoting ? nil : takeoverLists.allowances.successors.writeDeadline(for: me)
-        jobs.limitPrimary(until: lease.current.limitForJobs.end.map { min($0, promised ?? $0) })
-        guard let limit = lease.current.deadlineUpdate(since: previousLease, at: now) else { return }
+        let promised = jobs.isPromoting ? nil : takeoverLists.allowances.forSuccessorsKey.writeDeadline(for: me)
+        jobs.allowPrimaryRole(until: lease.current.jobDeadline.end.map { min($0, promised ?? $0) })
+        guard let limit = lease.current.fencingDeadlineUpdate(since: previousLease, at: now) else { return }
         // A job might start a new postmaster, which is not suspended.
         let staysSuspended = isSuspended && jobs.isIdle
         guard let end = limit.end, let promised, lease.current.watchdogDeadline != .unlimited, !staysSuspended else {
@@ -79,6 +79,6 @@ final class FencingController {
         // If the promises have expired, the suspension follows immediately. The fencer then keeps its deadline, which a previous
         // agent process might have set.
         let fencingTime = promised - Heartbeat.fencingMargin
-        if fencingTime > now { leaseGuard.allowWrites(until: min(end, fencingTime + Fencing.margin)) }
+        if fencingTime > now { leaseGuard.allowWrites(until: min(end, fencingTime + Fencing.marginBeforeLeaseExpiry)) }
     }
 }

@@ -15,9 +15,9 @@ enum LockRequest: Equatable {
     /// Takes the lock from an unresponsive leader in a sealed failover.
     case takeOver
     /// Takes the lock back after the DCS has lost changes.
-    case reclaim
+    case reclaimAfterDCSRollback
 
-    var joinsRace: Bool { self == .acquire || self == .takeOver }
+    var competesForLeadership: Bool { self == .acquire || self == .takeOver }
 }
 
 final class LeaderLockClient {
@@ -28,7 +28,7 @@ final class LeaderLockClient {
     private let lease: LeaseStatus
     private let publisher: StatusPublisher
     private let board: StatusBoard
-    private let rollback: RollbackHandler
+    private let rollback: DCSRollbackHandler
     private let syncPlanner: SyncPlanner
     private let takeoverLists: TakeoverLists
     private let heartbeats: HeartbeatService
@@ -39,7 +39,7 @@ final class LeaderLockClient {
 
     init(
         config: ActiveConfiguration, cluster: ClusterCache, lease: LeaseStatus, publisher: StatusPublisher,
-        board: StatusBoard, rollback: RollbackHandler, syncPlanner: SyncPlanner, takeoverLists: TakeoverLists,
+        board: StatusBoard, rollback: DCSRollbackHandler, syncPlanner: SyncPlanner, takeoverLists: TakeoverLists,
         heartbeats: HeartbeatService, dcs: any DCSClient, peers: any PeerClient, time: any TimeSource, log: Logger
     ) {
         self.config = config
@@ -57,24 +57,24 @@ final class LeaderLockClient {
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
     /// Sends one request. Returns the response and, in a sealed failover, the list that was written together with the lock.
     func send(_ kind: LockRequest, wasHeld: Bool) async -> (answer: LeaderLockResponse, takeover: Takeover?) {
-        let deadline = lease.dcsDeadline()
+        let deadline = lease.dcsRequestDeadline()
         let includesStatus =
             kind == .renew(reportingLSN: true) && wasHeld && dcs.capabilities.contains(.statusInLeaderObject)
         let status = includesStatus ? publisher.makeLeaderStatus() : nil
         let takeover =
             kind == .takeOver
-            ? Takeover(cluster.current, me: me, settings: settings, hasStandbyNames: syncPlanner.hasPreparedNames) : nil
+            ? Takeover(cluster.current, me: me, settings: settings, hasStandbyNames: syncPlanner.hasStandbyNamesForPromotion) : nil
         if let takeover {
-            log.warning("replacing \(cluster.current?.leader?.name.text ?? "nobody") by \(takeover.text)")
+            log.warning("replacing \(cluster.current?.leader?.name.text ?? "nobody") by \(takeover.keyContentAsJSON)")
         }
         let request = Task { [dcs, state = cluster.current, me] in
-            if kind == .reclaim { return await dcs.reclaimLeaderLock(in: state, as: me, by: deadline) }
+            if kind == .reclaimAfterDCSRollback { return await dcs.reclaimLeaderLock(in: state, as: me, by: deadline) }
             if let takeover { return await takeover.send(to: dcs, by: deadline) }
             if kind == .acquire { return await dcs.acquireLeader(by: deadline) }
             return await dcs.renewLeader(reporting: status, by: deadline)
@@ -82,28 +82,28 @@ final class LeaderLockClient {
         pendingRequest = request
         var response = await request.value
         pendingRequest = nil
-        if case .renew = kind { response = await rollback.verifyRenewal(response) }
+        if case .renew = kind { response = await rollback.correctRenewalResultForRollback(response) }
         return (response, takeover)
     }
 
     /// Updates the cached cluster state, which predates the response. A shutdown or switchover that follows must find a lock to
     /// release.
     func recordSuccess(
-        of attempt: LeaderLease.LockRequest, takeover: Takeover?, isolation: isolated any Actor = #isolation
+        of attempt: LeaderLease.StateAtRequest, takeover: Takeover?, isolation: isolated any Actor = #isolation
     ) {
         cluster.recordLockHeld(by: me)
         if let takeover { recordTakeover(takeover) }
-        takeoverLists.recordLockHeld(at: attempt.sent)
-        if !attempt.wasHeld { publisher.inheritRetainedSlots() }
+        takeoverLists.recordLockHeld(at: attempt.sentAt)
+        if !attempt.wasLeaseValid { publisher.inheritRetainedSlots() }
     }
 
     private func recordTakeover(_ takeover: Takeover, isolation: isolated any Actor = #isolation) {
         board.countTakeover()
         switch takeover {
-        case .sync(let state, _, _):
+        case .viaSyncKey(let state, _, _):
             cluster.recordWrite(state, version: state.version)
             takeoverLists.recordWrite(TakeoverList(state), .written(nil))
-        case .successors(let list, _, _):
+        case .viaSuccessorsKey(let list, _, _):
             cluster.recordWrite(list)
             takeoverLists.recordWrite(list, .written(nil))
         }
@@ -136,7 +136,7 @@ extension DCSClient {
         -> LeaderLockResponse
     {
         guard let restored, let holder = restored.leaderName else { return await acquireLeader(by: deadline) }
-        let list = TakeoverList(of: me, [], after: Heartbeat.promiseDuration)
+        let list = TakeoverList(of: me, [], after: Heartbeat.noTakeoverPromiseDuration)
         if case .written(let version?) = await writeSuccessors(
             list, ifVersion: restored.successors.version, by: deadline)
         {

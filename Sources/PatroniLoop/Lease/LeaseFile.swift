@@ -11,7 +11,7 @@ final class LeaseFile {
     /// The content of the file.
     private var saved: PersistedLease?
     /// A claim that might expire early, because `ttl` has been lowered and the next renewal shortens the lease.
-    private var distrustedClaim = Lease.none
+    private var leaseExcludedFromFile = Lease.none
     private var isSaving = false
 
     private let config: ActiveConfiguration
@@ -37,7 +37,7 @@ final class LeaseFile {
         self.time = time
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
@@ -48,7 +48,7 @@ final class LeaseFile {
     }
 
     /// Excludes the current claim from the file until a renewal replaces it.
-    func distrustCurrentClaim() { distrustedClaim = lease.current.currentLease }
+    func excludeCurrentLeaseFromFile() { leaseExcludedFromFile = lease.current.currentLease }
 
     /// Updates the file without making the caller wait for the disk.
     func saveInBackground(isolation: isolated any Actor = #isolation) {
@@ -82,11 +82,11 @@ final class LeaseFile {
     /// Nil if the next agent process must not continue the lease. With sealed failover, a standby can take over before the lease
     /// expires.
     private var desiredContent: PersistedLease? {
-        guard let expiry = lease.expiry, lease.current.currentLease != distrustedClaim,
+        guard let expiry = lease.expiry, lease.current.currentLease != leaseExcludedFromFile,
             case .initialized = postgres.latest.directory,
-            !jobs.isRewritingDataDirectory, settings.takeoverKey == nil,
+            !jobs.isRewritingDataDirectory, settings.takeoverListKey == nil,
             !takeoverLists.allowances.isEarlyTakeoverPossible
         else { return nil }
-        return PersistedLease(member: me, until: expiry, failsafePeers: failsafe.requiredMembers)
+        return PersistedLease(member: me, until: expiry, failsafePeers: failsafe.membersRequiredToConsent)
     }
 }

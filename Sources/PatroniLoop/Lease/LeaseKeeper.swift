@@ -24,7 +24,7 @@ final class LeaseStatus {
         current.isPaused = config.settings.isPaused
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
@@ -39,21 +39,21 @@ final class LeaseStatus {
     /// Whether the remaining time suffices only to stop PostgreSQL. Always false in maintenance mode, which has no failover.
     var isAboutToExpire: Bool {
         if settings.isPaused { return false }
-        return expiry.map { now >= $0 - Timeouts.stopMargin } ?? true
+        return expiry.map { now >= $0 - Timeouts.stopMarginBeforeLeaseExpiry } ?? true
     }
 
     /// The leader that this member has accepted in failsafe mode, while that promise is valid.
-    var failsafeLeader: MemberName? { current.promisedLeader(at: now, me: me) }
+    var failsafeLeader: MemberName? { current.failsafePromiseRecipient(at: now, me: me) }
 
     /// Returns the deadline for a DCS request. It leaves a leader enough time to stop PostgreSQL before the lease expires.
-    func dcsDeadline() -> Moment {
+    func dcsRequestDeadline() -> Moment {
         let regular = now + settings.retryTimeout
         guard let expiry else { return regular }
         // The lease has expired while the agent was frozen, so another member might be the leader.
         if expiry <= now { return postgres.status.isPrimary && !settings.isPaused ? now + .seconds(1) : regular }
         // Failsafe mode needs time to query the other members.
         let reserve: Duration = settings.isFailsafeModeEnabled ? min(.seconds(3), settings.ttl / 6) : .zero
-        return min(regular, max(expiry - settings.safetyMargin - reserve, now + .milliseconds(500)))
+        return min(regular, max(expiry - settings.shutdownMarginBeforeLeaseExpiry - reserve, now + .milliseconds(500)))
     }
 }
 
@@ -73,7 +73,7 @@ final class LeaseKeeper {
     private let suspension: SuspensionController
     private let heartbeats: HeartbeatService
     private let board: StatusBoard
-    private let witness: (any AgentObserver)?
+    private let observer: (any AgentObserver)?
     private let time: any TimeSource
     private let log: Logger
 
@@ -81,7 +81,7 @@ final class LeaseKeeper {
         config: ActiveConfiguration, cluster: ClusterCache, jobs: JobStatus, lease: LeaseStatus,
         lockClient: LeaderLockClient, leaseFile: LeaseFile, fencing: FencingController,
         suspension: SuspensionController, heartbeats: HeartbeatService, board: StatusBoard,
-        witness: (any AgentObserver)?, time: any TimeSource, log: Logger
+        observer: (any AgentObserver)?, time: any TimeSource, log: Logger
     ) {
         self.config = config
         self.cluster = cluster
@@ -93,12 +93,12 @@ final class LeaseKeeper {
         self.suspension = suspension
         self.heartbeats = heartbeats
         self.board = board
-        self.witness = witness
+        self.observer = observer
         self.time = time
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
@@ -109,25 +109,25 @@ final class LeaseKeeper {
     @discardableResult
     func request(_ kind: LockRequest, isolation: isolated any Actor = #isolation) async -> LockResult {
         let started = update { [now, me, state = cluster.current] in
-            kind.joinsRace ? $0.beginRace(basedOn: state, at: now, me: me) : $0.beginLockRequest(at: now, me: me)
+            kind.competesForLeadership ? $0.beginRace(basedOn: state, at: now, me: me) : $0.beginLockRequest(at: now, me: me)
         }
         guard let attempt = started else {
-            return (.lostTo(lease.current.isReleasing ? nil : lease.failsafeLeader), .none)
+            return (.lostTo(lease.current.isReleasingLock ? nil : lease.failsafeLeader), .none)
         }
         let ttl = settings.ttl
-        let (response, takeover) = await lockClient.send(kind, wasHeld: attempt.wasHeld)
+        let (response, takeover) = await lockClient.send(kind, wasHeld: attempt.wasLeaseValid)
         // The response is void if the lease was abandoned while the request was in flight.
         guard let outcome = update({ $0.record(response, for: attempt, ttl: ttl) }) else {
             return (.lostTo(nil), .none)
         }
         switch outcome {
         case .held:
-            if case .sync(let state, let sealed, _)? = takeover { update { $0.recordTakeover(state, from: sealed) } }
+            if case .viaSyncKey(let state, let sealed, _)? = takeover { update { $0.recordSealedTakeover(newSync: state, oldSync: sealed) } }
             lockClient.recordSuccess(of: attempt, takeover: takeover)
-            board.publish()
+            board.publishSnapshot()
         case .lostTo(let other):
             log.warning("the leader key is not ours\(other.map { ", \($0) holds it" } ?? "")")
-            board.publish()
+            board.publishSnapshot()
         case .unknown(let failure):
             log.warning("the store did not confirm the leader key: \(failure)")
         }
@@ -140,7 +140,7 @@ final class LeaseKeeper {
         Task {
             while !Task.isCancelled {
                 await time.sleep(until: now + min(settings.loopWait, settings.ttl / 3))
-                if !Task.isCancelled, !lease.current.isReleasing, lease.isValid {
+                if !Task.isCancelled, !lease.current.isReleasingLock, lease.isValid {
                     await request(.renew(reportingLSN: false), isolation: isolation)
                 }
             }
@@ -152,7 +152,7 @@ final class LeaseKeeper {
     func release(lastLSN: LSN?, isolation: isolated any Actor = #isolation) async -> WriteOutcome {
         update { $0.beginRelease() }
         if jobs.isDemoting { jobs.markIrreversible() }
-        board.publish()
+        board.publishSnapshot()
         let notifyPeers = bindToActor {
             _ = isolation
             await self.lockClient.notifyPeersOfRelease()
@@ -170,9 +170,9 @@ final class LeaseKeeper {
     }
 
     /// Ends the lease and leaves the lock in the DCS untouched.
-    func abandon(isolation: isolated any Actor = #isolation) {
+    func endLeaseWithoutReleasingLock(isolation: isolated any Actor = #isolation) {
         update { $0.giveUp() }
-        board.publish()
+        board.publishSnapshot()
     }
 
     /// Continues the lease of the previous agent process. Returns its remaining validity, or nil if it cannot be continued.
@@ -189,7 +189,7 @@ final class LeaseKeeper {
 
     /// Extends the lease if all members have accepted this leader. The extension is counted from the start of `attempt`.
     func extend(
-        with responses: FailsafeResponses, to attempt: LeaderLease.LockRequest,
+        with responses: FailsafeResponses, to attempt: LeaderLease.StateAtRequest,
         isolation: isolated any Actor = #isolation
     ) -> Lease {
         update { [now, settings] in $0.record(responses, for: attempt, at: now, settings) }
@@ -197,7 +197,7 @@ final class LeaseKeeper {
 
     /// Commits this member not to request the leader lock until the promise expires.
     func recordPromise(_ promise: FailsafePromise, isolation: isolated any Actor = #isolation) {
-        update { $0.recordPromise(promise) }
+        update { $0.recordFailsafePromise(promise) }
     }
 
     // MARK: Observations
@@ -207,9 +207,9 @@ final class LeaseKeeper {
         // A standby has taken over before the lease expired. If the fencer has already killed PostgreSQL, no demotion follows
         // that would end the lease.
         if let leader = state.leader?.name, leader != me, lease.isValid,
-            cluster.rollbackDetector.rollback?.allowsReclaim(from: leader, at: now) != true
+            cluster.rollbackDetector.rollback?.allowsReclaimingLock(from: leader, at: now) != true
         {
-            abandon()
+            endLeaseWithoutReleasingLock()
         }
     }
 
@@ -221,22 +221,22 @@ final class LeaseKeeper {
     /// next agent process must not rely on a lease that a lower `ttl` has shortened.
     func applySettings(replacing previous: ClusterSettings, isolation: isolated any Actor = #isolation) async {
         update { [settings] in $0.isPaused = settings.isPaused }
-        if settings.ttl < previous.ttl { leaseFile.distrustCurrentClaim() }
+        if settings.ttl < previous.ttl { leaseFile.excludeCurrentLeaseFromFile() }
         if settings != previous { await leaseFile.save() }
     }
 
     /// An event that affects the lease without changing the claim to the leader lock.
     enum Event {
         /// A previous agent process has recorded that the cluster has other members.
-        case peersKnown
+        case clusterHasHadOtherMembers
         case jobStarted(Job)
         /// The rules are about to cancel the running job.
         case jobCancelling
         case jobEnded(Job)
         /// The DCS shows that no other member has been the leader since the race began.
-        case raceVerified
+        case noInterveningLeaderVerified
         /// `/sync` names this member as the leader.
-        case syncKeyOwned
+        case syncKeyNamesThisLeader
         case promotionSignalled
         /// This member runs in the leader's role, so the leader race is over.
         case leadershipEstablished
@@ -249,16 +249,16 @@ final class LeaseKeeper {
     func record(_ event: Event, isolation: isolated any Actor = #isolation) {
         update { [now] lease in
             switch event {
-            case .peersKnown: lease.recordOtherMembers()
+            case .clusterHasHadOtherMembers: lease.recordClusterHadOtherMembers()
             case .jobStarted(let job): lease.recordJobStart(job)
             case .jobCancelling: lease.recordJobCancellation()
             case .jobEnded(let job): lease.recordJobEnd(job)
-            case .raceVerified: lease.recordNoInterveningLeader()
-            case .syncKeyOwned: lease.recordOwnSyncWrite()
+            case .noInterveningLeaderVerified: lease.recordNoInterveningLeader()
+            case .syncKeyNamesThisLeader: lease.recordOwnSyncWrite()
             case .promotionSignalled: lease.recordPromotionRequest()
             case .leadershipEstablished: lease.finishRace(at: now)
             case .writesStopped: lease.recordLastWALRecord()
-            case .fencingUnneeded: lease.disarm()
+            case .fencingUnneeded: lease.disarmFencerAndWatchdog()
             }
         }
     }
@@ -271,12 +271,12 @@ final class LeaseKeeper {
         let result = change(&lease.current)
         let isClaimChanged = lease.current.currentLease != previous.currentLease
         if isClaimChanged {
-            witness?.didUpdateLease(to: lease.current.currentLease)
+            observer?.didUpdateLease(to: lease.current.currentLease)
             // After the agent was frozen, the response to a renewal can revive an expired lease. The standbys' promises must then
             // limit writes again.
             heartbeats.startIfNeeded()
         }
-        fencing.leaseDidChange(from: previous, isSuspended: suspension.isInEffect)
+        fencing.leaseDidChange(from: previous, isSuspended: suspension.isPostgresSuspended)
         if isClaimChanged { leaseFile.saveInBackground() }
         return result
     }

@@ -9,39 +9,39 @@ import PatroniSupport
 /// The list that is written atomically with the leader lock, and the version of that list that the write replaces.
 enum Takeover: Sendable {
     /// `sealed` contains the members of the old `/sync` that have sealed.
-    case sync(SyncState, sealed: SyncState, version: KeyVersion)
-    case successors(TakeoverList, leader: MemberName, version: KeyVersion)
+    case viaSyncKey(SyncState, sealed: SyncState, version: KeyVersion)
+    case viaSuccessorsKey(TakeoverList, leader: MemberName, version: KeyVersion)
 
     /// Returns nil if the cluster has no list to take over on. `hasStandbyNames` is true if this standby has already set
     /// `synchronous_standby_names`.
     init?(_ cluster: Cluster?, me: MemberName, settings: ClusterSettings, hasStandbyNames: Bool) {
         guard let cluster, let version = cluster.takeoverList(settings).version else { return nil }
-        if settings.takeoverKey == .successors {
+        if settings.takeoverListKey == .successors {
             guard let leader = cluster.leader else { return nil }
-            let list = TakeoverList(of: me, [], after: settings.takeoverSilence)
-            self = .successors(list, leader: leader.name, version: version)
+            let list = TakeoverList(of: me, [], after: settings.effectiveSealedFailoverSilence)
+            self = .viaSuccessorsKey(list, leader: leader.name, version: version)
         } else if cluster.sync.leader?.matches(me) == true {
-            self = .sync(cluster.sync.unversioned, sealed: cluster.sync, version: version)
+            self = .viaSyncKey(cluster.sync.unversioned, sealed: cluster.sync, version: version)
         } else {
-            let sealed = cluster.sealedSyncState(including: me).publishable(isReady: hasStandbyNames)
-            let terms = Promotion.SynchronousInputs(
+            let sealed = cluster.syncStateReducedToSealedStandbys(and: me).safeToPublish(isFirstCommitSynchronous: hasStandbyNames)
+            let terms = Promotion.SynchronousReplicationInputs(
                 me: me, settings: settings, sync: sealed, supportsQuorumCommit: true)
-            self = .sync(terms.nextSync, sealed: sealed, version: version)
+            self = .viaSyncKey(terms.syncValueToWrite, sealed: sealed, version: version)
         }
     }
 
     /// The new list as JSON, for the log.
-    var text: String {
+    var keyContentAsJSON: String {
         switch self {
-        case .sync(let state, _, _): state.json.text()
-        case .successors(let list, _, _): list.json.text()
+        case .viaSyncKey(let state, _, _): state.json.text()
+        case .viaSuccessorsKey(let list, _, _): list.json.text()
         }
     }
 
     func send(to dcs: any DCSClient, by deadline: Moment) async -> LeaderLockResponse {
         switch self {
-        case .sync(let state, _, let version): await dcs.takeOver(state, ifVersion: version, by: deadline)
-        case .successors(let list, let leader, let version):
+        case .viaSyncKey(let state, _, let version): await dcs.takeOver(state, ifVersion: version, by: deadline)
+        case .viaSuccessorsKey(let list, let leader, let version):
             await dcs.takeOver(from: leader, writing: list, ifVersion: version, by: deadline)
         }
     }

@@ -35,27 +35,27 @@ final class UpgradeActivator {
         try await upgrader.activateUpgradedCluster()
         await applier.reload()
         stateFiles.invalidate()
-        guard let state = try? await dcs.readLatestCluster(by: lease.dcsDeadline()),
+        guard let state = try? await dcs.readLatestCluster(by: lease.dcsRequestDeadline()),
             let identifier = state.systemIdentifier
         else {
             return
         }
-        if state.initialize.identifier != identifier {
-            _ = await dcs.writeInitialize(identifier, by: lease.dcsDeadline())
+        if state.initialize.systemIdentifier != identifier {
+            _ = await dcs.writeInitialize(identifier, by: lease.dcsRequestDeadline())
         }
         // If an earlier release has run pg_upgrade, the timeline history starts over.
-        if let plan = state.upgrade, plan.step == .open, plan.oldTimeline == nil, let history = state.history,
+        if let plan = state.upgrade, plan.step == .activateNewDatabase, plan.oldTimeline == nil, let history = state.history,
             !history.rows.isEmpty
         {
-            _ = await dcs.writeHistory(TimelineHistory(rows: []), over: history, by: lease.dcsDeadline())
+            _ = await dcs.writeHistory(TimelineHistory(rows: []), over: history, by: lease.dcsRequestDeadline())
         }
     }
 
     /// Returns the directory with the binaries of the cluster's new version, or nil if the binaries in use are suitable. Throws
     /// if the required binaries are not installed.
     func findUpgradedBinaries() async throws(JobFailure) -> FilePath? {
-        guard let state = cluster.current, let plan = state.upgrade, plan.isCommitted,
-            state.systemIdentifier == plan.newIdentifier
+        guard let state = cluster.current, let plan = state.upgrade, plan.hasReplacedOldDatabase,
+            state.systemIdentifier == plan.newSystemIdentifier
         else { return nil }
         return try await upgrader.findBinaries(plan.request, by: now + .seconds(20))
     }

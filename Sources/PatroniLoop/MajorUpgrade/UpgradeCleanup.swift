@@ -37,24 +37,24 @@ final class UpgradeCleanup {
     private var now: Moment { time.now }
 
     /// Returns the replicas that have caught up with the upgraded cluster. One such replica makes the old data redundant.
-    func upToDateReplicas(in state: Cluster) -> [Member] { replicaProgress.replicas(in: state) }
+    func upToDateReplicas(in state: Cluster) -> [Member] { replicaProgress.caughtUpReplicas(in: state) }
 
     /// Starts the work that is due. It is called at the end of every cycle.
-    func continueInBackground(isolation: isolated any Actor = #isolation) {
+    func startDueCleanupInBackground(isolation: isolated any Actor = #isolation) {
         analyzeIfNeeded()
-        guard postgres.latest.hasRetiredCopy, postgres.status.running != nil, let state = cluster.current,
+        guard postgres.latest.hasPreUpgradeDataCopy, postgres.status.running != nil, let state = cluster.current,
             !upToDateReplicas(in: state).isEmpty
         else { return }
         Task {
             _ = isolation
-            await upgrader.deleteRetiredCopy()
+            await upgrader.deletePreUpgradeData()
         }
     }
 
     private func analyzeIfNeeded(isolation: isolated any Actor = #isolation) {
         guard let plan = cluster.current?.upgrade, plan.step != .done, jobs.isIdle,
             case .initialized(let control) = postgres.latest.directory,
-            plan.task(own: control.systemIdentifier, isLeader: postgres.status.isPrimary && lease.isValid) == .analyze,
+            plan.memberTask(systemIdentifier: control.systemIdentifier, isLeader: postgres.status.isPrimary && lease.isValid) == .analyze,
             !isAnalyzing
         else { return }
         isAnalyzing = true
@@ -74,7 +74,7 @@ final class UpgradeCleanup {
         do throws(JobFailure) { try await upgrader.analyze(by: now + UpgradePlanClient.stepTimeout) } catch {
             let advice = "could not collect statistics: \(error). Run vacuumdb --all --analyze-in-stages"
             log.error("\(advice)")
-            done.advice = (done.advice ?? []) + [advice]
+            done.postUpgradeAdvice = (done.postUpgradeAdvice ?? []) + [advice]
         }
         _ = try await upgradePlan.advance(plan, to: done)
     }

@@ -51,21 +51,21 @@ final class UpgradeCoordinator {
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
     func rehearse(_ request: UpgradeRequest) async -> UpgradeReport {
-        if let obstacle = await findObstacle() { return UpgradeReport([UpgradeFinding(.obstacle, obstacle)]) }
+        if let obstacle = await findUpgradeObstacle() { return UpgradeReport([UpgradeFinding(.blocking, obstacle)]) }
         return await upgrader.checkUpgrade(request, by: now + UpgradeRequest.rehearsalTimeout)
     }
 
     /// Runs the upgrade job. If it fails before the commit point, the old cluster starts again.
     func upgrade(isolation: isolated any Actor = #isolation) async throws(JobFailure) {
         guard let requested = try await upgradePlan.read(), requested.needsConversion else { return }
-        let plan = try await upgradePlan.advance(requested, to: requested.begun(by: me))
-        if !plan.needsConversion { throw JobFailure(plan.text) }
-        do throws(JobFailure) { try await convertUnlessAborted(plan) } catch {
+        let plan = try await upgradePlan.advance(requested, to: requested.startingAttempt(by: me))
+        if !plan.needsConversion { throw JobFailure(plan.statusMessage) }
+        do throws(JobFailure) { try await runPgUpgradeUnlessAborted(plan) } catch {
             await rollBack(because: error)
             throw error
         }
@@ -75,7 +75,7 @@ final class UpgradeCoordinator {
             try await lifecycle.start(.primary)
             await cancelPendingSwitchover()
         } catch {
-            await upgradePlan.reportStall(error.explanation)
+            await upgradePlan.reportProblemAfterCommitPoint(error.explanation)
             throw error
         }
     }
@@ -84,26 +84,26 @@ final class UpgradeCoordinator {
     /// Returns true if the cycle must start over. After a failure the cycle continues with an inaccessible data directory, so that
     /// the member keeps reporting its state.
     func resolveInterruptedUpgrade(isolation: isolated any Actor = #isolation) async -> Bool {
-        guard jobs.isIdle, let converted = postgres.latest.convertedDatabase, cluster.current != nil,
-            let state = try? await dcs.readLatestCluster(by: lease.dcsDeadline())
+        guard jobs.isIdle, let converted = postgres.latest.stagedUpgradedClusterID, cluster.current != nil,
+            let state = try? await dcs.readLatestCluster(by: lease.dcsRequestDeadline())
         else { return false }
         do throws(JobFailure) {
-            switch MajorUpgrade.leftoverAction(for: converted, by: state.upgrade) {
-            case .open:
+            switch MajorUpgrade.actionForLeftoverDatabase(converted, plan: state.upgrade) {
+            case .activate:
                 try await upgradeActivator.activate()
-                if state.upgrade?.step == .open { await cancelPendingSwitchover() }
+                if state.upgrade?.step == .activateNewDatabase { await cancelPendingSwitchover() }
             case .remove: try await upgrader.rollBackUpgrade()
             }
             return true
         } catch {
-            await upgradePlan.reportStall(error.explanation)
+            await upgradePlan.reportProblemAfterCommitPoint(error.explanation)
             return false
         }
     }
 
     /// The agent reloads its configuration file to switch to the new binaries, so the file must match what is rehearsed.
-    private func findObstacle() async -> String? {
-        if let obstacle = cluster.current?.outdatedAgentsObstacle { return obstacle }
+    private func findUpgradeObstacle() async -> String? {
+        if let obstacle = cluster.current?.outdatedAgentsMessage { return obstacle }
         do throws(ConfigurationError) {
             guard try await config.hasUnloadedPostgresChanges() else { return nil }
             return "the section \"postgresql\" of the configuration file has changed since it was loaded. "
@@ -112,12 +112,12 @@ final class UpgradeCoordinator {
     }
 
     /// `patronictl upgrade --abort` interrupts a running tool, so that writes resume without waiting for pg_upgrade.
-    private func convertUnlessAborted(_ plan: MajorUpgrade, isolation: isolated any Actor = #isolation)
+    private func runPgUpgradeUnlessAborted(_ plan: MajorUpgrade, isolation: isolated any Actor = #isolation)
         async throws(JobFailure)
     {
         let runConversion = bindToActor { () async -> JobFailure? in
             _ = isolation
-            do throws(JobFailure) { try await self.convert(plan) } catch { return error }
+            do throws(JobFailure) { try await self.runPgUpgradeAndCommit(plan) } catch { return error }
             return nil
         }
         let conversion = ChildJob { () async throws(JobFailure) in
@@ -131,36 +131,36 @@ final class UpgradeCoordinator {
             conversion.cancel()
         }
         defer { abortWatcher.cancel() }
-        try await conversion.finish(forwardingCancellation: { true })
+        try await conversion.waitUntilFinished(forwardingCancellation: { true })
     }
 
-    private func convert(_ initial: MajorUpgrade) async throws(JobFailure) {
-        if let obstacle = await findObstacle() { throw JobFailure(obstacle) }
-        let lastTimeline = [cluster.current?.timeline, cluster.current?.claimedTimeline].compactMap(\.self).max()
+    private func runPgUpgradeAndCommit(_ initial: MajorUpgrade) async throws(JobFailure) {
+        if let obstacle = await findUpgradeObstacle() { throw JobFailure(obstacle) }
+        let lastTimeline = [cluster.current?.timeline, cluster.current?.newestReservedTimeline].compactMap(\.self).max()
         try await upgrader.prepareUpgrade(
             initial.request, lastTimeline: lastTimeline, by: now + UpgradePlanClient.stepTimeout)
         guard case .initialized(let control) = postgres.latest.directory else {
             throw JobFailure("could not read the data directory")
         }
         await checkpointer.checkpointBeforeStop()
-        var plan = try await upgradePlan.advance(initial, to: initial.advanced(to: .stop))
+        var plan = try await upgradePlan.advance(initial, to: initial.advanced(to: .stopOldPrimary))
         if lease.isValid { await citusWorker.pauseClients() }
         // An abort must not leave the server in the middle of its shutdown.
         let token = JobToken.current
         try await ChildJob { [postmaster] () async throws(JobFailure) in try await postmaster.stop(.fast, by: nil) }
-            .finish(forwardingCancellation: { token.isCancelled })
-        plan = try await upgradePlan.advance(plan, to: plan.advanced(to: .convert))
-        let result = try await upgrader.convertCluster(by: now + UpgradePlanClient.stepTimeout)
-        var committed = plan.opened(result.identifier, insteadOf: control.systemIdentifier)
-        (committed.oldTimeline, committed.advice) = (result.oldTimeline, result.advice)
+            .waitUntilFinished(forwardingCancellation: { token.isCancelled })
+        plan = try await upgradePlan.advance(plan, to: plan.advanced(to: .runPgUpgrade))
+        let result = try await upgrader.runPgUpgrade(by: now + UpgradePlanClient.stepTimeout)
+        var committed = plan.activatingDatabase(result.newSystemIdentifier, insteadOf: control.systemIdentifier)
+        (committed.oldTimeline, committed.postUpgradeAdvice) = (result.oldTimeline, result.postUpgradeAdvice)
         // Commit point: after this DCS write the old cluster must never start.
         _ = try await upgradePlan.advance(plan, to: committed)
-        for text in result.advice { log.warning("upgrade to PostgreSQL \(plan.targetVersion): \(text)") }
+        for text in result.postUpgradeAdvice { log.warning("upgrade to PostgreSQL \(plan.targetVersion): \(text)") }
     }
 
     /// Restores the old cluster. A completely converted cluster is kept, because the commit might have reached the DCS.
     private func rollBack(because failure: JobFailure) async {
-        let isConverted = await monitor.observe(leaderTimeline: nil, by: now + Timeouts.query).convertedDatabase != nil
+        let isConverted = await monitor.observe(leaderTimeline: nil, by: now + Timeouts.query).stagedUpgradedClusterID != nil
         // The separate task restores the old cluster even if the job has been cancelled.
         let withdrawal = Task { [upgrader] () -> String? in
             if isConverted { return nil }
@@ -173,10 +173,10 @@ final class UpgradeCoordinator {
 
     /// A switchover that was requested during the upgrade would promote a member that still has the old cluster.
     private func cancelPendingSwitchover() async {
-        guard let request = (try? await dcs.readLatestCluster(by: lease.dcsDeadline()))?.failover,
+        guard let request = (try? await dcs.readLatestCluster(by: lease.dcsRequestDeadline()))?.failover,
             request.scheduledAt.map({ $0.time <= time.wallTime + settings.loopWait }) ?? true
         else { return }
         log.warning("cancelling the pending \(request.operationName): no other member has the upgraded cluster yet")
-        _ = await dcs.writeFailover(nil, ifVersion: request.version, by: lease.dcsDeadline())
+        _ = await dcs.writeFailover(nil, ifVersion: request.version, by: lease.dcsRequestDeadline())
     }
 }

@@ -29,11 +29,11 @@ final class UpgradePlanClient {
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var now: Moment { time.now }
 
     func read() async throws(JobFailure) -> MajorUpgrade? {
-        do throws(DCSError) { return try await dcs.readLatestCluster(by: lease.dcsDeadline()).upgrade } catch {
+        do throws(DCSError) { return try await dcs.readLatestCluster(by: lease.dcsRequestDeadline()).upgrade } catch {
             throw JobFailure("the store doesn't tell the plan: \(error)")
         }
     }
@@ -44,9 +44,9 @@ final class UpgradePlanClient {
         while true {
             try JobToken.current.requireLeadership(at: now)
             if Task.isCancelled { throw JobFailure("the upgrade was cancelled") }
-            if case .written = await dcs.writeUpgrade(next, over: current, by: lease.dcsDeadline()) { break }
+            if case .written = await dcs.writeUpgrade(next, over: current, by: lease.dcsRequestDeadline()) { break }
             // The write might have succeeded even though its response was lost.
-            if let state = try? await dcs.readLatestCluster(by: lease.dcsDeadline()) {
+            if let state = try? await dcs.readLatestCluster(by: lease.dcsRequestDeadline()) {
                 if state.upgrade == next { break }
                 if state.upgrade != current {
                     throw JobFailure("another member or the operator has changed the plan of the upgrade")
@@ -54,7 +54,7 @@ final class UpgradePlanClient {
             }
             await time.sleep(until: now + .milliseconds(200))
         }
-        log.warning("upgrade to PostgreSQL \(next.targetVersion): \(next.text)")
+        log.warning("upgrade to PostgreSQL \(next.targetVersion): \(next.statusMessage)")
         return next
     }
 
@@ -64,22 +64,22 @@ final class UpgradePlanClient {
             plan.needsConversion,
             plan.leader == me
         else { return }
-        _ = await dcs.writeUpgrade(plan.failed(reason), over: plan, by: lease.dcsDeadline())
+        _ = await dcs.writeUpgrade(plan.markedAsFailed(because: reason), over: plan, by: lease.dcsRequestDeadline())
     }
 
     /// Publishes why the new version is not running after the commit point.
-    func reportStall(_ reason: String) async {
-        guard let plan = try? await read(), plan.step == .open, plan.leader == me, plan.problem != reason else {
+    func reportProblemAfterCommitPoint(_ reason: String) async {
+        guard let plan = try? await read(), plan.step == .activateNewDatabase, plan.leader == me, plan.problem != reason else {
             return
         }
-        _ = await dcs.writeUpgrade(plan.stalled(reason), over: plan, by: lease.dcsDeadline())
+        _ = await dcs.writeUpgrade(plan.recordingProblem(reason), over: plan, by: lease.dcsRequestDeadline())
     }
 
     /// Takes over an uncommitted plan before this replica is promoted with the old data. The former leader might still be running
     /// pg_upgrade, and can then no longer commit. Returns nil, or the reason why the promotion must not proceed.
     func takeOverPendingUpgrade() async -> String? {
         guard let plan = cluster.current?.upgrade, plan.needsConversion else { return nil }
-        let outcome = await dcs.writeUpgrade(plan.begun(by: me), over: plan, by: lease.dcsDeadline())
+        let outcome = await dcs.writeUpgrade(plan.startingAttempt(by: me), over: plan, by: lease.dcsRequestDeadline())
         return outcome.isWritten ? nil : "the plan of the major upgrade has changed, or the store doesn't tell"
     }
 }

@@ -12,7 +12,7 @@ final class ClusterCache {
     private(set) var lastWithLeader: Cluster?
     private(set) var lastReadAt: WallTime?
     /// Tracks the newest versions that this member has read or written.
-    private(set) var rollbackDetector = RollbackDetector()
+    private(set) var rollbackDetector = DCSRollbackDetector()
 
     /// The current state or, during a DCS outage, the last state with a leader.
     var lastKnown: Cluster? { current ?? lastWithLeader }
@@ -34,10 +34,10 @@ final class ClusterCache {
     func recordRead(_ cluster: Cluster, at time: WallTime) {
         current = cluster
         lastReadAt = time
-        if !cluster.isUnlocked { lastWithLeader = cluster }
+        if !cluster.isLeaderLockFree { lastWithLeader = cluster }
     }
 
-    func markUnreachable() { current = nil }
+    func markDCSUnreachable() { current = nil }
 
     /// Remembers the versions in `cluster`, so that a later read with older versions is detected as a rollback.
     func trackVersions(in cluster: Cluster, me: MemberName, at now: Moment, ttl: Duration) {
@@ -48,7 +48,7 @@ final class ClusterCache {
         rollbackDetector.recordRollback(to: cluster, at: now, ttl: ttl, reclaimDeadline: reclaimDeadline)
     }
 
-    func recordRollbackRepair() { rollbackDetector.recordRepair() }
+    func recordRollbackRepair() { rollbackDetector.recordKeysRewritten() }
 
     // MARK: Writes by this member
 
@@ -60,8 +60,8 @@ final class ClusterCache {
         if current?.leader?.name == name { current?.leader = nil }
     }
 
-    func recordClaim(of timeline: Timeline) {
-        current?.claimedTimeline = timeline
+    func recordReservedTimeline(_ timeline: Timeline) {
+        current?.newestReservedTimeline = timeline
         rollbackDetector.recordClaimedTimeline(timeline)
     }
 

@@ -14,7 +14,7 @@ final class ClusterObserver {
     private let lease: LeaseStatus
     private let leaseKeeper: LeaseKeeper
     private let applier: ConfigurationApplier
-    private let rollback: RollbackHandler
+    private let rollback: DCSRollbackHandler
     private let failsafe: FailsafeMembership
     private let takeoverLists: TakeoverLists
     private let leaderMonitor: LeaderMonitor
@@ -26,7 +26,7 @@ final class ClusterObserver {
     init(
         config: ActiveConfiguration, cluster: ClusterCache, jobs: JobStatus, lease: LeaseStatus,
         leaseKeeper: LeaseKeeper,
-        applier: ConfigurationApplier, rollback: RollbackHandler, failsafe: FailsafeMembership,
+        applier: ConfigurationApplier, rollback: DCSRollbackHandler, failsafe: FailsafeMembership,
         takeoverLists: TakeoverLists, leaderMonitor: LeaderMonitor, walReceiver: WALReceiverMonitor,
         dcs: any DCSClient, time: any TimeSource, log: Logger
     ) {
@@ -46,28 +46,28 @@ final class ClusterObserver {
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
     /// Reads the DCS for the cycle that began at `start` (HA-019).
     func observe(startedAt start: Moment, isolation: isolated any Actor = #isolation) async -> DCSView {
         do throws(DCSError) {
-            let state = try await readDetectingRollback(by: lease.dcsDeadline())
-            await distribute(state, requestedAt: start)
+            let state = try await readDetectingRollback(by: lease.dcsRequestDeadline())
+            await passToComponents(state, requestedAt: start)
             return .cluster(state)
         } catch {
-            cluster.markUnreachable()
+            cluster.markDCSUnreachable()
             return .unreachable(error)
         }
     }
 
     private func readDetectingRollback(by deadline: Moment) async throws(DCSError) -> Cluster {
-        let (known, start) = (rollback.knownState, now)
+        let (known, start) = (rollback.newestKnownVersions, now)
         var state = try await read(by: deadline)
-        if known.isAhead(of: state) {
+        if known.hasSeenChangesMissing(from: state) {
             state = try await dcs.readLatestCluster(by: deadline)
-            if known.isAhead(of: state) { rollback.recordRollback(to: state, requestedAt: start) }
+            if known.hasSeenChangesMissing(from: state) { rollback.recordRollback(to: state, requestedAt: start) }
         }
         cluster.trackVersions(in: state, me: me, at: now, ttl: settings.ttl)
         return state
@@ -88,11 +88,11 @@ final class ClusterObserver {
         // The DCS server behind the cache might be the last one to register that the leader is down.
         guard !walReceiver.isStalled, leaderMonitor.unresponsiveLeader == nil else { return false }
         guard let leader = cached.leaderName, leader == cluster.current?.leader?.name else { return false }
-        guard cached.failover == nil, cached.initialize.identifier != nil else { return false }
+        guard cached.failover == nil, cached.initialize.systemIdentifier != nil else { return false }
         return lease.isValid == (leader == me)
     }
 
-    private func distribute(_ state: Cluster, requestedAt start: Moment, isolation: isolated any Actor = #isolation)
+    private func passToComponents(_ state: Cluster, requestedAt start: Moment, isolation: isolated any Actor = #isolation)
         async
     {
         if state.warnings != cluster.current?.warnings {

@@ -44,7 +44,7 @@ final class CycleObserver {
         self.time = time
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var now: Moment { time.now }
 
     /// Queries the DCS and PostgreSQL concurrently, each with its own deadline, and returns the input for the rules.
@@ -56,12 +56,12 @@ final class CycleObserver {
         postgres.record(await server, queriedAt: start)
         if let state = cluster.current { memory.recordRead(of: state, me: me) }
         // The lock also bears the name of the original agent, so a duplicate must not release it on exit.
-        if duplicates.check() { leaseKeeper.abandon() }
+        if duplicates.checkWhetherThisAgentIsDuplicate() { leaseKeeper.endLeaseWithoutReleasingLock() }
         if postgres.latest.directory == .empty {
             postgres.recordCloneCapability(withoutLeader: await bootstrapper.canCloneWithoutLeader())
         }
         walReceiver.observe(postgres.status)
-        if jobs.isIdle { await lifecycle.announceRunningServer() }
+        if jobs.isIdle { await lifecycle.runStartCallbackIfAlreadyRunning() }
         return observations.observation(of: view)
     }
 }

@@ -30,7 +30,7 @@ final class EventWatcher {
         self.time = time
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
@@ -39,7 +39,7 @@ final class EventWatcher {
         let changes = dcs.changes
         let dcsWatch = Task { for await change in changes { handle(change, isolation: isolation) } }
         let exits = monitor.changeEvents
-        let postmasterWatch = Task { [wakeUp] in for await _ in exits { wakeUp.wake(.postgres) } }
+        let postmasterWatch = Task { [wakeUp] in for await _ in exits { wakeUp.wake(.postgresChanged) } }
         return [dcsWatch, postmasterWatch]
     }
 
@@ -48,14 +48,14 @@ final class EventWatcher {
     private func handle(_ change: DCSChange, isolation: isolated any Actor = #isolation) {
         let leader = cluster.current?.leader?.name
         switch change {
-        case .leader: wakeUp.wake(.leaderKey)
-        case .configuration, .failover, .sync, .initialize, .upgrade, .eventsMissed: wakeUp.wake(.dcs)
+        case .leader: wakeUp.wake(.leaderKeyChanged)
+        case .configurationKey, .failoverKey, .syncOrSuccessorsKey, .initializeKey, .upgradePlan, .eventsMissed: wakeUp.wake(.dcsChanged)
         // Permanent slots on a replica track the leader's slots, so that their consumers receive few duplicates after a failover.
-        case .status: if leader != me, cluster.current?.hasPermanentSlots == true { wakeUp.wake(.dcs) }
+        case .statusKey: if leader != me, cluster.current?.hasPermanentSlots == true { wakeUp.wake(.dcsChanged) }
         case .member(let name):
             if name == me { return }
             // A new member needs a replication slot.
-            if cluster.current?.hasMember(name) != true { return wakeUp.wake(.member) }
+            if cluster.current?.hasMember(name) != true { return wakeUp.wake(.memberKeyChanged) }
             // The leader's member key is irrelevant while this replica is streaming from the leader.
             let isAwaitedLeader = name == leader && postgres.status.running?.isStreaming != true
             let tracksStandbys =
@@ -74,13 +74,13 @@ final class EventWatcher {
     private func wakeIfChanged(_ name: MemberName) async {
         let cached = cluster.current?.member(name)
         guard let state = try? await dcs.readCluster(by: now + .seconds(1)) else { return }
-        if state.member(name)?.withoutProgress != cached?.withoutProgress { wakeUp.wake(.member) }
+        if state.member(name)?.withoutReplicationProgress != cached?.withoutReplicationProgress { wakeUp.wake(.memberKeyChanged) }
     }
 }
 
 extension Member {
     /// The member without its replication progress, which changes constantly.
-    fileprivate var withoutProgress: Member {
+    fileprivate var withoutReplicationProgress: Member {
         var member = self
         (member.position, member.receivedPosition, member.replayedPosition) = (nil, nil, nil)
         member.replicationState = nil

@@ -45,7 +45,7 @@ final class ObservationBuilder {
         self.time = time
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
@@ -62,24 +62,24 @@ final class ObservationBuilder {
         let server = postgres.latest
         var observation = Observation(
             now: now, wallTime: time.wallTime, me: me, tags: config.local.tags, settings: settings, dcs: view,
-            lastClusterWithLeader: cluster.lastWithLeader, directory: server.directory, server: server.status,
-            timelineOrigin: server.timelineOrigin, job: ignoringJob ? nil : jobs.current,
+            lastClusterWithLeader: cluster.lastWithLeader, dataDirectory: server.directory, server: server.status,
+            historyRowStartingTimeline: server.timelineOrigin, job: ignoringJob ? nil : jobs.current,
             lease: lease.current.currentLease,
             mayBootstrap: config.local.bootstrap != nil, mayCloneWithoutLeader: postgres.canCloneWithoutLeader,
-            missingSlots: server.missingSlots, isShuttingDown: requests.isShuttingDown, failsafe: failsafe.view)
-        observation.streamingObstacle = walReceiver.obstacle
+            missingLogicalSlots: server.logicalSlotsToCopy, isAgentShuttingDown: requests.isShuttingDown, failsafe: failsafe.view)
+        observation.streamingObstacle = walReceiver.streamingObstacle
         observation.watchdogProblem = leaseGuard.stepDownReason
         observation.sealing = seals.view
         observation.nameConflict = duplicates.conflict
-        observation.rollback = cluster.rollbackDetector.rollback
-        observation.hasPromotionRequest = server.hasPromotionRequest ? true : nil
-        observation.suspendedSince = suspension.requiredSince
+        observation.dcsRollback = cluster.rollbackDetector.rollback
+        observation.hasPendingPromotionRequest = server.hasPromotionRequest ? true : nil
+        observation.postgresSuspendedSince = suspension.requiredSince
         return observation
     }
 
     /// Returns the job that an operator's request would start in the cached state, or the reason for refusing the request.
     func evaluate(_ request: OperatorRequest) -> OperatorRequestOutcome {
-        request.evaluate(current(), memory.current, isRestartPending: !postgres.latest.pendingRestart.isEmpty)
+        request.evaluate(current(), memory.current, isRestartPending: !postgres.latest.parametersPendingRestart.isEmpty)
     }
 
     /// Returns the server that this member should replicate from.

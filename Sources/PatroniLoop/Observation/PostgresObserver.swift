@@ -49,14 +49,14 @@ final class PostgresObserver {
         let deadline = start + Timeouts.query
         let timedOut = ServerObservation(
             directory: postgres.latest.directory, status: .unresponsive("PostgreSQL could not be looked at in time"),
-            slots: postgres.latest.slots, pendingRestart: postgres.latest.pendingRestart)
+            slotLSNs: postgres.latest.slotLSNs, parametersPendingRestart: postgres.latest.parametersPendingRestart)
         // The result of a pending query predates this cycle, so a new query follows it.
         if let pendingQuery, await pendingQuery.value(by: deadline, time: time) == nil { return timedOut }
         let timeline = cluster.current?.leaderMember?.timeline
         let query = PendingValue<ServerObservation>()
         Task { [monitor] in query.resolve(await monitor.observe(leaderTimeline: timeline, by: deadline)) }
         pendingQuery = query
-        guard let state = await query.value(by: deadline + Timeouts.queryGrace, time: time) else { return timedOut }
+        guard let state = await query.value(by: deadline + Timeouts.queryOverrunGrace, time: time) else { return timedOut }
         pendingQuery = nil
         updateLease(with: state)
         return state

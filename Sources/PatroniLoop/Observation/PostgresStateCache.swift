@@ -11,7 +11,7 @@ final class PostgresStateCache {
     /// Whether a replica creation method works without a leader. It is updated only while the data directory is empty.
     private(set) var canCloneWithoutLeader = false
     /// Whether the callbacks have been notified that PostgreSQL is running.
-    private(set) var isStartAnnounced = false
+    private(set) var hasRunStartCallback = false
 
     init(at now: Moment) { observedAt = now }
 
@@ -24,7 +24,7 @@ final class PostgresStateCache {
 
     /// The delay before a failed operation is retried. It is longer while PostgreSQL rejects connections, because PostgreSQL
     /// logs every rejection.
-    func retryDelay(loopWait: Duration) -> Duration { status.refusal == nil ? .seconds(1) : loopWait }
+    func retryDelay(loopWait: Duration) -> Duration { status.loginRefusal == nil ? .seconds(1) : loopWait }
 
     /// Stores the result of a status query. If `start` is nil, ``observedAt`` is left unchanged.
     func record(_ state: ServerObservation, queriedAt start: Moment? = nil) {
@@ -33,5 +33,5 @@ final class PostgresStateCache {
     }
 
     func recordCloneCapability(withoutLeader isPossible: Bool) { canCloneWithoutLeader = isPossible }
-    func markStartAnnounced() { isStartAnnounced = true }
+    func markStartCallbackRun() { hasRunStartCallback = true }
 }

@@ -30,7 +30,7 @@ final class SlotMaintenance {
         self.time = time
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
@@ -42,7 +42,7 @@ final class SlotMaintenance {
         let isLeader = state.leader?.name == me
         let desired = SlotRequirements(
             cluster: state, me: me, tags: config.local.tags, settings: settings, isLeader: isLeader,
-            mayDropSlotsHoldingBackVacuum: !state.isUnlocked && (!isLeader || postgres.status.isPrimary))
+            mayDropSlotsHoldingBackVacuum: !state.isLeaderLockFree && (!isLeader || postgres.status.isPrimary))
         Task {
             _ = isolation
             await slots.reconcileSlots(desired, by: now + .seconds(5))

@@ -9,7 +9,7 @@ import PatroniSupport
 final class SyncPlanner {
     private var plan = SynchronousReplication()
     /// Until when synchronous standbys are allowed to reconnect to a new primary (HA-191).
-    private(set) var graceUntil: Moment?
+    private(set) var standbyReconnectDeadline: Moment?
 
     private let config: ActiveConfiguration
     private let time: any TimeSource
@@ -21,31 +21,31 @@ final class SyncPlanner {
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
-    var lastWrittenVersion: KeyVersion? { plan.lastWrittenVersion }
+    var lastWrittenSyncKeyVersion: KeyVersion? { plan.lastWrittenSyncKeyVersion }
     /// Whether this leader has attempted a change since the last reset.
-    var hasAttemptedChange: Bool { plan.hasAttemptedWrite }
+    var hasAttemptedChange: Bool { plan.hasAttemptedSyncKeyWrite }
     /// Whether this standby has set the `synchronous_standby_names` that it needs after a promotion.
-    var hasPreparedNames: Bool { plan.isPreparedForPromotion }
+    var hasStandbyNamesForPromotion: Bool { plan.isPreparedForPromotion }
 
     /// Returns the next step towards the desired state, and logs the standbys that have newly become a problem.
     func nextStep(in cluster: Cluster, status: SynchronousStatus) -> SynchronousReplication.Step {
         let view = SynchronousReplication.StepInput(
             me: me, settings: settings, members: cluster.members, sync: cluster.sync, status: status, now: now,
-            reconnectDeadline: graceUntil)
+            reconnectDeadline: standbyReconnectDeadline)
         let previous = plan
-        let step = plan.step(view)
+        let step = plan.nextStep(view)
         for stream in status.streams where plan.stallDetector.isStalled(stream.name) {
-            guard !stream.isImpostor, !previous.stallDetector.isStalled(stream.name) else { continue }
+            guard !stream.isOtherClientUsingMemberName, !previous.stallDetector.isStalled(stream.name) else { continue }
             let timeout = StalledStandbyDetector.timeout(settings).wholeSeconds
             log.warning(
                 "\(stream.name) is connected but has confirmed nothing for \(timeout) s: commits shall not wait for it until it has caught up"
             )
         }
-        for name in plan.impostors where !previous.impostors.contains(name) {
+        for name in plan.namesUsedByOtherClients where !previous.namesUsedByOtherClients.contains(name) {
             log.warning(
                 "something that is not \(name) streams under its name: commits wait for both, as PostgreSQL can't tell them apart. Give it an application_name of its own"
             )
@@ -54,13 +54,13 @@ final class SyncPlanner {
     }
 
     /// Records the outcome of a write to `/sync`.
-    func recordWrite(_ outcome: WriteOutcome) { plan.recordWrite(outcome) }
-    func recordNamesApplied(_ names: SynchronousNames) { plan.recordNamesApplied(names) }
-    func recordNamesFailure() { plan.recordNamesUnconfirmed() }
-    func recordPreparedNames(_ names: SynchronousStandbyNames) { plan.isPreparedForPromotion = names.requiresStandby }
+    func recordWrite(_ outcome: WriteOutcome) { plan.recordSyncKeyWrite(outcome) }
+    func recordStandbyNamesApplied(_ names: SynchronousNames) { plan.recordStandbyNamesApplied(names) }
+    func recordStandbyNamesNotApplied() { plan.recordStandbyNamesUnconfirmed() }
+    func recordStandbyNamesForPromotion(_ names: SynchronousStandbyNamesSource) { plan.isPreparedForPromotion = names.requiresStandby }
 
     /// Gives the synchronous standbys one `loop_wait` to reconnect after a start or a promotion.
-    func beginGracePeriod() { graceUntil = now + settings.loopWait }
+    func beginStandbyReconnectGracePeriod() { standbyReconnectDeadline = now + settings.loopWait }
 
     func reset() { plan = SynchronousReplication() }
 

@@ -10,7 +10,7 @@ import PatroniSupport
 /// Executes the steps that ``SyncPlanner`` plans.
 final class SyncReplicationManager {
     /// The names that were last logged.
-    private var loggedNames: SynchronousNames?
+    private var lastLoggedStandbyNames: SynchronousNames?
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
@@ -49,18 +49,18 @@ final class SyncReplicationManager {
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
     /// Whether the standbys must also be checked between cycles. Commits hang while a synchronous standby is down.
-    var needsPolling: Bool { settings.managesSynchronousStandbys && lease.isValid && postgres.status.isPrimary }
+    var needsPollingBetweenCycles: Bool { settings.managesSynchronousStandbys && lease.isValid && postgres.status.isPrimary }
 
     /// Whether a new primary should briefly postpone its checkpoint, so that its first standby can connect. The checkpointer
     /// activates `synchronous_standby_names`, but not during an immediate checkpoint.
     var isAwaitingFirstStandby: Bool {
-        guard postgres.latest.awaitsCheckpoint, settings.managesSynchronousStandbys, let state = cluster.current,
-            state.sync.standbys.isEmpty, let grace = syncPlanner.graceUntil,
+        guard postgres.latest.needsCheckpointAfterPromotion, settings.managesSynchronousStandbys, let state = cluster.current,
+            state.sync.standbys.isEmpty, let grace = syncPlanner.standbyReconnectDeadline,
             now < grace - settings.loopWait + .seconds(3)
         else { return false }
         return state.members.contains { $0.name != me && $0.isRunning && $0.tags.canBeSynchronous }
@@ -72,27 +72,27 @@ final class SyncReplicationManager {
         guard cluster.current?.leader?.name == me, postgres.status.isPrimary else {
             // A promotion selects the synchronous standbys, and the new primary continues from that state.
             if !jobs.isPromoting { syncPlanner.reset() }
-            await prepareStandby()
+            await presetStandbyNamesForPromotion()
             return nil
         }
         while lease.isValid, jobs.isIdle, let state = cluster.current {
             guard settings.managesSynchronousStandbys || !state.sync.isEmpty || syncPlanner.hasAttemptedChange else {
-                return await restoreConfiguredNames() ? nil : .seconds(1)
+                return await restoreConfiguredStandbyNames() ? nil : .seconds(1)
             }
-            if settings.isSynchronous, takeoverLists.allowances.successors.isEarlyTakeoverPossible {
+            if settings.isSynchronous, takeoverLists.allowances.forSuccessorsKey.isEarlyTakeoverPossible {
                 return .milliseconds(100)
             }
             guard let status = await synchronous.synchronousStatus(by: now + Timeouts.query) else {
                 return postgres.retryDelay(loopWait: settings.loopWait)
             }
             switch syncPlanner.nextStep(in: state, status: status) {
-            case .steady: return nil
-            case .useConfigured: return await restoreConfiguredNames() ? nil : .seconds(1)
-            case .publish(let sync, let cause):
+            case .noChangeNeeded: return nil
+            case .restoreConfiguredStandbyNames: return await restoreConfiguredStandbyNames() ? nil : .seconds(1)
+            case .writeSyncKey(let sync, let cause):
                 guard await publish(sync, replacing: state.sync, because: cause) else { return .seconds(1) }
-            case .setNames(let names):
+            case .setSynchronousStandbyNames(let names):
                 guard await apply(names) else { return .seconds(1) }
-            case .wait: await time.sleep(until: now + .milliseconds(50))
+            case .waitForStandbys: await time.sleep(until: now + .milliseconds(50))
             }
             if now >= deadline { return .seconds(1) }
         }
@@ -106,12 +106,12 @@ final class SyncReplicationManager {
         async -> WriteOutcome
     {
         // `/sync` guarantees that no acknowledged commit is lost, which a takeover through `successors` would violate.
-        if !state.isEmpty, takeoverLists.allowances.successors.isEarlyTakeoverPossible {
+        if !state.isEmpty, takeoverLists.allowances.forSuccessorsKey.isEarlyTakeoverPossible {
             return .unknown(DCSError(.unavailable, "standbys that commits don't wait for may still take over"))
         }
-        let outcome = await dcs.writeSync(state, ifVersion: version, by: lease.dcsDeadline())
+        let outcome = await dcs.writeSync(state, ifVersion: version, by: lease.dcsRequestDeadline())
         syncPlanner.recordWrite(outcome)
-        await heartbeats.listWasWritten(TakeoverList(state), outcome)
+        await heartbeats.handleTakeoverListWrite(TakeoverList(state), outcome: outcome)
         if case .written(let written?) = outcome { cluster.recordWrite(state, version: written) }
         return outcome
     }
@@ -125,11 +125,11 @@ final class SyncReplicationManager {
         case .written(let version):
             log.info("\(cause.logMessage(me: me, from: old, to: state))")
             guard version != nil else { return false }
-            board.publish()
+            board.publishSnapshot()
             return true
         case .conflict:
             log.info("Synchronous replication key updated by someone else")
-            wakeUp.wake(.synchronous)
+            wakeUp.wake(.synchronousReplication)
         case .unknown(let failure): log.warning("Updating sync state failed: \(failure)")
         }
         return false
@@ -138,10 +138,10 @@ final class SyncReplicationManager {
     // MARK: synchronous_standby_names
 
     /// Reverts the parameter to the operator's value. Returns false on failure.
-    func restoreConfiguredNames() async -> Bool {
-        loggedNames = nil
+    func restoreConfiguredStandbyNames() async -> Bool {
+        lastLoggedStandbyNames = nil
         do throws(JobFailure) {
-            try await synchronous.setSynchronousNames(.configured, by: now + Timeouts.query)
+            try await synchronous.setSynchronousNames(.configuredByOperator, by: now + Timeouts.query)
             syncPlanner.reset()
             return true
         } catch {
@@ -155,28 +155,28 @@ final class SyncReplicationManager {
         // In strict mode the promotion cannot proceed without the names, so a slow server gets more time.
         let timeout = settings.isSynchronousModeStrict ? max(settings.retryTimeout, Timeouts.query) : Timeouts.query
         do throws(JobFailure) {
-            try await synchronous.setSynchronousNames(.managed(names.text), by: now + timeout)
+            try await synchronous.setSynchronousNames(.managedByAgent(names.settingValue), by: now + timeout)
         } catch {
             log.error("synchronous_standby_names could not be set: \(error)")
-            syncPlanner.recordNamesFailure()
+            syncPlanner.recordStandbyNamesNotApplied()
             throw error
         }
-        syncPlanner.recordNamesApplied(names)
+        syncPlanner.recordStandbyNamesApplied(names)
     }
 
     private func apply(_ names: SynchronousNames) async -> Bool {
         // The change is logged once, even if PostgreSQL does not apply it.
-        let isNew = names != loggedNames
-        loggedNames = names
+        let isNew = names != lastLoggedStandbyNames
+        lastLoggedStandbyNames = names
         if isNew { logChange(to: names) }
         do throws(JobFailure) {
-            try await synchronous.setSynchronousNames(.managed(names.text), by: now + Timeouts.query)
+            try await synchronous.setSynchronousNames(.managedByAgent(names.settingValue), by: now + Timeouts.query)
         } catch {
-            syncPlanner.recordNamesFailure()
+            syncPlanner.recordStandbyNamesNotApplied()
             log.log(level: isNew ? .warning : .debug, "synchronous_standby_names is not in force yet: \(error)")
             return false
         }
-        syncPlanner.recordNamesApplied(names)
+        syncPlanner.recordStandbyNamesApplied(names)
         return true
     }
 
@@ -184,7 +184,7 @@ final class SyncReplicationManager {
         let list = names.names.map(\.text)
         if settings.synchronousMode == .quorum {
             log.info(
-                "Setting synchronous replication to \(names.hasWildcard ? 0 : names.count) of \(list.count) (\(list.joined(separator: ", ")))"
+                "Setting synchronous replication to \(names.hasWildcard ? 0 : names.requiredConfirmations) of \(list.count) (\(list.joined(separator: ", ")))"
             )
             if names.hasWildcard {
                 log.warning(
@@ -199,22 +199,22 @@ final class SyncReplicationManager {
     /// Sets the names on a standby in advance of a promotion. Commits become synchronous only after the checkpointer has read the
     /// names, which can take minutes. No names are set if no standby would remain, because commits would hang for just as long.
     /// No names are set in maintenance mode either, because no agent would maintain them after a manual promotion.
-    private func prepareStandby() async {
+    private func presetStandbyNamesForPromotion() async {
         guard jobs.isIdle, let standby = postgres.status.running, !standby.isPrimary, standby.loginRefusal == nil,
             let state = cluster.current
         else { return }
-        var names = SynchronousStandbyNames.configured
+        var names = SynchronousStandbyNamesSource.configuredByOperator
         if settings.managesSynchronousStandbys {
             // Only a synchronous standby can be promoted. `/sync` is briefly empty after a failover, so the other standbys keep
             // their names instead of changing them twice.
             guard settings.isPaused || state.sync.hasStandby(me) else { return }
-            let terms = Promotion.SynchronousInputs(
+            let terms = Promotion.SynchronousReplicationInputs(
                 me: me, settings: settings, sync: state.sync, supportsQuorumCommit: standby.version >= 100_000)
-            names = .managed(settings.isPaused ? nil : terms.initialStandbyNames.text)
+            names = .managedByAgent(settings.isPaused ? nil : terms.initialStandbyNames.settingValue)
         }
         do throws(JobFailure) {
             try await synchronous.setSynchronousNames(names, by: now + Timeouts.query)
-            syncPlanner.recordPreparedNames(names)
+            syncPlanner.recordStandbyNamesForPromotion(names)
         } catch { log.debug("this standby is not ready to let commits wait: \(error)") }
     }
 
@@ -224,15 +224,15 @@ final class SyncReplicationManager {
     /// and in quorum mode for the number of listed standbys minus the quorum.
     func prepareForPrimaryStart(isolation: isolated any Actor = #isolation) async {
         guard settings.managesSynchronousStandbys else { return }
-        let names = await stabilizeSyncKey().map(requiredNames) ?? allCandidateNames
+        let names = await rewriteSyncKeyToBlockDelayedWrites().map(requiredStandbyNames) ?? standbyNamesOfAllCandidates
         do throws(JobFailure) {
-            try await synchronous.setSynchronousNames(.managed(names.text), by: now + Timeouts.query)
+            try await synchronous.setSynchronousNames(.managedByAgent(names.settingValue), by: now + Timeouts.query)
         } catch { log.error("synchronous_standby_names could not be prepared: \(error)") }
     }
 
     /// Rewrites `/sync` and returns its content, or nil if the DCS does not respond. A delayed write by this agent or a previous
     /// one could otherwise still list a standby that commits do not wait for. The new version makes that write fail.
-    private func stabilizeSyncKey(isolation: isolated any Actor = #isolation) async -> SyncState? {
+    private func rewriteSyncKeyToBlockDelayedWrites(isolation: isolated any Actor = #isolation) async -> SyncState? {
         var current = cluster.current?.sync ?? .none
         for _ in 0..<3 {
             // In maintenance mode, a primary without a lease leaves an empty `/sync` unchanged. Its name in the key could prevent
@@ -242,7 +242,7 @@ final class SyncReplicationManager {
             switch await writeSyncKey(state, ifVersion: current.version) {
             case .written: return state
             case .conflict:
-                guard let newest = try? await dcs.readLatestCluster(by: lease.dcsDeadline()) else { return nil }
+                guard let newest = try? await dcs.readLatestCluster(by: lease.dcsRequestDeadline()) else { return nil }
                 current = newest.sync
             case .unknown: return nil
             }
@@ -250,41 +250,41 @@ final class SyncReplicationManager {
         return nil
     }
 
-    private func requiredNames(for sync: SyncState) -> SynchronousNames {
+    private func requiredStandbyNames(for sync: SyncState) -> SynchronousNames {
         let listed = sync.leader?.matches(me) == true ? sync.standbys : []
         return listed.count <= sync.quorum || listed.isEmpty
-            ? minimalNames : .first(listed.count - sync.quorum, of: listed)
+            ? standbyNamesWhenNoneIsListed : .first(listed.count - sync.quorum, of: listed)
     }
 
     /// Every member that `/sync` might list. These names are used until the DCS responds.
-    private var allCandidateNames: SynchronousNames {
+    private var standbyNamesOfAllCandidates: SynchronousNames {
         let others = (cluster.current?.members ?? []).filter { $0.name != me && $0.tags.canBeSynchronous }.map(\.name)
-        return others.isEmpty ? minimalNames : .all(others)
+        return others.isEmpty ? standbyNamesWhenNoneIsListed : .waitingForAll(of: others)
     }
 
-    private var minimalNames: SynchronousNames { settings.isSynchronousModeStrict ? .anyStandby : .noStandby }
+    private var standbyNamesWhenNoneIsListed: SynchronousNames { settings.isSynchronousModeStrict ? .anyStandby : .noStandby }
 }
 
 extension SynchronousReplication.SyncWriteReason {
     fileprivate func logMessage(me: MemberName, from old: SyncState, to new: SyncState) -> String {
         func list(_ state: SyncState) -> String { "[" + state.standbys.map { "'\($0)'" }.joined(separator: ", ") + "]" }
         switch self {
-        case .enabled: return "Enabled synchronous replication"
-        case .disabled: return "Disabled synchronous replication"
-        case .otherLeader(let other):
+        case .synchronousModeEnabled: return "Enabled synchronous replication"
+        case .synchronousModeDisabled: return "Disabled synchronous replication"
+        case .syncKeyNamesOtherLeader(let other):
             return "Inconsistent state of /sync key detected, leader = \(other) doesn't match \(me), "
                 + "updating synchronous replication key"
-        case .mismatch:
+        case .syncKeyDiffersFromPostgres:
             return "Inconsistent state between synchronous_standby_names = \(list(new)) and /sync = \(list(old)) key "
                 + "detected, updating synchronous replication key..."
         case .invalidatingPendingWrite where old.standbys == new.standbys && old.quorum == new.quorum:
             return "Writing the synchronous replication key anew: an earlier write may still be on its way"
-        case .quorum:
+        case .quorumTransition:
             return "Setting leader to \(me), quorum to \(new.quorum) of \(new.standbys.count) "
                 + "(\(new.standbys.map(\.text).joined(separator: ", ")))"
-        case .shrinking, .invalidatingPendingWrite:
+        case .removingStandby, .invalidatingPendingWrite:
             return "Updating synchronous privilege temporarily from \(list(old)) to \(list(new))"
-        case .confirmed: return "Synchronous standby status assigned to \(list(new))"
+        case .standbyCaughtUp: return "Synchronous standby status assigned to \(list(new))"
         }
     }
 }

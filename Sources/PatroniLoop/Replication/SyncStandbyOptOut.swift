@@ -33,7 +33,7 @@ final class SyncStandbyOptOut {
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
@@ -61,6 +61,6 @@ final class SyncStandbyOptOut {
     func withdraw() { isRequested = false }
 
     private func isSynchronousStandby(in state: Cluster?) -> Bool {
-        state?.sync.isWaiting(for: me, leader: state?.leader?.name) == true
+        state?.sync.commitsWait(for: me, onLeader: state?.leader?.name) == true
     }
 }

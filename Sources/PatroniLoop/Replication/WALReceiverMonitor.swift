@@ -7,7 +7,7 @@ import PatroniSupport
 
 final class WALReceiverMonitor {
     private var state = WALReceiverState()
-    private var isWaking = false
+    private var isWakingReceiver = false
     private var isDiagnosing = false
 
     private let config: ActiveConfiguration
@@ -31,34 +31,34 @@ final class WALReceiverMonitor {
         self.time = time
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
     var isStalled: Bool { state.stalledSince != nil }
     /// Why the upstream server sends no WAL, if that is known.
-    var obstacle: StreamObstacle? { state.obstacle }
+    var streamingObstacle: StreamingFailure? { state.streamingObstacle }
 
     func observe(_ status: ServerStatus) { state.observe(status, at: now) }
     func recordServerStart() { state.recordStart() }
 
     /// Makes the receiver retry as soon as the DCS shows a running leader. PostgreSQL itself waits five seconds after a failure.
     func wakeIfStalled(isolation: isolated any Actor = #isolation) {
-        guard jobs.isIdle, !isWaking, isUpstreamRunning, state.beginWakeUp() else { return }
-        isWaking = true
+        guard jobs.isIdle, !isWakingReceiver, isUpstreamRunning, state.beginWakeUpIfNeeded() else { return }
+        isWakingReceiver = true
         Task {
             _ = isolation
-            await replication.wakeReceiver()
+            await replication.reconnectWALReceiverNow()
             await time.sleep(until: now + .milliseconds(300))
-            isWaking = false
-            wakeUp.wake(.receiver)
+            isWakingReceiver = false
+            wakeUp.wake(.walReceiver)
         }
     }
 
     /// Queries the upstream server in the background, because an unresponsive server must not delay the cycle.
     func diagnoseIfStalled(upstream: @autoclosure () -> Upstream, isolation: isolated any Actor = #isolation) {
-        guard jobs.isIdle, !isDiagnosing, cluster.current?.isUnlocked == false,
-            state.beginDiagnosis(at: now, every: settings.loopWait)
+        guard jobs.isIdle, !isDiagnosing, cluster.current?.isLeaderLockFree == false,
+            state.beginDiagnosisIfDue(at: now, every: settings.loopWait)
         else { return }
         isDiagnosing = true
         let upstream = upstream()
@@ -66,7 +66,7 @@ final class WALReceiverMonitor {
             _ = isolation
             let obstacle = await replication.streamObstacle(from: upstream, by: now + .seconds(5))
             isDiagnosing = false
-            if state.recordDiagnosis(obstacle) { wakeUp.wake(.receiver) }
+            if state.recordDiagnosis(obstacle) { wakeUp.wake(.walReceiver) }
         }
     }
 

@@ -15,7 +15,7 @@ struct WALReceiverState {
     private var streamingSince: Moment?
     private var remainingWakeUps = 0
     /// The result of the last diagnosis.
-    private(set) var obstacle: StreamObstacle?
+    private(set) var streamingObstacle: StreamingFailure?
     private var diagnosedAt: Moment?
 
     /// Resets the state after a start of the standby.
@@ -41,22 +41,22 @@ struct WALReceiverState {
         let since = streamingSince ?? now
         streamingSince = since
         if stalledSince == nil || now - since >= Self.minimumStreamingTime {
-            (stalledSince, obstacle) = (nil, nil)
+            (stalledSince, streamingObstacle) = (nil, nil)
             remainingWakeUps = Self.maximumWakeUps
         }
     }
 
     /// Returns true, and counts the attempt, if the receiver should be woken now.
-    mutating func beginWakeUp() -> Bool {
+    mutating func beginWakeUpIfNeeded() -> Bool {
         guard stalledSince != nil, streamingSince == nil, remainingWakeUps > 0 else { return false }
         remainingWakeUps -= 1
         return true
     }
 
     /// Returns true, and records the attempt, if the receiver has been stalled and undiagnosed for `interval`.
-    mutating func beginDiagnosis(at now: Moment, every interval: Duration) -> Bool {
+    mutating func beginDiagnosisIfDue(at now: Moment, every interval: Duration) -> Bool {
         // The upstream server logs every attempt, and WAL that has been removed does not come back.
-        let retryInterval = if case .walRemoved = obstacle { max(interval, .seconds(60)) } else { interval }
+        let retryInterval = if case .walRemoved = streamingObstacle { max(interval, .seconds(60)) } else { interval }
         guard let stalledSince, now - stalledSince >= interval, diagnosedAt.map({ now - $0 >= retryInterval }) ?? true
         else { return false }
         diagnosedAt = now
@@ -64,9 +64,9 @@ struct WALReceiverState {
     }
 
     /// Returns true if the result differs from the previous one.
-    mutating func recordDiagnosis(_ result: StreamObstacle?) -> Bool {
-        guard stalledSince != nil, result != obstacle else { return false }
-        obstacle = result
+    mutating func recordDiagnosis(_ result: StreamingFailure?) -> Bool {
+        guard stalledSince != nil, result != streamingObstacle else { return false }
+        streamingObstacle = result
         // The obstacle has been removed, so the receiver should retry immediately.
         if result == nil { remainingWakeUps = max(remainingWakeUps, 1) }
         return true

@@ -18,12 +18,12 @@ package struct AgentBackend: APIBackend {
         ports = agent.ports
     }
 
-    private var deadline: Moment { ports.time.now + ports.status.current.settings.retryTimeout }
+    private var dcsRequestDeadline: Moment { ports.time.now + ports.status.current.settings.retryTimeout }
 
     /// Bypasses the agent, so that health checks cannot slow down the HA loop.
-    package func readServer() async -> ServerReading {
+    package func readPostgresStatus() async -> ServerStatusQueryResult {
         let timeline = ports.status.current.cluster?.leaderMember?.timeline
-        return await ports.server.monitor.read(leaderTimeline: timeline, by: ports.time.now + Timeouts.query)
+        return await ports.server.monitor.readStatusForRESTAPI(leaderTimeline: timeline, by: ports.time.now + Timeouts.query)
     }
 
     package func probeWrite(_ kind: WriteProbeKind) async -> WriteReport? {
@@ -36,37 +36,37 @@ package struct AgentBackend: APIBackend {
         await ports.server.lostWAL.divergedWALRecords(by: ports.time.now + .seconds(5))
     }
 
-    package func lostChanges() async -> [LostChanges] {
+    package func lostTransactions() async -> [LostChanges] {
         await ports.server.lostWAL.lostChanges(by: ports.time.now + .seconds(50))
     }
 
     package func explain(_ setting: String) async -> SettingExplanation? {
         let keeper = await agent.configuration
-        let local = await offPool(by: deadline, time: ports.time) { keeper.loader.layers() } ?? nil
+        let local = await offPool(by: dcsRequestDeadline, time: ports.time) { keeper.loader.fileAndEnvironmentValues() } ?? nil
         var sources = SettingSources(
             dynamic: keeper.dynamic, file: local?.file ?? keeper.localTree, environment: local?.environment ?? [:])
-        sources.appliedLocal = keeper.localTree
-        sources.stored = await agent.cluster?.configuration?.values
-        if let parameter = SettingExplanation.parameter(setting) {
-            sources.running = await ports.server.configuration.parameter(
+        sources.appliedLocalConfiguration = keeper.localTree
+        sources.dynamicInDCS = await agent.cluster?.configuration?.values
+        if let parameter = SettingExplanation.postgresParameterName(from: setting) {
+            sources.runningParameter = await ports.server.configuration.parameter(
                 parameter, by: ports.time.now + Timeouts.query)
         }
         return SettingExplanation(setting, sources)
     }
 
-    package func readCluster() async throws(DCSError) -> Cluster { try await ports.dcs.readCluster(by: deadline) }
+    package func readCluster() async throws(DCSError) -> Cluster { try await ports.dcs.readCluster(by: dcsRequestDeadline) }
 
     package func writeConfiguration(_ values: JSONObject, ifVersion: KeyVersion?) async -> WriteOutcome {
-        await ports.dcs.writeConfiguration(values, ifVersion: ifVersion, by: deadline)
+        await ports.dcs.writeConfiguration(values, ifVersion: ifVersion, by: dcsRequestDeadline)
     }
 
     package func writeFailover(_ request: FailoverRequest?, ifVersion: KeyVersion?) async -> WriteOutcome {
-        await ports.dcs.writeFailover(request, ifVersion: ifVersion, by: deadline)
+        await ports.dcs.writeFailover(request, ifVersion: ifVersion, by: dcsRequestDeadline)
     }
 
-    package func wakeLoop() { agent.wake() }
+    package func wakeLoop() { agent.wakeLoop() }
 
-    package func reload() { Task { await agent.requestReload() } }
+    package func reloadConfiguration() { Task { await agent.requestReload() } }
 
     package func peerStatus(of members: [Member]) async -> [PeerStatus] {
         await ports.peers.status(of: members, by: ports.time.now + .seconds(2))
@@ -95,7 +95,7 @@ package struct AgentBackend: APIBackend {
     }
 
     package func handle(_ notice: CitusWorkerNotification) async { await agent.handleCitusNotice(notice) }
-    package func simulateFailure() async -> String? { await agent.startDrill() }
+    package func startFailoverDrill() async -> String? { await agent.startDrill() }
 
     package func handleFailsafe(_ notice: FailsafeRequest) async -> FailsafeConsent {
         await agent.handleFailsafe(notice)

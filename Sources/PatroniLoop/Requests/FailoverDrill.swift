@@ -50,7 +50,7 @@ final class FailoverDrill {
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
@@ -62,15 +62,15 @@ final class FailoverDrill {
         if let running = jobs.current { return "\(running.job.name) is under way" }
         log.warning(
             "failover drill: PostgreSQL is ended as in a crash, and this member is silent until another one leads")
-        flightRecord.record(.requested(.demote(.immediateWithoutLock)))
-        leaseKeeper.abandon()
+        flightRecord.record(.jobRequested(.demote(.immediateWithoutLock)))
+        leaseKeeper.endLeaseWithoutReleasingLock()
         do throws(JobFailure) { try await postmaster.stop(.immediate, by: now + .seconds(1)) } catch {
             return "PostgreSQL could not be ended: \(error)"
         }
         deadline = now + settings.ttl + Self.takeoverTimeout
         let state = await postgresObserver.query(startedAt: now)
         postgres.record(state, queriedAt: now)
-        board.publish()
+        board.publishSnapshot()
         return nil
     }
 

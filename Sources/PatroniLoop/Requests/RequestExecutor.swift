@@ -62,16 +62,16 @@ final class RequestExecutor {
     func scheduleRestart(_ request: RestartRequest, at dueTime: ScheduledTime) -> Bool {
         requests.schedule(
             ScheduledRestart(
-                at: dueTime, request: request, postmasterStartTime: postgres.status.running?.postmasterStart))
+                at: dueTime, request: request, postmasterStartTime: postgres.status.running?.postmasterStartTime))
     }
 
     /// Returns why a reinitialization must not delete the data, so that the operator receives the reason. The job checks again.
     func reasonToKeepData(force: Bool, fromLeader: Bool) async -> String? {
         switch observations.evaluate(.reinitialize(force: force, fromLeader: fromLeader)) {
-        case .begin(.reinitialize(let source), _): await deletionCheck.reasonToKeepData(cloningFrom: source)
-        case .begin(.reinitializeFromLeader(let leader), _):
+        case .startJob(.reinitialize(let source), _): await deletionCheck.reasonToKeepData(cloningFrom: source)
+        case .startJob(.reinitializeFromLeader(let leader), _):
             await deletionCheck.reasonToKeepData(cloningFrom: .leader(leader))
-        case .begin, .refused: nil
+        case .startJob, .refused: nil
         }
     }
 
@@ -85,7 +85,7 @@ final class RequestExecutor {
 
     /// Returns nil once the failover drill has started, or the reason for the refusal.
     func startDrill(isolation: isolated any Actor = #isolation) async -> String? {
-        await requests.submit(ifClosed: RequestQueue.closedMessage) { .drill($0) }
+        await requests.submit(ifClosed: RequestQueue.closedMessage) { .failoverDrill($0) }
     }
 
     // MARK: Called by the HA loop
@@ -101,7 +101,7 @@ final class RequestExecutor {
             case .restart(let restart, let caller): caller.resume(returning: startRestart(restart))
             case .reinitialize(let force, let fromLeader, let caller):
                 caller.resume(returning: await startReinitialization(force: force, fromLeader: fromLeader))
-            case .drill(let caller):
+            case .failoverDrill(let caller):
                 caller.resume(returning: requests.isClosed ? RequestQueue.closedMessage : await drill.start())
             }
         }
@@ -111,9 +111,9 @@ final class RequestExecutor {
     func handleScheduledRestart(isolation: isolated any Actor = #isolation) -> Duration? {
         requests.runScheduledRestart(observations.current()) { request in
             switch observations.evaluate(.restart(request)) {
-            case .begin(let job, _):
+            case .startJob(let job, _):
                 jobDispatcher.start(job, isolation: isolation)
-                flightRecord.record(.requested(job))
+                flightRecord.record(.jobRequested(job))
             case .refused(let refusal): log.info("the scheduled restart is dropped: \(refusal.text)")
             }
         }
@@ -133,12 +133,12 @@ final class RequestExecutor {
         if postgres.status == .starting { return .refused("postgres is still starting") }
         switch observations.evaluate(.restart(request)) {
         case .refused(let refusal):
-            if case .restartConditions(let condition) = refusal { log.info("\(condition.text)") }
+            if case .restartConditionNotMet(let condition) = refusal { log.info("\(condition.text)") }
             return .refused(refusal.text)
-        case .begin(let job, _):
+        case .startJob(let job, _):
             guard let outcome = jobDispatcher.start(job) else { return .refused(Self.busyMessage) }
-            flightRecord.record(.requested(job))
-            wakeUp.wake(.request)
+            flightRecord.record(.jobRequested(job))
+            wakeUp.wake(.apiRequest)
             return .started(outcome: outcome)
         }
     }
@@ -151,13 +151,13 @@ final class RequestExecutor {
         case .refused(.alreadyInProgress(let job)):
             return ReinitRefusal(OperatorRequestRefusal.alreadyInProgress(job).text, isJobInProgress: true)
         case .refused(let refusal): return ReinitRefusal(refusal.text)
-        case .begin(let job, let jobToCancel):
+        case .startJob(let job, let jobToCancel):
             if jobToCancel != nil { await jobRunner.cancel() }
             guard jobDispatcher.start(job, allowsDataDeletion: true) != nil else {
                 return ReinitRefusal(Self.busyMessage)
             }
-            flightRecord.record(.requested(job))
-            wakeUp.wake(.request)
+            flightRecord.record(.jobRequested(job))
+            wakeUp.wake(.apiRequest)
             return nil
         }
     }

@@ -14,7 +14,7 @@ final class RequestQueue {
     enum Request {
         case restart(RestartRequest, CheckedContinuation<RestartResponse, Never>)
         case reinitialize(force: Bool, fromLeader: Bool, CheckedContinuation<ReinitRefusal?, Never>)
-        case drill(CheckedContinuation<String?, Never>)
+        case failoverDrill(CheckedContinuation<String?, Never>)
     }
 
     enum RestartResponse: Sendable {
@@ -55,7 +55,7 @@ final class RequestQueue {
         if isClosed { return refusal }
         return await withCheckedContinuation { continuation in
             pending.append(request(continuation))
-            wakeUp.wake(.request)
+            wakeUp.wake(.apiRequest)
         }
     }
 
@@ -65,7 +65,7 @@ final class RequestQueue {
     /// Refuses all further requests.
     func close() {
         isClosed = true
-        host.enter(.stopping)
+        host.notifyServiceManager(of: .stopping)
     }
 
     // MARK: Signals
@@ -73,14 +73,14 @@ final class RequestQueue {
     func requestShutdown() {
         isShuttingDown = true
         // The service manager is notified before anything is stopped (HA-011).
-        host.enter(.stopping)
-        wakeUp.wake(.signal)
+        host.notifyServiceManager(of: .stopping)
+        wakeUp.wake(.processSignal)
     }
 
     func requestReload() {
         isReloadRequested = true
-        host.enter(.reloading)
-        wakeUp.wake(.signal)
+        host.notifyServiceManager(of: .reloading)
+        wakeUp.wake(.processSignal)
     }
 
     /// Clears the reload request. A request that arrives during the reload causes another reload.
@@ -92,14 +92,14 @@ final class RequestQueue {
     func schedule(_ restart: ScheduledRestart) -> Bool {
         guard scheduledRestart == nil else { return false }
         scheduledRestart = restart
-        wakeUp.wake(.request)
+        wakeUp.wake(.apiRequest)
         return true
     }
 
     /// Returns false if no restart is scheduled.
     func cancelScheduledRestart() -> Bool {
         guard scheduledRestart.take() != nil else { return false }
-        wakeUp.wake(.request)
+        wakeUp.wake(.apiRequest)
         return true
     }
 
@@ -111,13 +111,13 @@ final class RequestQueue {
         guard let scheduled = scheduledRestart else { return nil }
         let observation = observation()
         switch scheduled.dueState(observation) {
-        case .later:
+        case .notYetDue:
             // The end of a job or of maintenance mode starts a cycle.
             if observation.settings.isPaused || observation.job != nil { return nil }
             return max(scheduled.at.time - time.wallTime, .milliseconds(100))
         case .alreadyRestarted: log.info("the scheduled restart is dropped: PostgreSQL was restarted meanwhile")
-        case .stale: log.warning("the scheduled restart is dropped: its time has passed")
-        case .now: start(scheduled.request)
+        case .missed: log.warning("the scheduled restart is dropped: its time has passed")
+        case .dueNow: start(scheduled.request)
         }
         scheduledRestart = nil
         return nil

@@ -3,14 +3,14 @@
 import PatroniSupport
 
 struct CycleLogFilter {
-    private var last: (line: String, at: Moment)?
+    private var lastLogged: (line: String, at: Moment)?
 
     /// Returns true, and remembers the line, if it should be logged. With `deduplicates`, a routine line is never repeated
     /// (CFG-065, CFG-336).
-    mutating func admit(_ line: String, isRoutine: Bool, at now: Moment, loopWait: Duration, deduplicates: Bool) -> Bool
+    mutating func recordIfShouldLog(_ line: String, isRoutine: Bool, at now: Moment, loopWait: Duration, deduplicates: Bool) -> Bool
     {
-        if let last, last.line == line, isRoutine && deduplicates || now - last.at < loopWait / 2 { return false }
-        last = (line, now)
+        if let lastLogged, lastLogged.line == line, isRoutine && deduplicates || now - lastLogged.at < loopWait / 2 { return false }
+        lastLogged = (line, now)
         return true
     }
 }

@@ -36,22 +36,22 @@ final class CycleReporter {
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
     /// Logs the result of a cycle in Patroni's format (HA-007).
     func logResult(_ reason: Reason) {
         lastReason = reason
-        let line = (settings.isPaused ? "PAUSE: " : "") + reason.text(me)
+        let line = (settings.isPaused ? "PAUSE: " : "") + reason.logLine(for: me)
         // At debug level, repeated lines are logged too.
-        let deduplicates = config.local.log.deduplicatesHeartbeats && log.logLevel == .info
+        let deduplicates = config.local.log.deduplicatesHACycleLogLines && log.logLevel == .info
         guard
-            filter.admit(
-                line, isRoutine: reason.isNoAction, at: now, loopWait: settings.loopWait, deduplicates: deduplicates)
+            filter.recordIfShouldLog(
+                line, isRoutine: reason.isLoggedAsNoAction, at: now, loopWait: settings.loopWait, deduplicates: deduplicates)
         else { return }
         // The lock owner is not logged while the cluster is stable (HA-345).
-        if !reason.isNoAction {
+        if !reason.isLoggedAsNoAction {
             log.info("Lock owner: \(cluster.current?.leader?.name.text ?? "None"); I am \(me)")
         }
         log.log(level: reason.isWarning ? .warning : .info, "\(line)")
@@ -68,28 +68,28 @@ final class CycleReporter {
         if let warning = rateLimiter.recordCycle(startedAt: record.began, hasChanges: hasChanges) {
             log.warning("\(warning)")
         }
-        reportElection(in: cycle, endedWith: reason)
+        reportWhyNoLeader(in: cycle, endedWith: reason)
     }
 
     /// While the cluster has no leader, reports why each member cannot be promoted.
-    private func reportElection(
+    private func reportWhyNoLeader(
         in cycle: DecisionCycle, endedWith reason: Reason, isolation: isolated any Actor = #isolation
     ) {
-        if case .cluster(let state) = cycle.observation.dcs, !state.isUnlocked {
-            return flightRecord.recordElection(nil)
+        if case .cluster(let state) = cycle.observation.dcs, !state.isLeaderLockFree {
+            return flightRecord.recordElectionReport(nil)
         }
         let situation = Situation(cycle.observation, cycle.ruleState, cycle.facts)
-        guard let report = ElectionReport(situation, end: reason) else { return flightRecord.recordElection(nil) }
-        if cycle.facts.peers != nil { return flightRecord.recordElection(report) }
+        guard let report = ElectionReport(situation, end: reason) else { return flightRecord.recordElectionReport(nil) }
+        if cycle.facts.peers != nil { return flightRecord.recordElectionReport(report) }
         // The rules have decided without the other members' status, but the report needs it.
-        guard !isQueryingPeers, flightRecord.beginPeerQuery(for: report) else { return }
+        guard !isQueryingPeers, flightRecord.beginPeerQueryIfDue(for: report) else { return }
         isQueryingPeers = true
         Task {
             _ = isolation
             let statuses = await peers.status(of: situation.otherMembers, by: now + .seconds(2))
             isQueryingPeers = false
-            guard cluster.current?.isUnlocked == true else { return }
-            flightRecord.recordElection(ElectionReport(situation, end: reason, peers: statuses))
+            guard cluster.current?.isLeaderLockFree == true else { return }
+            flightRecord.recordElectionReport(ElectionReport(situation, end: reason, peers: statuses))
         }
     }
 }

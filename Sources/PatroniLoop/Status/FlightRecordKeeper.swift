@@ -23,7 +23,7 @@ final class FlightRecordKeeper {
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var now: Moment { time.now }
 
     /// Loads the entries of previous agent processes in the background. The lease of a running primary cannot wait for the disk.
@@ -47,12 +47,12 @@ final class FlightRecordKeeper {
     }
 
     /// Logs and records why no member can be promoted, unless the report is unchanged. Nil clears the current report.
-    func recordElection(_ report: ElectionReport?) {
+    func recordElectionReport(_ report: ElectionReport?) {
         guard let changed = flightLog.updateElection(report) else { return }
         log.info("\(changed.text)")
         record(.noLeader(changed))
     }
 
     /// Returns true, and records the attempt, if the other members should be queried to complete `report`.
-    func beginPeerQuery(for report: ElectionReport) -> Bool { flightLog.beginQueryIfDue(report, at: now) }
+    func beginPeerQueryIfDue(for report: ElectionReport) -> Bool { flightLog.beginPeerQueryIfDue(report, at: now) }
 }

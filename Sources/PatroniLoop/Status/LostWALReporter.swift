@@ -29,7 +29,7 @@ final class LostWALReporter {
         self.time = time
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var now: Moment { time.now }
 
     /// Loads the loss that a previous agent process has found. The REST API reports it, but no notification is sent.
@@ -42,7 +42,7 @@ final class LostWALReporter {
     }
 
     /// Checks for a new loss in the background, if `job` might have discarded WAL or established that none was lost.
-    func check(after job: Job, duration: Duration, isolation: isolated any Actor = #isolation) {
+    func checkForLostWAL(after job: Job, duration: Duration, isolation: isolated any Actor = #isolation) {
         switch job {
         case .rewind, .reinitialize, .reinitializeFromLeader, .checkDivergence, .start: break
         default: return
@@ -62,13 +62,13 @@ final class LostWALReporter {
         // A known loss changes when its table names are resolved, which is not reported again.
         let isNew = loss.discardedAt >= jobStart && board.lostWAL?.isSame(as: loss) != true
         board.recordLostWAL(loss)
-        board.publish()
+        board.publishSnapshot()
         guard isNew else { return }
         flightRecord.record(.transactionsLost(loss.summary))
-        if loss.loss?.isEmpty == true { return }
+        if loss.lossSummary?.isEmpty == true { return }
         // This member sends the notification itself, because the leader cannot detect the loss.
-        var notice = Notice(.transactionsLost, me, loss.summary)
-        notice.details = loss.lines
+        var notice = OperatorNotification(.transactionsLost, me, loss.summary)
+        notice.details = loss.tableAndProblemLines
         notifier.send(notice)
     }
 }

@@ -23,15 +23,15 @@ final class MemberStatus {
         self.jobs = jobs
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
 
     var state: MemberState {
         switch jobs.current?.job {
         case .bootstrap: bootstrapState
         case .clone, .reinitialize, .reinitializeFromLeader, .bootstrapStandbyLeader: .creatingReplica
-        case .upgrade where cluster.current?.upgrade?.step == .prepare: serverState
-        case .restart, .copySlots, .upgrade: .restarting
+        case .majorUpgrade where cluster.current?.upgrade?.step == .prepare: serverState
+        case .restart, .copySlots, .majorUpgrade: .restarting
         case .demote: .stopping
         case .start: .starting
         case nil, .promote, .checkDivergence, .rewind, .follow: serverState
@@ -51,19 +51,19 @@ final class MemberStatus {
     var sharedTimeline: Timeline? {
         if cluster.current?.leader?.name == me { return nil }
         return memory.current.conflictingHistoryRow(
-            in: cluster.current, me: me, timelineOrigin: postgres.latest.timelineOrigin)?.timeline
+            in: cluster.current, me: me, ownHistoryRow: postgres.latest.timelineOrigin)?.timeline
     }
 
     /// The member key is refreshed during long jobs, but the WAL positions of a server that is being stopped or cloned are
     /// meaningless (HA-400, DCS-022).
-    var hasValidPositions: Bool {
+    var hasMeaningfulLSNs: Bool {
         switch jobs.current?.job {
         case nil, .promote, .follow, .checkDivergence: true
         default: false
         }
     }
 
-    private var isCustomBootstrap: Bool { config.local.bootstrap?.isCustom == true }
+    private var isCustomBootstrap: Bool { config.local.bootstrap?.usesCustomMethod == true }
 
     /// A custom bootstrap method, such as a restore from a backup, has states of its own (HA-059, HA-061).
     private var bootstrapState: MemberState {

@@ -30,7 +30,7 @@ final class MissingDataWarning {
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
@@ -41,16 +41,16 @@ final class MissingDataWarning {
             var nextDelay: Duration? = firstDelay
             while let delay = nextDelay {
                 await time.sleep(until: now + delay)
-                nextDelay = check()
+                nextDelay = warnIfNoMemberHasData()
             }
         }
     }
 
     /// Returns the delay until the next check, or nil to stop checking.
-    private func check() -> Duration? {
+    private func warnIfNoMemberHasData() -> Duration? {
         if requests.isShuttingDown || requests.isClosed || postgres.latest.directory != .empty { return nil }
         guard jobs.isIdle, !postgres.canCloneWithoutLeader, let state = cluster.current,
-            let advice = ClusterLocation.lostDataMessage(state, name: config.local.scope, me: me)
+            let advice = ClusterDCSLocation.messageIfAllMembersLostData(state, clusterName: config.local.scope, me: me)
         else { return settings.loopWait }
         log.warning("\(advice)")
         return .seconds(600)

@@ -11,8 +11,8 @@ import PatroniSupport
 /// Only the leader sends notifications. All members track the events, so that a new leader does not repeat earlier ones.
 final class NotificationService {
     private var events = ClusterEventMonitor()
-    private var lastProbeStart: Moment?
-    private var isProbing = false
+    private var lastWriteProbeStart: Moment?
+    private var isProbingWrites = false
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
@@ -42,7 +42,7 @@ final class NotificationService {
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
@@ -52,7 +52,7 @@ final class NotificationService {
         if let state = cluster.current { send(events.check(state, settings, at: now)) }
     }
 
-    private func send(_ notices: [Notice]) {
+    private func send(_ notices: [OperatorNotification]) {
         guard lease.isValid else { return }
         for var notice in notices {
             if notice.event == .leaderChanged, notice.member == me { notice.details = takeoverSteps }
@@ -65,15 +65,15 @@ final class NotificationService {
     /// run only if notifications are configured.
     private func probeWritesIfDue(isolation: isolated any Actor = #isolation) {
         guard config.local.notifications != NotificationSettings(), lease.isValid, !settings.isPaused, jobs.isIdle,
-            postgres.latest.mayBeWritable, !isProbing
+            postgres.latest.mayBeWritable, !isProbingWrites
         else { return }
         let interval = events.areWritesBlocked ? settings.loopWait / 2 : settings.ttl
-        if let lastProbeStart, now - lastProbeStart < interval { return }
-        (lastProbeStart, isProbing) = (now, true)
+        if let lastWriteProbeStart, now - lastWriteProbeStart < interval { return }
+        (lastWriteProbeStart, isProbingWrites) = (now, true)
         Task {
             _ = isolation
             let report = await monitor.probeWrite(.readOnlyCheck, by: now + WriteProbeKind.readOnlyCheck.timeout)
-            isProbing = false
+            isProbingWrites = false
             // The result is void if this member has lost the leader lock during the probe.
             guard let report, lease.isValid else { return }
             send(events.check(report, of: me, settings, at: now))
@@ -82,6 +82,6 @@ final class NotificationService {
 
     /// The steps by which this member became the leader, as `patronictl why` shows them.
     private var takeoverSteps: [String] {
-        flightRecord.flightLog.transitions.last(where: \.isTakeover)?.lines.map(\.text) ?? []
+        flightRecord.flightLog.transitions.last(where: \.didBecomeLeader)?.lines.map(\.text) ?? []
     }
 }

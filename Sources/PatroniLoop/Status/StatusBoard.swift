@@ -8,7 +8,7 @@ import PatroniPorts
 import PatroniSupport
 
 final class StatusBoard {
-    private var counts = StatusSnapshot.SealingCounts()
+    private var sealedFailoverCounts = StatusSnapshot.SealedFailoverCounts()
     /// The most recent WAL that this member had to discard.
     private(set) var lostWAL: DivergedWAL?
 
@@ -49,20 +49,20 @@ final class StatusBoard {
         self.host = host
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
 
     /// Replaces the snapshot. Components call this method after every change that a health check must reflect immediately.
-    func publish() { statusHolder.publish(snapshot) }
+    func publishSnapshot() { statusHolder.publish(snapshot) }
 
     /// Records that the loop is alive, even if the cycle that begins at `start` has to wait for the DCS.
     func recordCycleStart(at start: Moment) {
         rateLimiter.recordCycleStart(at: start)
-        statusHolder.expectCycle(by: start + settings.loopWait)
+        statusHolder.setNextCycleDeadline(start + settings.loopWait)
     }
 
-    func countTakeover() { counts.takeovers += 1 }
-    func countSuspension() { counts.suspensions += 1 }
+    func countTakeover() { sealedFailoverCounts.takeovers += 1 }
+    func countSuspension() { sealedFailoverCounts.suspensions += 1 }
     func recordLostWAL(_ loss: DivergedWAL?) { lostWAL = loss }
 
     private var snapshot: StatusSnapshot {
@@ -71,28 +71,28 @@ final class StatusBoard {
         var snapshot = StatusSnapshot(
             name: me, scope: config.local.scope, patroniVersion: PatroniVersion.text, state: memberStatus.state,
             role: memberStatus.role, server: memberStatus.serverStatus, serverObservedAt: postgres.observedAt,
-            sharedTimeline: memberStatus.sharedTimeline, systemIdentifier: control?.systemIdentifier,
-            pendingRestartReason: server.pendingRestart.isEmpty ? nil : server.pendingRestart,
+            lastTimelineSharedWithCluster: memberStatus.sharedTimeline, systemIdentifier: control?.systemIdentifier,
+            pendingRestartReason: server.parametersPendingRestart.isEmpty ? nil : server.parametersPendingRestart,
             scheduledRestart: requests.scheduledRestart, cluster: cluster.current, settings: settings,
-            dcsLastSeen: cluster.lastReadAt?.secondsSince1970 ?? 0, failsafeMembers: failsafe.published,
-            failsafeUntil: [lease.current.failsafeAgreedUntil, lease.current.failsafePromise?.until].compactMap { $0 }
+            dcsLastSeen: cluster.lastReadAt?.secondsSince1970 ?? 0, failsafeMembers: failsafe.failsafeKeyContent,
+            failsafeActiveUntil: [lease.current.failsafeAgreedUntil, lease.current.failsafePromise?.until].compactMap { $0 }
                 .max(),
-            tags: Tags(config.local.tags.published), leaderUntil: lease.expiry,
+            tags: Tags(config.local.tags.valuesForMemberKey), leadershipExpiresAt: lease.expiry,
             nextCycleDueAt: rateLimiter.lastCycleStart + settings.loopWait,
             hasWatchdogFailed: leaseGuard.stepDownReason != nil)
         snapshot.programVersion = .current
         snapshot.conditions = server.conditions
         snapshot.slotProblems = server.slotProblems
-        snapshot.sealedFailoverCounts = counts
+        snapshot.sealedFailoverCounts = sealedFailoverCounts
         // The leader's own member key in the cached cluster state is up to two cycles old.
-        if let names = heartbeatFailures.reportedMembers,
+        if let names = heartbeatFailures.persistentlyFailingMembers,
             let own = cluster.current?.members.firstIndex(where: { $0.name == me })
         {
-            snapshot.cluster?.members[own].sealing?.unresponsiveMembers = names
+            snapshot.cluster?.members[own].sealedFailoverStatus?.unresponsiveMembers = names
         }
-        snapshot.otherGroupMembers = citusCoordinator.workerMembers
+        snapshot.otherCitusGroupMembers = citusCoordinator.workerMembers
         snapshot.failsafeLeader = lease.current.failsafePromise?.leader
-        snapshot.duplicateWarning = duplicates.warning
+        snapshot.duplicateMemberNameWarning = duplicates.duplicateAgentWarning
         snapshot.lastDivergedWAL = lostWAL
         snapshot.lastClusterWithLeader = cluster.lastWithLeader
         let backlog = host.logBacklog

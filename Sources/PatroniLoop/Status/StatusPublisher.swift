@@ -64,15 +64,15 @@ final class StatusPublisher {
         self.log = log
     }
 
-    private var me: MemberName { config.name }
+    private var me: MemberName { config.memberName }
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
     /// Publishes the result of a cycle. The member key is written concurrently with the leader's keys.
-    func publish(isolation: isolated any Actor = #isolation) async {
-        let member = member
+    func publishToDCS(isolation: isolated any Actor = #isolation) async {
+        let member = memberKeyContent
         // The short deadline leaves a primary time to stop before its lease expires.
-        let deadline = min(now + min(settings.retryTimeout, .seconds(3)), lease.dcsDeadline())
+        let deadline = min(now + min(settings.retryTimeout, .seconds(3)), lease.dcsRequestDeadline())
         let writeMemberKey = bindToActor {
             _ = isolation
             return await self.duplicates.write(member, by: deadline)
@@ -94,7 +94,7 @@ final class StatusPublisher {
     // MARK: The member key
 
     /// The content of the member key (DCS-012 to DCS-029).
-    var member: Member {
+    var memberKeyContent: Member {
         let (server, local) = (postgres.latest, config.local)
         var member = Member(name: me)
         let address = server.connectAddress ?? local.postgres.connectAddress
@@ -103,18 +103,18 @@ final class StatusPublisher {
         member.proxyURL = local.postgres.proxyAddress.map { "postgres://\($0)/\(local.postgres.database)" }
         member.state = memberStatus.state
         member.role = memberStatus.role
-        member.version = PatroniVersion.text
-        member.awaitsCheckpoint = server.awaitsCheckpoint && memberStatus.role == .primary
-        member.tags = syncOptOut.isRequested ? local.tags.withoutSynchronous : local.tags
+        member.patroniVersion = PatroniVersion.text
+        member.awaitsCheckpointAfterPromotion = server.needsCheckpointAfterPromotion && memberStatus.role == .primary
+        member.tags = syncOptOut.isRequested ? local.tags.withNoSyncTag : local.tags
         member.isPaused = settings.isPaused
-        member.fencingMechanisms = leaseGuard.summary
-        member.sealing = seals.publishedState
+        member.fencingMechanisms = leaseGuard.statusSummary
+        member.sealedFailoverStatus = seals.publishedState
         member.upgradeProtocolVersion = MajorUpgrade.protocolVersion
-        if lease.isValid { member.sealing?.unresponsiveMembers = heartbeatFailures.reportedMembers }
-        member.pendingRestart = !server.pendingRestart.isEmpty
-        member.pendingRestartReason = server.pendingRestart.isEmpty ? nil : server.pendingRestart
-        member.scheduledRestart = requests.scheduledRestart?.publishedJSON
-        if let running = memberStatus.serverStatus.running, memberStatus.hasValidPositions {
+        if lease.isValid { member.sealedFailoverStatus?.unresponsiveMembers = heartbeatFailures.persistentlyFailingMembers }
+        member.pendingRestart = !server.parametersPendingRestart.isEmpty
+        member.pendingRestartReason = server.parametersPendingRestart.isEmpty ? nil : server.parametersPendingRestart
+        member.scheduledRestart = requests.scheduledRestart?.memberKeyJSON
+        if let running = memberStatus.serverStatus.running, memberStatus.hasMeaningfulLSNs {
             member.position = running.position
             member.timeline = running.timeline
             if let standby = running.standby {
@@ -128,11 +128,11 @@ final class StatusPublisher {
 
     /// Publishes the tag `nosync` and waits briefly until the leader has chosen another synchronous standby. The tag remains until
     /// ``endSyncOptOut()`` is called.
-    func beginSyncOptOut() async {
-        await syncOptOut.request { deadline in await duplicates.write(member, by: deadline) }
+    func beginSyncStandbyOptOut() async {
+        await syncOptOut.request { deadline in await duplicates.write(memberKeyContent, by: deadline) }
     }
 
-    func endSyncOptOut() { syncOptOut.withdraw() }
+    func endSyncStandbyOptOut() { syncOptOut.withdraw() }
 
     // MARK: The leader's keys
 
@@ -140,20 +140,20 @@ final class StatusPublisher {
     /// expired are dropped (HA-288, HA-389).
     func makeLeaderStatus() -> ClusterStatus? {
         guard let position = leaderLSN else { return nil }
-        guard settings.useSlots, let state = cluster.current else { return ClusterStatus(position: position) }
+        guard settings.useSlots, let state = cluster.current else { return ClusterStatus(leaderLSN: position) }
         let slots = slotPositions(ownLSN: position)
         let retained = retainedSlots.update(
             existing: slots.keys, cluster: state, me: me, ttl: settings.memberSlotsTTL, at: now)
         for name in retained.expired {
             log.info("the slot \(name) is not retained any more, its member has been away too long")
         }
-        return ClusterStatus(position: position, slots: slots, retainedSlots: retained.kept)
+        return ClusterStatus(leaderLSN: position, slots: slots, retainedSlots: retained.kept)
     }
 
     /// Returns the positions of this server's slots. `ownLSN` is added under this member's slot name, for the members that keep
     /// a slot for it.
     func slotPositions(ownLSN: LSN?) -> [String: LSN] {
-        var slots = postgres.latest.slots
+        var slots = postgres.latest.slotLSNs
         slots[me.slotName] = ownLSN
         return slots
     }
@@ -169,10 +169,10 @@ final class StatusPublisher {
         guard let timeline = postgres.status.running?.timeline,
             var history = await monitor.history(of: timeline, by: now + Timeouts.query)
         else { return }
-        history.merge(stored, leader: me, beganNewestTimeline: memory.current.ownTimeline == .created(timeline))
-        history.fillGap(upTo: timeline)
+        history.merge(stored, leader: me, beganNewestTimeline: memory.current.ownTimeline == .createdByOwnPromotion(timeline))
+        history.addPlaceholderForSkippedTimelines(before: timeline)
         history.keepNewest(settings.maximumHistoryRows)
-        _ = await dcs.writeHistory(history, over: stored, by: lease.dcsDeadline())
+        _ = await dcs.writeHistory(history, over: stored, by: lease.dcsRequestDeadline())
     }
 
     /// The WAL position from which the other members compute their lag. A standby leader reports none until its leader race is
@@ -185,15 +185,15 @@ final class StatusPublisher {
 
     /// Publishes the members that must accept this leader in failsafe mode. Other members are not allowed to take over (HA-212).
     private func publishFailsafeKey(by deadline: Moment) async {
-        guard let members = failsafe.beginUpdate() else { return }
+        guard let members = failsafe.beginKeyUpdate() else { return }
         // The lease file is written first, because the next agent process must also query every member that the key might list.
         guard await leaseFile.save() else {
             return log.warning("the failsafe key has to wait: the data directory can't be written to")
         }
         let outcome = await dcs.writeFailsafe(members, by: deadline)
-        failsafe.finishUpdate(members, outcome)
+        failsafe.finishKeyUpdate(members: members, outcome: outcome)
         switch outcome {
-        case .written: board.publish()
+        case .written: board.publishSnapshot()
         case .unknown(let failure): log.warning("the failsafe key could not be written: \(failure)")
         case .conflict: break
         }

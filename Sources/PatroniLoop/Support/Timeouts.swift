@@ -4,9 +4,9 @@ enum Timeouts {
     /// The timeout of a short query. A hung server must not delay the renewal of the leader lock.
     static let query: Duration = .seconds(2)
     /// The additional wait for a query that overruns its deadline, for example on a failed disk.
-    static let queryGrace: Duration = .milliseconds(500)
+    static let queryOverrunGrace: Duration = .milliseconds(500)
     /// An immediate shutdown that takes longer is escalated to SIGKILL. Neither writes a checkpoint.
     static let immediateStop: Duration = .seconds(3)
     /// PostgreSQL is stopped in immediate mode this long before the lease expires, and is killed one second before it expires.
-    static let stopMargin: Duration = .seconds(3)
+    static let stopMarginBeforeLeaseExpiry: Duration = .seconds(3)
 }

@@ -14,7 +14,7 @@ package protocol MajorUpgrading: Sendable {
         _ request: UpgradeRequest, lastTimeline: Timeline?, by deadline: Moment
     ) async throws(JobFailure)
     /// Runs `pg_upgrade` from the stopped old cluster into the prepared new one.
-    func convertCluster(by deadline: Moment) async throws(JobFailure) -> ConversionResult
+    func runPgUpgrade(by deadline: Moment) async throws(JobFailure) -> PgUpgradeResult
     /// Replaces the data directory with the new cluster. The method is idempotent. The caller must reload the configuration
     /// afterwards.
     func activateUpgradedCluster() async throws(JobFailure)
@@ -34,9 +34,9 @@ package protocol MajorUpgrading: Sendable {
     /// Takes a base backup of the upgraded leader into a directory next to the stopped old cluster.
     func cloneUpgradedCluster(
         from leader: Member, _ plan: MajorUpgrade, deletion: OldDataDeletion
-    ) async throws(JobFailure) -> UpgradedCopy
+    ) async throws(JobFailure) -> UpgradedCloneResult
     /// Deletes a replica's copy of the old cluster. The caller must have seen an up-to-date replica of the new cluster.
-    func deleteRetiredCopy() async
+    func deletePreUpgradeData() async
 }
 
 /// Whether a member can delete the old cluster before it has a copy of the new one.
@@ -44,13 +44,13 @@ package enum OldDataDeletion: Sendable, Hashable {
     case forbidden
     /// Another replica already has the new cluster. The old data is deleted if it is in the way of the clone and
     /// contains nothing that exists only on this member.
-    case redundant
+    case allowedIfRedundant
     /// An operator has requested the reinitialization.
-    case requested
+    case requestedByOperator
 }
 
 /// The result of cloning the upgraded cluster on a replica.
-package enum UpgradedCopy: Sendable, Hashable {
+package enum UpgradedCloneResult: Sendable, Hashable {
     /// The copy is complete and waits for ``MajorUpgrading/activateUpgradedCluster()``.
     case staged
     /// The data directory cannot be swapped with a staged copy, so the caller has to empty it before cloning. Deleting

@@ -19,7 +19,7 @@ package protocol PostmasterControl: Sendable {
     /// `onSignalled` runs once the postmaster has received the request. From then on the promotion cannot be cancelled: the
     /// server either becomes a primary or is stopped.
     func promote(
-        _ claim: TimelineClaim, by deadline: Moment, onSignalled: @Sendable () async -> Void
+        _ claim: TimelineIDReservation, by deadline: Moment, onSignalled: @Sendable () async -> Void
     ) async throws(JobFailure)
 
     /// Suspends all server processes, so that PostgreSQL neither accepts nor acknowledges anything.

@@ -7,19 +7,19 @@ import PatroniSupport
 /// Controls which upstream the local replica streams from.
 package protocol ReplicationControl: Sendable {
     /// Compares the recovery settings of the running replica with those required to follow `upstream`.
-    func compare(with upstream: Upstream, by deadline: Moment) async -> UpstreamState
+    func compareRecoverySettings(with upstream: Upstream, by deadline: Moment) async -> RecoverySettingsStatus
     /// Points the replica at `upstream`, by a restart if `restart` is true and otherwise by a reload.
     func follow(_ upstream: Upstream, restart: Bool) async throws(JobFailure)
     /// Resumes WAL replay that PostgreSQL has paused because its settings are lower than the primary's (HA-137).
     func resumeReplay(by deadline: Moment) async
     /// Makes a replica that is waiting to reconnect to its upstream retry immediately.
-    func wakeReceiver() async
+    func reconnectWALReceiverNow() async
     /// Connects to `upstream` to determine why the replica receives no WAL. Returns nil if streaming is possible or the cause is
     /// unknown.
-    func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamObstacle?
+    func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamingFailure?
     /// Stops the WAL receiver. After this method returns, the replica neither receives nor acknowledges WAL until it is given a
     /// new upstream.
-    func stopReceiver(by deadline: Moment) async throws(JobFailure)
+    func stopWALReceiver(by deadline: Moment) async throws(JobFailure)
 }
 
 /// The server that a replica streams from.

@@ -14,9 +14,9 @@ package protocol ServerMonitoring: Sendable {
     /// Returns the state of the data directory and the server. A replica that is not on `leaderTimeline` is queried twice.
     func observe(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerObservation
     /// Performs the final check before an unresponsive primary is killed. The check normally ends well before `deadline`.
-    func checkLiveness(by deadline: Moment) async -> Liveness
+    func checkLiveness(by deadline: Moment) async -> PrimaryLiveness
     /// Returns the server's status for the REST API. The query uses a dedicated connection, so other work cannot delay it.
-    func read(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerReading
+    func readStatusForRESTAPI(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerStatusQueryResult
     /// Tests whether a new client can write. Returns nil if the server is not a primary.
     func probeWrite(_ kind: WriteProbeKind, by deadline: Moment) async -> WriteReport?
     /// Returns whether the PostgreSQL server of another member responds. An error message counts as a response.

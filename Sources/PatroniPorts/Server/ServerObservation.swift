@@ -5,16 +5,16 @@ import PatroniSupport
 
 /// The result of one observation of the server and its data directory.
 package struct ServerObservation: Sendable {
-    package var directory: DataDirectory
+    package var directory: DataDirectoryState
     package var status: ServerStatus
     /// The LSN of each replication slot on this server. The leader publishes these LSNs in the status key.
-    package var slots: [String: LSN]
+    package var slotLSNs: [String: LSN]
     /// The logical slots that this replica has yet to copy from the primary.
-    package var missingSlots: [String]
+    package var logicalSlotsToCopy: [String]
     /// The reason why each desired slot is missing or unusable, keyed by slot name.
     package var slotProblems: [String: String] = [:]
     /// The `old_value` and `new_value` of each parameter whose change requires a restart (CFG-277).
-    package var pendingRestart: JSONObject
+    package var parametersPendingRestart: JSONObject
     /// The point at which the running server's timeline began. It is nil on timeline 1 and if the history file is unreadable.
     package var timelineOrigin: TimelineHistory.Row?
     /// The address of the running server, if it differs from the configured address. A changed address takes effect
@@ -22,30 +22,30 @@ package struct ServerObservation: Sendable {
     package var connectAddress: Endpoint?
     /// The identifier of an upgraded cluster that has not replaced the data directory yet. After a crash of the agent, the
     /// upgrade plan in the DCS determines whether that cluster is activated or removed.
-    package var convertedDatabase: SystemIdentifier?
+    package var stagedUpgradedClusterID: SystemIdentifier?
     /// Whether a copy of the cluster from before a major upgrade has yet to be deleted.
-    package var hasRetiredCopy = false
+    package var hasPreUpgradeDataCopy = false
     /// Whether the postmaster received a promotion request, possibly before the agent restarted, and is not a primary
     /// yet.
     package var hasPromotionRequest = false
     /// Whether the postmaster was suspended by this agent or by the previous agent process.
     package var isSuspended = false
-    package var conditions = ServerConditions()
+    package var conditions = ServerDiagnosticConditions()
 
     package init(
-        directory: DataDirectory, status: ServerStatus, slots: [String: LSN] = [:],
-        missingSlots: [String] = [],
-        pendingRestart: JSONObject = JSONObject(), timelineOrigin: TimelineHistory.Row? = nil,
-        connectAddress: Endpoint? = nil, convertedDatabase: SystemIdentifier? = nil
+        directory: DataDirectoryState, status: ServerStatus, slotLSNs: [String: LSN] = [:],
+        logicalSlotsToCopy: [String] = [],
+        parametersPendingRestart: JSONObject = JSONObject(), timelineOrigin: TimelineHistory.Row? = nil,
+        connectAddress: Endpoint? = nil, stagedUpgradedClusterID: SystemIdentifier? = nil
     ) {
         self.connectAddress = connectAddress
-        self.convertedDatabase = convertedDatabase
+        self.stagedUpgradedClusterID = stagedUpgradedClusterID
         self.directory = directory
         self.status = status
         self.timelineOrigin = timelineOrigin
-        self.slots = slots
-        self.missingSlots = missingSlots
-        self.pendingRestart = pendingRestart
+        self.slotLSNs = slotLSNs
+        self.logicalSlotsToCopy = logicalSlotsToCopy
+        self.parametersPendingRestart = parametersPendingRestart
     }
 
     /// Whether the server is a primary, or is unresponsive and was a primary according to `pg_control`.
@@ -55,7 +55,7 @@ package struct ServerObservation: Sendable {
     }
 
     /// Whether the server has been promoted and has not completed a checkpoint since.
-    package var awaitsCheckpoint: Bool {
+    package var needsCheckpointAfterPromotion: Bool {
         guard case .initialized(let control) = directory, let running = status.running, running.isPrimary,
             let timeline = running.timeline, let checkpointed = control.timeline
         else { return false }

@@ -11,5 +11,5 @@ package protocol SynchronousCommitControl: Sendable {
     /// Sets `synchronous_standby_names`.
     ///
     /// - Throws: If the server is running, `names` is not empty, and commits could not be verified to wait for a standby.
-    func setSynchronousNames(_ names: SynchronousStandbyNames, by deadline: Moment) async throws(JobFailure)
+    func setSynchronousNames(_ names: SynchronousStandbyNamesSource, by deadline: Moment) async throws(JobFailure)
 }

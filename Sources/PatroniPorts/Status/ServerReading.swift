@@ -4,7 +4,7 @@ import PatroniClusterModel
 import PatroniSupport
 
 /// The result of one status query.
-package struct ServerReading: Sendable, Hashable {
+package struct ServerStatusQueryResult: Sendable, Hashable {
     /// The status of PostgreSQL, or nil if the agent had no connection available for the query. Nil does not mean that
     /// PostgreSQL is down.
     package var status: ServerStatus?
@@ -21,11 +21,11 @@ package struct ServerReading: Sendable, Hashable {
 
 extension StatusSnapshot {
     /// Returns this snapshot updated with the reading, if that is newer than the HA loop's last observation.
-    package func with(_ reading: ServerReading) -> StatusSnapshot {
+    package func updated(with reading: ServerStatusQueryResult) -> StatusSnapshot {
         var fresh = self
         fresh.walSenders = reading.walSenders
         if let status = reading.status, reading.requestedAt >= serverObservedAt {
-            fresh.server = status.keepingNewerTimeline(from: server).reporting(sharedTimeline: sharedTimeline)
+            fresh.server = status.keepingNewerTimeline(from: server).reporting(sharedTimeline: lastTimelineSharedWithCluster)
             fresh.serverObservedAt = reading.requestedAt
         }
         return fresh
@@ -41,8 +41,8 @@ extension ServerStatus {
     /// older timeline while PostgreSQL runs. If replication connections are rejected, the HA loop might have seen a
     /// newer timeline than this reading. Other members use the reported timeline to evaluate this member's WAL.
     fileprivate func keepingNewerTimeline(from seen: ServerStatus) -> ServerStatus {
-        guard case .running(var server) = self, !server.isPrimary, let start = server.postmasterStart,
-            case .running(let earlier) = seen, earlier.postmasterStart == start, let newest = earlier.timeline,
+        guard case .running(var server) = self, !server.isPrimary, let start = server.postmasterStartTime,
+            case .running(let earlier) = seen, earlier.postmasterStartTime == start, let newest = earlier.timeline,
             server.timeline.map({ $0 < newest }) ?? true
         else { return self }
         server.timeline = newest

@@ -16,7 +16,7 @@ package struct ServerSummary: Sendable {
     package let isQuorumStandby: Bool
 
     package init(_ snapshot: StatusSnapshot, now: Moment) {
-        let response = snapshot.shouldQueryServer && snapshot.isCurrent(at: now) ? snapshot.server.running : nil
+        let response = snapshot.shouldQueryServer && snapshot.isHALoopRunning(at: now) ? snapshot.server.running : nil
         self.queryResult = response
         if let response {
             state = snapshot.state
@@ -38,15 +38,15 @@ package struct ServerSummary: Sendable {
 
     package var stateText: String { state?.rawValue ?? "unknown" }
     package var isRunning: Bool { state == .running }
-    package var standby: StandbyProgress? { queryResult?.standby }
+    package var standbyProgress: StandbyProgress? { queryResult?.standby }
     /// The received LSN to report for a replica. It falls back to the replayed LSN (API-071).
-    package var received: LSN? { standby.map { max($0.received ?? $0.replayed, $0.endOfLocalWAL ?? .zero) } }
-    package var replayed: LSN { standby?.replayed ?? .zero }
+    package var receivedLSN: LSN? { standbyProgress.map { max($0.received ?? $0.replayed, $0.endOfLocalWAL ?? .zero) } }
+    package var replayedLSN: LSN { standbyProgress?.replayed ?? .zero }
 }
 
 extension StatusSnapshot {
     /// Returns the leader's latest known LSN, or zero if it is unknown (API-048, API-200).
     package func leaderPosition(_ server: ServerSummary) -> LSN {
-        max(cluster?.status.position ?? .zero, server.standby?.latestUpstreamEnd ?? .zero)
+        max(cluster?.status.leaderLSN ?? .zero, server.standbyProgress?.latestUpstreamLSN ?? .zero)
     }
 }

@@ -7,20 +7,20 @@ import PatroniSupport
 /// The page's fields (API-066 to API-089).
 package enum StatusPage {
     package static func json(_ snapshot: StatusSnapshot, now: Moment) -> JSONObject {
-        var out = serverPart(snapshot, now: now)
+        var out = postgresFields(snapshot, now: now)
         if snapshot.settings.isPaused { out["pause"] = true }
-        if snapshot.cluster?.isUnlocked ?? true { out["cluster_unlocked"] = true }
+        if snapshot.cluster?.isLeaderLockFree ?? true { out["cluster_unlocked"] = true }
         if snapshot.isFailsafeActive(at: now) {
             out["failsafe_mode_is_active"] = true
             out["failsafe_leader"] = snapshot.failsafeLeader.map { .string($0.text) }
         }
         out["dcs_last_seen"] = .int(snapshot.dcsLastSeen)
-        addMemberPart(snapshot, to: &out)
+        addAgentFields(snapshot, to: &out)
         return out
     }
 
     /// Returns the fields from the SQL query, or only the state and role if there is no result (API-066 to API-077).
-    private static func serverPart(_ snapshot: StatusSnapshot, now: Moment) -> JSONObject {
+    private static func postgresFields(_ snapshot: StatusSnapshot, now: Moment) -> JSONObject {
         let server = ServerSummary(snapshot, now: now)
         var out = JSONObject()
         out["state"] = .string(server.stateText)
@@ -28,14 +28,14 @@ package enum StatusPage {
             out["role"] = .string(server.role.rawValue)
             return out
         }
-        out["postmaster_start_time"] = response.postmasterStart.map(timestamp) ?? .null
+        out["postmaster_start_time"] = response.postmasterStartTime.map(timestamp) ?? .null
         out["role"] = .string(server.role.rawValue)
         out["server_version"] = .int(Int64(response.version))
         out["xlog"] = .object(walPositions(response, server))
         if server.isSyncStandby { out["sync_standby"] = true }
         if server.isQuorumStandby { out["quorum_standby"] = true }
         out["timeline"] = response.timeline.map { .int(Int64($0.rawValue)) } ?? .null
-        if let state = server.standby?.replicationState { out["replication_state"] = .string(state) }
+        if let state = server.standbyProgress?.replicationState { out["replication_state"] = .string(state) }
         if !snapshot.walSenders.isEmpty { out["replication"] = .array(snapshot.walSenders.map(\.json)) }
         return out
     }
@@ -45,7 +45,7 @@ package enum StatusPage {
         case .primary(let position): ["location": .int(position.number)]
         case .standby(let progress):
             [
-                "received_location": .int((server.received ?? .zero).number),
+                "received_location": .int((server.receivedLSN ?? .zero).number),
                 "replayed_location": .int(progress.replayed.number),
                 "replayed_timestamp": progress.replayedTimestamp.map(timestamp) ?? .null,
                 "paused": .bool(progress.isReplayPaused),
@@ -54,8 +54,8 @@ package enum StatusPage {
     }
 
     /// Adds the fields that do not come from SQL (API-082 to API-089).
-    private static func addMemberPart(_ snapshot: StatusSnapshot, to out: inout JSONObject) {
-        let tags = snapshot.tags.published
+    private static func addAgentFields(_ snapshot: StatusSnapshot, to out: inout JSONObject) {
+        let tags = snapshot.tags.valuesForMemberKey
         if !tags.isEmpty { out["tags"] = .object(tags) }
         if let identifier = snapshot.systemIdentifier {
             out["database_system_identifier"] = .string(identifier.text)

@@ -9,8 +9,8 @@ extension StatusSnapshot {
         return PeerIdentity(
             scope: scope, name: name,
             systemIdentifiers: [
-                systemIdentifier, cluster?.initialize.identifier, cluster?.upgrade?.oldIdentifier,
-                cluster?.upgrade?.newIdentifier,
+                systemIdentifier, cluster?.initialize.systemIdentifier, cluster?.upgrade?.oldSystemIdentifier,
+                cluster?.upgrade?.newSystemIdentifier,
             ])
     }
 }

@@ -29,14 +29,14 @@ package struct StatusSnapshot: Sendable, Hashable {
     package var serverObservedAt: Moment
     /// The last timeline that this member has in common with the cluster. It is set only if this member's timeline has
     /// the cluster's current ID but was created by a different promotion.
-    package var sharedTimeline: Timeline?
+    package var lastTimelineSharedWithCluster: Timeline?
     package var walSenders: [WalSender]
     package var systemIdentifier: SystemIdentifier?
     package var pendingRestartReason: JSONObject?
     /// Why a slot that this member should have is missing or unusable, by slot name.
     package var slotProblems: [String: String] = [:]
     package var scheduledRestart: ScheduledRestart?
-    package var conditions = ServerConditions()
+    package var conditions = ServerDiagnosticConditions()
 
     // MARK: Cluster
 
@@ -49,7 +49,7 @@ package struct StatusSnapshot: Sendable, Hashable {
     package var failsafeMembers: [MemberName: String]?
     /// When failsafe mode ends, either for this primary or for a primary that this member gave its consent to
     /// (API-080).
-    package var failsafeUntil: Moment?
+    package var failsafeActiveUntil: Moment?
     /// The other member that last sent a failsafe request to this one.
     package var failsafeLeader: MemberName?
 
@@ -58,25 +58,25 @@ package struct StatusSnapshot: Sendable, Hashable {
     /// The effective tags, as published.
     package var tags: Tags
     /// When this member's leadership expires, which is `ttl` after the start of the last successful renewal (API-052).
-    package var leaderUntil: Moment?
+    package var leadershipExpiresAt: Moment?
     /// The latest time at which the next HA cycle is due (API-056).
     package var nextCycleDueAt: Moment
     package var hasWatchdogFailed: Bool
     /// The number of queued log records. It is reported if there are more than two (API-088).
     package var logQueueSize: Int
     package var logRecordsLost: Int
-    package var sealedFailoverCounts = SealingCounts()
+    package var sealedFailoverCounts = SealedFailoverCounts()
     /// On a Citus coordinator, the members of the other groups (API-027).
-    package var otherGroupMembers: [Member] = []
+    package var otherCitusGroupMembers: [Member] = []
     /// The transactions that were lost when this member's data was last discarded.
     package var lastDivergedWAL: DivergedWAL?
     /// Set if another agent has recently used this member's name.
-    package var duplicateWarning: String?
+    package var duplicateMemberNameWarning: String?
     /// The last cluster state that had a leader, regardless of its age.
     package var lastClusterWithLeader: Cluster?
 
     /// Sealed failover counters since the agent started.
-    package struct SealingCounts: Sendable, Hashable {
+    package struct SealedFailoverCounts: Sendable, Hashable {
         /// How often this member took over from an unreachable leader.
         package var takeovers: Int64 = 0
         /// How often PostgreSQL was suspended because neither enough standbys nor the DCS responded.
@@ -87,11 +87,11 @@ package struct StatusSnapshot: Sendable, Hashable {
     package init(
         name: MemberName, scope: String, patroniVersion: String, state: MemberState = .stopped,
         role: MemberRole = .uninitialized, server: ServerStatus = .stopped, serverObservedAt: Moment,
-        sharedTimeline: Timeline? = nil, walSenders: [WalSender] = [], systemIdentifier: SystemIdentifier? = nil,
+        lastTimelineSharedWithCluster: Timeline? = nil, walSenders: [WalSender] = [], systemIdentifier: SystemIdentifier? = nil,
         pendingRestartReason: JSONObject? = nil, scheduledRestart: ScheduledRestart? = nil, cluster: Cluster? = nil,
         settings: ClusterSettings = ClusterSettings(), dcsLastSeen: Int64 = 0,
-        failsafeMembers: [MemberName: String]? = [:], failsafeUntil: Moment? = nil, tags: Tags = Tags(),
-        leaderUntil: Moment? = nil, nextCycleDueAt: Moment, hasWatchdogFailed: Bool = false, logQueueSize: Int = 0,
+        failsafeMembers: [MemberName: String]? = [:], failsafeActiveUntil: Moment? = nil, tags: Tags = Tags(),
+        leadershipExpiresAt: Moment? = nil, nextCycleDueAt: Moment, hasWatchdogFailed: Bool = false, logQueueSize: Int = 0,
         logRecordsLost: Int = 0
     ) {
         self.name = name
@@ -101,7 +101,7 @@ package struct StatusSnapshot: Sendable, Hashable {
         self.role = role
         self.server = server
         self.serverObservedAt = serverObservedAt
-        self.sharedTimeline = sharedTimeline
+        self.lastTimelineSharedWithCluster = lastTimelineSharedWithCluster
         self.walSenders = walSenders
         self.systemIdentifier = systemIdentifier
         self.pendingRestartReason = pendingRestartReason
@@ -110,21 +110,21 @@ package struct StatusSnapshot: Sendable, Hashable {
         self.settings = settings
         self.dcsLastSeen = dcsLastSeen
         self.failsafeMembers = failsafeMembers
-        self.failsafeUntil = failsafeUntil
+        self.failsafeActiveUntil = failsafeActiveUntil
         self.tags = tags
-        self.leaderUntil = leaderUntil
+        self.leadershipExpiresAt = leadershipExpiresAt
         self.nextCycleDueAt = nextCycleDueAt
         self.hasWatchdogFailed = hasWatchdogFailed
         self.logQueueSize = logQueueSize
         self.logRecordsLost = logRecordsLost
     }
 
-    package func isFailsafeActive(at now: Moment) -> Bool { failsafeUntil.map { now < $0 } ?? false }
-    package func isLeader(at now: Moment) -> Bool { leaderUntil.map { now < $0 } ?? false }
+    package func isFailsafeActive(at now: Moment) -> Bool { failsafeActiveUntil.map { now < $0 } ?? false }
+    package func isLeader(at now: Moment) -> Bool { leadershipExpiresAt.map { now < $0 } ?? false }
 
     /// Whether the HA loop is still running. A delay of up to `ttl` is tolerated, because an unreachable DCS can cause
     /// one. The snapshot of a stuck loop must not be trusted.
-    package func isCurrent(at now: Moment) -> Bool { now < nextCycleDueAt + settings.ttl }
+    package func isHALoopRunning(at now: Moment) -> Bool { now < nextCycleDueAt + settings.ttl }
 }
 
 /// Passes snapshots from the agent to the REST API without either waiting for the other.
@@ -137,7 +137,7 @@ package final class StatusHolder: Sendable {
     private let state: Mutex<VersionedSnapshot>
     /// The REST API that serves these snapshots. It is attached after initialization, because the REST API can only be
     /// created after the agent.
-    private let service = Mutex<(any StatusService)?>(nil)
+    private let service = Mutex<(any ReconfigurableRESTAPI)?>(nil)
 
     package init(_ first: StatusSnapshot) { state = Mutex(VersionedSnapshot(snapshot: first)) }
 
@@ -145,7 +145,7 @@ package final class StatusHolder: Sendable {
     /// Incremented on every change, so that responses built from a snapshot can be cached until the next one.
     package var generation: Int { state.withLock { $0.generation } }
 
-    package func attach(_ service: any StatusService) { self.service.withLock { $0 = service } }
+    package func attach(_ service: any ReconfigurableRESTAPI) { self.service.withLock { $0 = service } }
 
     /// Passes changed settings to the REST API. Returns an error message if the REST API could not apply them and keeps
     /// its old settings.
@@ -163,7 +163,7 @@ package final class StatusHolder: Sendable {
 
     /// Records that an HA cycle has started, so that the loop counts as running even while this cycle waits for the
     /// DCS.
-    package func expectCycle(by moment: Moment) {
+    package func setNextCycleDeadline(_ moment: Moment) {
         state.withLock { state in
             state.snapshot.nextCycleDueAt = moment
             state.generation += 1

@@ -2,7 +2,7 @@
 
 /// Versions before PostgreSQL 13 are not supported, because many of the queries and settings have different names or
 /// effects there (HA-404).
-package enum OldestVersion {
+package enum OldestSupportedVersion {
     static let major = 13
 
     /// Returns the reason why this major version is not supported, or nil if it is.

@@ -31,7 +31,7 @@ struct OrphanedTool: Sendable, Hashable, CustomStringConvertible {
                 guard words.contains(where: { $0 == dataDirectory.string || $0.hasSuffix("=\(dataDirectory)") }) else {
                     continue
                 }
-                if !isOrphanedHelper(process) { return OrphanedTool(name: name, pid: process.pid) }
+                if !isOrphanedWALStreamer(process) { return OrphanedTool(name: name, pid: process.pid) }
                 kill(process.pid, SIGKILL)
             }
             return nil
@@ -40,7 +40,7 @@ struct OrphanedTool: Sendable, Hashable, CustomStringConvertible {
 
     /// Returns whether the process is pg_basebackup's WAL streamer and its session leader has exited. Such a process
     /// would run indefinitely.
-    private static func isOrphanedHelper(_ process: ProcessEntry) -> Bool {
-        process.session != process.pid && ProcessTable.entry(process.session)?.isAlive != true
+    private static func isOrphanedWALStreamer(_ process: ProcessEntry) -> Bool {
+        process.sessionID != process.pid && ProcessTable.entry(process.sessionID)?.isAlive != true
     }
 }

@@ -11,9 +11,9 @@ extension Bootstrap {
     func firstStartConfiguration(_ parameters: Parameters) -> DesiredConfiguration {
         let plan = plan
         var desired = DesiredConfiguration(parameters: parameters, recovery: plan.recovery)
-        desired.keepsExistingRecovery = plan.keepsExistingRecovery
+        desired.keepsExistingRecoverySettings = plan.keepsExistingRecovery
         if plan.disablesHotStandby { desired.parameters["hot_standby"] = "off" }
-        if plan.isCustom { desired.access = .trust }
+        if plan.isCustom { desired.authenticationRules = .trust }
         return desired
     }
 
@@ -21,17 +21,17 @@ extension Bootstrap {
     ///
     /// The caller must then reload the server, or restart it if `hba_file` names a different file or hot standby was
     /// off. The caller must also close connections that were opened without a password.
-    func finish(_ parameters: Parameters) async throws(BootstrapError) -> ConfigurationChange {
+    func writeFinalConfiguration(_ parameters: Parameters) async throws(BootstrapError) -> ConfigurationChange {
         let configuration = ServerConfiguration(server)
         do throws(FileError) {
-            if plan.isCustom, server.settings.hba?.isEmpty != false {
+            if plan.isCustom, server.settings.hbaLines?.isEmpty != false {
                 // If no pg_hba.conf rules are configured, the restored cluster's original rules are reinstated.
                 let path = server.files.hostBasedAuthentication
                 try await offPool { () throws(FileError) in try DurableFile.remove(path) }
                 try await configuration.restoreFromBackups(parameters)
             }
             var change = try await configuration.apply(DesiredConfiguration(parameters: parameters))
-            if plan.isCustom { change.files.insert(.hostBasedAuthentication) }
+            if plan.isCustom { change.changedFiles.insert(.hostBasedAuthentication) }
             return change
         } catch { throw .file(error) }
     }

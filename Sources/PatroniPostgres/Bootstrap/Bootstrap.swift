@@ -62,17 +62,17 @@ struct Bootstrap: Sendable {
     let binaries: PostgresBinaries
     /// Whether the custom bootstrap method has already completed the recovery. If so, the method's recovery settings
     /// must not be applied again.
-    var isRecovered = false
+    var hasMethodCompletedRecovery = false
 
     /// The bootstrap plan that follows from the `bootstrap` settings. Reading this property has no side effects.
     var plan: BootstrapPlan {
-        if !settings.isCustom { return BootstrapPlan(method: .initdb) }
-        let section = settings.methods[settings.method]?.object ?? JSONObject()
+        if !settings.usesCustomMethod { return BootstrapPlan(method: .initdb) }
+        let section = settings.customMethodSections[settings.method]?.object ?? JSONObject()
         var plan = BootstrapPlan(method: .custom(name: settings.method))
-        if isRecovered { return plan }
+        if hasMethodCompletedRecovery { return plan }
         plan.keepsExistingRecovery = section["keep_existing_recovery_conf"].flatMap(Tags.parseBoolean) ?? false
         if let recovery = section["recovery_conf"]?.object {
-            plan.recovery = RecoveryConfiguration.custom(recovery)
+            plan.recovery = RecoveryConfiguration.settings(fromBootstrapMethod: recovery)
             plan.keepsExistingRecovery = false
         }
         plan.disablesHotStandby =
@@ -98,14 +98,14 @@ struct Bootstrap: Sendable {
         let parameters = ServerParameters.desired(server)
         do throws(FileError) {
             if !plan.isCustom { try await configuration.restoreFromBackups(parameters) }
-            try await configuration.appendHBARules(settings.hba, parameters)
-            try await configuration.saveBackups(parameters)
+            try await configuration.appendHBARules(settings.hbaLines, parameters)
+            try await configuration.saveBackupCopies(parameters)
         } catch { throw .file(error) }
         return isRecovered
     }
 
     private func runInitdb(by deadline: Moment) async throws(BootstrapError) {
-        let options = ToolOptions(settings.initdb, forbidden: ToolOptions.forbiddenForInitdb)
+        let options = ToolOptions(settings.initdbOptions, forbidden: ToolOptions.forbiddenForInitdb)
         guard options.rejectedNames.isEmpty else { throw .forbiddenOptions(tool: "initdb", options.rejectedNames) }
         var arguments = options.arguments + ["--pgdata=\(server.files.dataDirectory)"]
         let superuser = server.settings.superuser
@@ -117,7 +117,7 @@ struct Bootstrap: Sendable {
             let files = server.files
             do throws(FileError) {
                 _ = try await offPool { () throws(FileError) -> Bool in
-                    try ServerFileWriter(files: files).write(passwordFile, password, mode: 0o600)
+                    try ServerFileWriter(files: files).writeIfChanged(passwordFile, password, mode: 0o600)
                 }
             } catch { throw .file(error) }
             arguments.append("--pwfile=\(passwordFile)")
@@ -132,7 +132,7 @@ struct Bootstrap: Sendable {
     }
 
     private func runCustom(_ name: String, by deadline: Moment) async throws(BootstrapError) -> Bool {
-        let section = settings.methods[name]?.object ?? JSONObject()
+        let section = settings.customMethodSections[name]?.object ?? JSONObject()
         let command = section["command"]?.string ?? ""
         guard let words = ParsedCommand(command) else { throw .malformedCommand(command) }
         var arguments = words.arguments
@@ -144,7 +144,7 @@ struct Bootstrap: Sendable {
             arguments.append("--\(key)=\(Parameters.text(value) ?? "None")")
         }
         try await run(tool: name, words.executable, arguments, output: .inherited, by: deadline)
-        let leftover = await LeftoverServer.find(in: server.files.dataDirectory, binaries: binaries)
+        let leftover = await ScriptStartedServer.find(in: server.files.dataDirectory, binaries: binaries)
         do throws(PostmasterError) {
             try await leftover?.waitForEndOfRecovery()
             try await leftover?.shutDown()
@@ -153,7 +153,7 @@ struct Bootstrap: Sendable {
             // The data directory was restored from a backup. Restore missing configuration files from their backup
             // copies, and remove anything that would trigger an immediate promotion (HA-060).
             let configuration = ServerConfiguration(server)
-            try await configuration.prepareRestored(ServerParameters.desired(server))
+            try await configuration.prepareRestoredDataDirectory(ServerParameters.desired(server))
             if leftover != nil || !plan.keepsExistingRecovery && plan.recovery == nil {
                 try await configuration.removeSignalFiles()
             }

@@ -11,22 +11,22 @@ struct BootstrapUsers: Sendable {
 
     /// Creates or alters the superuser, replication and rewind roles, and runs the `post_bootstrap` script `hook`.
     /// `local` is the superuser's connection string for the local server.
-    func create(
-        _ local: ConnectionString, hook: String?, by deadline: Moment
+    func createRoles(
+        on local: ConnectionString, postBootstrapScript: String?, by deadline: Moment
     ) async throws(BootstrapError) {
         let connection: SQLConnection
         do throws(SQLError) {
-            connection = try await SQLConnection.open(Self.setupConnection(local), by: deadline)
+            connection = try await SQLConnection.open(Self.connectionStringForSetup(from: local), by: deadline)
         } catch { throw .sql(error, doing: "connecting to the new cluster") }
         let settings = server.settings
         if !settings.superuser.username.isEmpty, settings.superuser.password != nil {
             try await createOrAlterRole(settings.superuser, "SUPERUSER", connection, deadline)
         }
-        try await run(hook: hook, local, by: deadline)
+        try await run(hook: postBootstrapScript, local, by: deadline)
         try await createOrAlterRole(settings.replication, "REPLICATION", connection, deadline)
         if let rewind = settings.rewind, rewind != settings.superuser {
             try await createOrAlterRole(rewind, nil, connection, deadline)
-            for statement in Self.grants(to: rewind.username) {
+            for statement in Self.rewindGrantStatements(to: rewind.username) {
                 do throws(SQLError) { try await connection.execute(statement, by: deadline) } catch {
                     throw .sql(error, doing: "granting pg_rewind's functions")
                 }
@@ -37,14 +37,14 @@ struct BootstrapUsers: Sendable {
 
     /// Returns the connection string `local` with `statement_timeout=0` and `synchronous_commit=local`. The cluster
     /// setup must not wait for synchronous standbys, which do not exist yet.
-    static func setupConnection(_ local: ConnectionString) -> ConnectionString {
+    static func connectionStringForSetup(from local: ConnectionString) -> ConnectionString {
         var connection = local
         connection["options"] = "-c statement_timeout=0 -c synchronous_commit=local"
         return connection
     }
 
     /// Returns `GRANT` statements for the functions that pg_rewind calls on its source server (HA-051).
-    static func grants(to user: String) -> [String] {
+    static func rewindGrantStatements(to user: String) -> [String] {
         [
             "pg_ls_dir(text, boolean, boolean)", "pg_stat_file(text, boolean)", "pg_read_binary_file(text)",
             "pg_read_binary_file(text, bigint, bigint, boolean)",
@@ -52,7 +52,7 @@ struct BootstrapUsers: Sendable {
     }
 
     /// Returns the `CREATE ROLE` or `ALTER ROLE` statement for `user`.
-    static func statement(_ user: PostgresUser, attribute: String?, exists: Bool) -> String {
+    static func createOrAlterRoleStatement(for user: PostgresUser, attribute: String?, exists: Bool) -> String {
         var words = [exists ? "ALTER ROLE" : "CREATE ROLE", SQLQuoting.identifier(user.username), "WITH"]
         if let attribute { words.append(attribute) }
         words.append("LOGIN")
@@ -76,7 +76,7 @@ struct BootstrapUsers: Sendable {
             for statement in Self.disableLoggingStatements { try await connection.execute(statement, by: deadline) }
             let found = try await connection.query(
                 "SELECT 1 FROM pg_catalog.pg_authid WHERE rolname = $1", [user.username], by: deadline)
-            let statement = Self.statement(user, attribute: attribute, exists: !found.isEmpty)
+            let statement = Self.createOrAlterRoleStatement(for: user, attribute: attribute, exists: !found.isEmpty)
             try await connection.execute(statement, by: deadline)
         } catch { throw .sql(error, doing: "creating user \(user.username)") }
     }
@@ -93,13 +93,13 @@ struct BootstrapUsers: Sendable {
         var login = connection
         // libpq looks up both the socket and the loopback address as `localhost` in the passfile.
         if login["host"] == nil { login["host"] = "localhost" }
-        var environment = await ServerConfiguration(server).passfileEnvironment(for: login)
+        var environment = await ServerConfiguration(server).writePassfileAndReturnEnvironment(for: login)
         environment["PGOPTIONS"] = "-c synchronous_commit=local -c statement_timeout=0"
         let result: ProgramResult
         do throws(ProgramError) {
             result = try await binaries.run(
                 words.executable, words.arguments + [connection.withoutPassword().text(version: server.version)],
-                environment: environment, output: .relayed, by: deadline)
+                environment: environment, output: .capturedAndForwarded, by: deadline)
         } catch { throw .program(error) }
         guard result.isSuccess else { throw .failed(tool: "post_bootstrap", result) }
     }

@@ -40,7 +40,7 @@ struct Bootstrapper {
 
     func bootstrap(_ settings: BootstrapSettings) async throws(JobFailure) {
         let initialSettings = instance.settings
-        try await writer.duringBootstrap { () async throws(JobFailure) in try await createCluster(settings) }
+        try await writer.withBootstrapInProgress { () async throws(JobFailure) in try await createCluster(settings) }
         // A reload during the bootstrap was not written to the files.
         if instance.settings != initialSettings { await configuration.reconcile(force: true) }
     }
@@ -64,19 +64,19 @@ struct Bootstrapper {
             // The unfinished clone belongs to a cluster that apparently no longer exists, and initdb needs an empty directory.
             await setAsideFailedBootstrap()
         }
-        let isRecovered = try await runMethod(
+        let isRecovered = try await runBootstrapMethod(
             Bootstrap(server: try await instance.server(), settings: settings, binaries: instance.binaries))
         instance.invalidateVersion()
         let server = try await instance.server()
         let bootstrap = Bootstrap(
-            server: server, settings: settings, binaries: instance.binaries, isRecovered: isRecovered)
+            server: server, settings: settings, binaries: instance.binaries, hasMethodCompletedRecovery: isRecovered)
         var pending = PendingRestart()
-        let parameters = await launcher.raiseForExistingSlots(ServerParameters.desired(server), &pending)
+        let parameters = await launcher.raiseParametersForExistingSlots(ServerParameters.desired(server), pendingRestart: &pending)
         try await launcher.launch(server, bootstrap.firstStartConfiguration(parameters), timeout: .seconds(3600))
         try await waitForEndOfRecovery()
         do throws(BootstrapError) {
-            try await BootstrapUsers(server: server, binaries: instance.binaries).create(
-                instance.settings.localConnection(.patroni), hook: settings.postBootstrap, by: .distantFuture)
+            try await BootstrapUsers(server: server, binaries: instance.binaries).createRoles(
+                on: instance.settings.localConnection(.patroni), postBootstrapScript: settings.postBootstrapCommand, by: .distantFuture)
             // In a restored database, Citus is already set up.
             if !bootstrap.plan.isCustom { try await CitusSetup(instance.settings)?.run(by: .distantFuture) }
         } catch { throw JobFailure(error.description) }
@@ -85,10 +85,10 @@ struct Bootstrapper {
     }
 
     /// Runs initdb or the custom bootstrap method. If the method starts a server, the agent must not adopt it or rewrite its files.
-    private func runMethod(_ bootstrap: Bootstrap) async throws(JobFailure) -> Bool {
+    private func runBootstrapMethod(_ bootstrap: Bootstrap) async throws(JobFailure) -> Bool {
         try await tracker.withDiscoverySuspended { () async throws(JobFailure) -> Bool in
             do throws(BootstrapError) { return try await bootstrap.run() } catch {
-                await LeftoverServer.find(in: instance.settings.dataDirectory, binaries: instance.binaries)?.abort()
+                await ScriptStartedServer.find(in: instance.settings.dataDirectory, binaries: instance.binaries)?.shutDownImmediately()
                 throw JobFailure(error.description)
             }
         }
@@ -101,10 +101,10 @@ struct Bootstrapper {
             guard tracker.isRunning else {
                 let server = try await instance.server()
                 throw await launcher.diagnoseFailedStart(
-                    ServerParameters.launch(server, writer.written), server, status: nil, previousLogList: nil)
+                    ServerParameters.launchConfiguration(server, writer.writtenParameters), server, status: nil, previousLogList: nil)
             }
             do throws(SQLError) {
-                if try await connections.status.queryRunningServer(by: time.now + .seconds(2)).isPrimary { return }
+                if try await connections.statusInspector.queryRunningServer(by: time.now + .seconds(2)).isPrimary { return }
             } catch  where error.description != lastError {
                 lastError = error.description
                 // Rejections are normal while PostgreSQL starts, but each distinct error is logged once in case it persists.
@@ -119,7 +119,7 @@ struct Bootstrapper {
     private func applyRegularConfiguration(_ bootstrap: Bootstrap, _ server: LocalServer) async throws(JobFailure) {
         let parameters = ServerParameters.desired(server)
         let change: ConfigurationChange
-        do throws(BootstrapError) { change = try await bootstrap.finish(parameters) } catch {
+        do throws(BootstrapError) { change = try await bootstrap.writeFinalConfiguration(parameters) } catch {
             throw JobFailure(error.description)
         }
         writer.recordBootstrap(parameters: parameters)
@@ -165,15 +165,15 @@ struct Bootstrapper {
         try await instance.readVersionFromBinaries()
         try await preparer.correctPermissions()
         var relaying = instance.binaries
-        relaying.defaultOutput = .relayed
+        relaying.defaultOutput = .capturedAndForwarded
         let creation = ReplicaCreation(
             try await instance.server(), relaying, in: instance.cluster.standbyCluster, logger: log, time: time)
         do throws(ReplicaCreationError) { _ = try await copy(creation) } catch { throw JobFailure(error.description) }
         do throws(PostmasterError) {
-            try await LeftoverServer.find(in: instance.settings.dataDirectory, binaries: instance.binaries)?.shutDown()
+            try await ScriptStartedServer.find(in: instance.settings.dataDirectory, binaries: instance.binaries)?.shutDown()
         } catch { throw JobFailure(error.description) }
         instance.invalidateVersion()
-        writer.invalidateRecovery()
+        writer.forgetWrittenRecoverySettings()
         try await discardRecoveryTarget()
     }
 

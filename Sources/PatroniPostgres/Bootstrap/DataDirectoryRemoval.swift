@@ -68,14 +68,14 @@ package enum DataDirectoryRemoval {
 
     /// Returns whether the directory is allowed to be removed to reinitialize a member. System directories such as
     /// `/usr` are refused. Other top-level directories are allowed, because volumes are often mounted there.
-    package static func isRemovable(_ path: FilePath) -> Bool {
+    package static func isPathSafeToRemove(_ path: FilePath) -> Bool {
         let parts = path.components.filter { $0.kind != .currentDirectory }
         guard path.isAbsolute, let first = parts.first, !parts.contains("..") else { return false }
         return parts.count > 1 || !systemDirectories.contains(first.string)
     }
 
     private static func ensureSafeToRemove(_ path: FilePath) throws(RemovalError) {
-        guard isRemovable(path) else { throw .notADataDirectory(path) }
+        guard isPathSafeToRemove(path) else { throw .notADataDirectory(path) }
         let pidFile: PostmasterFile?
         do throws(FileError) { pidFile = try PostmasterFile.readIfPresent(path) } catch { throw .file(error) }
         guard let pidFile else { return }
@@ -83,10 +83,10 @@ package enum DataDirectoryRemoval {
         if pidFile.pid < 0, ProcessTable.workingDirectory(of: -pidFile.pid) == FileReading.realPath(path) {
             throw .serverRunning(pid: -pidFile.pid)
         }
-        switch pidFile.owner(in: path, programName: PostgresProgram.postgres.rawValue) {
+        switch pidFile.identifyPIDOwner(in: path, programName: PostgresProgram.postgres.rawValue) {
         case .postmaster(let pid): throw .serverRunning(pid: pid)
         case .inconclusive(let why): throw .serverPossiblyRunning(why)
-        case .noProcess, .unrelated: return
+        case .noProcess, .reusedByUnrelatedProcess: return
         }
     }
 
@@ -95,7 +95,7 @@ package enum DataDirectoryRemoval {
         do throws(FileError) {
             let cluster = ClusterOnDisk(path, version: version)
             let directories = try ExternalDirectory.all(of: path)
-            let others = directories.isEmpty ? [] : ClusterOnDisk.others(than: path)
+            let others = directories.isEmpty ? [] : ClusterOnDisk.otherClustersOnHost(excluding: path)
             if try FileReading.kind(path) == .directory { try markForRemoval(path) }
             var kept: [String] = []
             for directory in directories {
@@ -155,7 +155,7 @@ package enum DataDirectoryRemoval {
         do throws(FileError) {
             let cluster = ClusterOnDisk(path)
             let directories = try ExternalDirectory.all(of: path)
-            let others = directories.isEmpty ? [] : ClusterOnDisk.others(than: path)
+            let others = directories.isEmpty ? [] : ClusterOnDisk.otherClustersOnHost(excluding: path)
             for directory in directories { try directory.moveAside(cluster, others) }
             let aside = path.appendingSuffix(".failed")
             try FileTree.remove(aside)

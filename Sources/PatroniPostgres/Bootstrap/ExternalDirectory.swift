@@ -23,12 +23,12 @@ package struct ExternalDirectory: Sendable, Hashable {
 
     /// Returns the external directories of a data directory, from its symbolic links and its clone marker.
     package static func all(of data: FilePath) throws(FileError) -> [ExternalDirectory] {
-        let linked = try linked(from: data)
+        let linked = try symlinkedDirectories(in: data)
         let known = Set(linked.map(\.path))
         return linked + (CloneMarker.read(data)?.directories.filter { !known.contains($0.path) } ?? [])
     }
 
-    private static func linked(from data: FilePath) throws(FileError) -> [ExternalDirectory] {
+    private static func symlinkedDirectories(in data: FilePath) throws(FileError) -> [ExternalDirectory] {
         guard try FileReading.kind(data) == .directory else { return [] }
         var links: [(Kind, FilePath)] = [(.wal, data.appending("pg_wal"))]
         let spaces = data.appending("pg_tblspc")
@@ -110,7 +110,7 @@ package struct ClusterOnDisk: Sendable, Hashable {
 
     /// Returns the other clusters that can be found on this host: those of running servers, and those in sibling
     /// directories of `data`.
-    package static func others(than data: FilePath) -> [ClusterOnDisk] {
+    package static func otherClustersOnHost(excluding data: FilePath) -> [ClusterOnDisk] {
         let parent = (FileReading.realPath(data) ?? data).parent
         let neighbours = ((try? FileReading.names(in: parent)) ?? []).map { parent.appending($0) }
         // The working directory of every PostgreSQL process is its data directory.

@@ -7,17 +7,17 @@ import SystemPackage
 
 /// A PostgreSQL server that a custom script has started with the script's own port, parameters and pg_hba.conf rules.
 /// The agent shuts the server down and restarts it with the agent's configuration.
-struct LeftoverServer: Sendable {
+struct ScriptStartedServer: Sendable {
     private let postmaster: Postmaster
     private let binaries: PostgresBinaries
 
     /// Returns the server that is running in the data directory, or nil if none was found. An inconclusive search also
     /// returns nil, and the next attempt to start PostgreSQL then fails.
-    static func find(in dataDirectory: FilePath, binaries: PostgresBinaries) async -> LeftoverServer? {
+    static func find(in dataDirectory: FilePath, binaries: PostgresBinaries) async -> ScriptStartedServer? {
         let search = await Postmaster.find(
             dataDirectory: dataDirectory, binaries: binaries, by: SystemTime().now + .seconds(10))
         guard case .found(let postmaster) = search else { return nil }
-        return LeftoverServer(postmaster: postmaster, binaries: binaries)
+        return ScriptStartedServer(postmaster: postmaster, binaries: binaries)
     }
 
     /// Waits until the server has finished recovery and is a primary. Restarting the server before that would lose a
@@ -51,7 +51,7 @@ struct LeftoverServer: Sendable {
     }
 
     /// Requests an immediate shutdown, and waits for it briefly even if the task is cancelled.
-    func abort() async {
+    func shutDownImmediately() async {
         _ = await Task { await postmaster.stop(.immediate, by: postmaster.time.now + .seconds(10)) }.value
     }
 }

@@ -20,16 +20,16 @@ struct PointInTimeRecovery: Sendable {
     func run(to target: RecoveryTarget) async throws(JobFailure) {
         let files = server.files
         do throws(FileError) {
-            try await changeOffPool(files.recoverySignal) { () throws(FileError) in
+            try await changeFileUnlessJobCancelled(files.recoverySignal) { () throws(FileError) in
                 let writer = ServerFileWriter(files: files)
-                _ = try writer.create(files.recoverySignal)
+                _ = try writer.createEmptyFileIfMissing(files.recoverySignal)
                 _ = try writer.remove(files.standbySignal)
             }
         } catch { throw JobFailure(error.description) }
         let options = await commandLineOverrides()
         // Replay with a postmaster only if the target has a stop point (a time, LSN, name or transaction ID). Without a
         // stop point, `recovery_target_action` has no effect, and the postmaster would end recovery and accept writes.
-        if target.hasStopPoint { try await replay(options) }
+        if target.hasStopPoint { try await replayToTarget(options: options) }
         try await endRecovery(options)
     }
 
@@ -37,14 +37,14 @@ struct PointInTimeRecovery: Sendable {
     /// from another member.
     private func commandLineOverrides() async -> Parameters {
         let desired = ServerParameters.desired(server)
-        var options = Parameters(ServerParameters.options(desired).map { ($0.name, $0.value) })
+        var options = Parameters(ServerParameters.commandLineOptions(desired).map { ($0.name, $0.value) })
         options["hot_standby"] = "off"
         options["logging_collector"] = "off"
         options["log_destination"] = "stderr"
         options["unix_socket_directories"] = desired["unix_socket_directories"]
         options["hba_file"] = desired["hba_file"] ?? server.files.hostBasedAuthentication.string
         options["ident_file"] = desired["ident_file"] ?? server.files.identityMap.string
-        let restored = ConfiguredValues(files: server.files, binaries: binaries)
+        let restored = OfflineSettingsReader(files: server.files, binaries: binaries)
         if await restored.value("restore_command", by: time.now + .seconds(60)) == "" {
             options["restore_command"] = ServerParameters.recoveryConfiguration(server)["restore_command"]
         }
@@ -53,11 +53,11 @@ struct PointInTimeRecovery: Sendable {
 
     private func launchConfiguration(_ options: Parameters) -> PostmasterLaunch {
         PostmasterLaunch(
-            dataDirectory: server.files.dataDirectory, configurationFile: server.files.configuration,
+            dataDirectory: server.files.dataDirectory, configurationFile: server.files.mainConfigurationFile,
             options: options.sorted)
     }
 
-    private func replay(_ options: Parameters) async throws(JobFailure) {
+    private func replayToTarget(options: Parameters) async throws(JobFailure) {
         let launch = launchConfiguration(
             options.merging(["recovery_target_action": "shutdown", "archive_mode": "off"]))
         let postmaster: Postmaster
@@ -72,9 +72,9 @@ struct PointInTimeRecovery: Sendable {
             throw JobFailure("the recovery was cancelled")
         }
         guard postmaster.process.exitStatus == 0 else {
-            let failure = PostmasterFailure(
+            let failure = FailedStartDiagnoser(
                 launch: launch, binaries: binaries, version: server.version / 10000,
-                previousLogList: await PostmasterFailure.logListStamp(in: launch.dataDirectory))
+                currentLogfilesStampBeforeStart: await FailedStartDiagnoser.currentLogfilesStamp(in: launch.dataDirectory))
             throw JobFailure(await failure.message(status: postmaster.process.exitStatus, by: time.now + .seconds(3)))
         }
     }
@@ -82,7 +82,7 @@ struct PointInTimeRecovery: Sendable {
     private func endRecovery(_ options: Parameters) async throws(JobFailure) {
         let arguments = launchConfiguration(options.merging(["recovery_target_action": "promote"])).arguments
         let (data, name) = (server.files.dataDirectory, binaries.serverBinaryName)
-        let environment = await offPool { Postmaster.stalePIDEnvironment(in: data, programName: name) }
+        let environment = await offPool { Postmaster.environmentToIgnoreStalePID(in: data, programName: name) }
         let result: ProgramResult
         do throws(ProgramError) {
             result = try await binaries.run(

@@ -13,7 +13,7 @@ extension ReplicaCreation {
     func recordCloneStart(from source: ServerAddress?, _ arguments: [String] = []) async -> [String] {
         var directories: [ExternalDirectory] = []
         if let source {
-            directories = await tablespaces(of: source, arguments).map {
+            directories = await localTablespacePaths(of: source, baseBackupArguments: arguments).map {
                 ExternalDirectory(kind: .tablespace, path: FilePath($0))
             }
         }
@@ -53,7 +53,7 @@ extension ReplicaCreation {
     }
 
     /// Returns the local paths of the source server's tablespaces, or an empty array if the source cannot be queried.
-    package func tablespaces(of source: ServerAddress, _ arguments: [String]) async -> [String] {
+    package func localTablespacePaths(of source: ServerAddress, baseBackupArguments arguments: [String]) async -> [String] {
         let query = "SELECT pg_catalog.pg_tablespace_location(oid) FROM pg_catalog.pg_tablespace"
         let deadline = time.now + .seconds(5)
         for user in [server.rewindUser, server.settings.replication] {
@@ -62,7 +62,7 @@ extension ReplicaCreation {
                 continue
             }
             return rows.compactMap { $0[0] }.filter { FilePath($0).isAbsolute }.map {
-                Self.mappedLocation(of: $0, arguments)
+                Self.mappedTablespaceLocation(of: $0, baseBackupArguments: arguments)
             }
         }
         logger.debug("the source doesn't tell where its tablespaces are")
@@ -70,7 +70,7 @@ extension ReplicaCreation {
     }
 
     /// Applies `--tablespace-mapping=OLD=NEW` to a location. An equals sign in a path is escaped with a backslash.
-    package static func mappedLocation(of location: String, _ arguments: [String]) -> String {
+    package static func mappedTablespaceLocation(of location: String, baseBackupArguments arguments: [String]) -> String {
         for argument in arguments where argument.hasPrefix("--tablespace-mapping=") {
             var names = [""]
             var rest = argument.dropFirst("--tablespace-mapping=".count)

@@ -43,7 +43,7 @@ package struct ReplicaCreation: Sendable {
         time: any TimeSource = SystemTime()
     ) {
         self.server = server
-        methods = standbyCluster?.createReplicaMethods ?? server.settings.replicaMethods
+        methods = standbyCluster?.createReplicaMethods ?? server.settings.replicaCreationMethods
         self.binaries = binaries
         self.logger = logger
         self.time = time
@@ -53,7 +53,7 @@ package struct ReplicaCreation: Sendable {
     var worksWithoutSourceMember: Bool { methods.contains(where: worksWithoutSourceMember) }
 
     private func worksWithoutSourceMember(_ method: String) -> Bool {
-        method != "basebackup" && server.settings.methods[method]?["no_leader"].flatMap(Tags.parseBoolean) == true
+        method != "basebackup" && server.settings.replicaMethodSections[method]?["no_leader"].flatMap(Tags.parseBoolean) == true
     }
 
     /// Tries the methods in order and returns the name of the first that succeeds. If `source` is nil, only methods
@@ -84,25 +84,25 @@ package struct ReplicaCreation: Sendable {
         if methods.isEmpty { methods = ["basebackup"] }
         if connection == nil { methods = methods.filter(worksWithoutSourceMember) }
         guard !methods.isEmpty else { throw .noSourceAvailable }
-        let environment = await ServerConfiguration(server).passfileEnvironment(for: connection ?? ConnectionString())
+        let environment = await ServerConfiguration(server).writePassfileAndReturnEnvironment(for: connection ?? ConnectionString())
         let text = connection?.withoutPassword().text(version: server.version) ?? ""
         var failures: [String] = []
         while !methods.isEmpty {
             let method = methods.removeFirst()
             var failure =
                 method == "basebackup"
-                ? try await runBaseBackup(address, text, environment) : try await run(method, text, environment)
-            if failure == nil, method != "basebackup", let version = await outdatedDataVersion() {
+                ? try await runBaseBackup(from: address, connectionString: text, environment: environment) : try await runCustomMethod(method, connectionString: text, environment: environment)
+            if failure == nil, method != "basebackup", let version = await dataVersionIfOlderThanBinaries() {
                 failure = "\(method) restored a backup of PostgreSQL \(version)"
                 logger.error("\(failure ?? ""), which is from before a major upgrade")
-                try await removeData()
+                try await removeDataDirectory()
                 if connection != nil, !methods.contains("basebackup") { methods.append("basebackup") }
             }
             guard let failure else {
                 logger.info("replica has been created using \(method)")
                 await removeCloneMarker()
                 do throws(FileError) {
-                    try await ServerConfiguration(server).prepareRestored(ServerParameters.desired(server))
+                    try await ServerConfiguration(server).prepareRestoredDataDirectory(ServerParameters.desired(server))
                 } catch { throw .file(error) }
                 return method
             }
@@ -112,7 +112,7 @@ package struct ReplicaCreation: Sendable {
     }
 
     /// Returns the major version of the data directory if it is older than that of the binaries.
-    private func outdatedDataVersion() async -> Int? {
+    private func dataVersionIfOlderThanBinaries() async -> Int? {
         let found = await offPool { DataDirectoryVersion.read(server.files.dataDirectory) }
         return found.flatMap { $0 < server.version / 10000 ? $0 : nil }
     }
@@ -120,7 +120,7 @@ package struct ReplicaCreation: Sendable {
     /// Runs pg_basebackup up to twice, five seconds apart. Returns nil on success, and otherwise the failure message
     /// (HA-070).
     private func runBaseBackup(
-        _ source: ServerAddress?, _ connection: String, _ environment: [String: String]
+        from source: ServerAddress?, connectionString connection: String, environment: [String: String]
     ) async throws(ReplicaCreationError) -> String? {
         let arguments = baseBackupArguments(connection)
         var failure = ""
@@ -129,7 +129,7 @@ package struct ReplicaCreation: Sendable {
                 logger.warning("Trying again in 5 seconds")
                 await time.sleep(until: time.now + .seconds(5))
             }
-            try await removeData()
+            try await removeDataDirectory()
             for obstacle in await recordCloneStart(from: source, arguments) { logger.warning("\(obstacle)") }
             let result = try await runTool(binaries.path(.baseBackup), arguments, environment)
             switch result {
@@ -140,12 +140,12 @@ package struct ReplicaCreation: Sendable {
             }
             logger.error("Error when fetching backup: \(failure)")
         }
-        try await removeData()
+        try await removeDataDirectory()
         return failure
     }
 
     package func baseBackupArguments(_ connection: String) -> [String] {
-        let configured = server.settings.methods["basebackup"].flatMap(ToolOption.read) ?? []
+        let configured = server.settings.replicaMethodSections["basebackup"].flatMap(CommandLineToolOption.read) ?? []
         let options = ToolOptions(configured, forbidden: ToolOptions.forbiddenForBaseBackup(version: server.version))
         for name in options.rejectedNames { logger.error("\(name) option for basebackup is not allowed") }
         var arguments = ["--pgdata=\(server.files.dataDirectory)", "-X", "stream", "--dbname=\(connection)"]
@@ -164,15 +164,15 @@ package struct ReplicaCreation: Sendable {
 
     /// Runs a custom replica creation method. Returns nil on success, and otherwise the failure message (HA-068,
     /// HA-069).
-    private func run(
-        _ method: String, _ connection: String, _ environment: [String: String]
+    private func runCustomMethod(
+        _ method: String, connectionString connection: String, environment: [String: String]
     ) async throws(ReplicaCreationError) -> String? {
-        let section = server.settings.methods[method]?.object ?? JSONObject()
+        let section = server.settings.replicaMethodSections[method]?.object ?? JSONObject()
         let keepsData = section["keep_data"].flatMap(Tags.parseBoolean) ?? false
-        if keepsData { logger.info("Leaving data directory uncleaned") } else { try await removeData() }
+        if keepsData { logger.info("Leaving data directory uncleaned") } else { try await removeDataDirectory() }
         let command = section["command"]?.string ?? method
         guard let words = ParsedCommand(command) else { return "\(method): can't make out the words of: \(command)" }
-        let arguments = words.arguments + customArguments(section, connection)
+        let arguments = words.arguments + customMethodArguments(section: section, connectionString: connection)
         _ = await recordCloneStart(from: nil)
         let failure: String
         switch try await runTool(words.executable, arguments, environment) {
@@ -181,13 +181,13 @@ package struct ReplicaCreation: Sendable {
         case .failure(let error): failure = "\(method): \(error)"
         }
         logger.error("Error creating replica using method \(failure)")
-        if !keepsData { try await removeData() }
+        if !keepsData { try await removeDataDirectory() }
         return failure
     }
 
     /// Returns the arguments for a custom method: the keys of its section, followed by Patroni's standard arguments.
     /// `no_params` omits the standard arguments and the keys `no_params`, `no_leader` and `keep_data`.
-    func customArguments(_ section: JSONObject, _ connection: String) -> [String] {
+    func customMethodArguments(section: JSONObject, connectionString connection: String) -> [String] {
         var values = section
         values["command"] = nil
         if values["no_params"].flatMap(Tags.parseBoolean) == true {
@@ -210,14 +210,14 @@ package struct ReplicaCreation: Sendable {
         } catch {
             if case .cancelled = error {
                 // A partial clone must not be mistaken for a valid cluster.
-                try await removeData()
+                try await removeDataDirectory()
                 throw .cancelled
             }
             return .failure(error)
         }
     }
 
-    private func removeData() async throws(ReplicaCreationError) {
+    private func removeDataDirectory() async throws(ReplicaCreationError) {
         do throws(RemovalError) {
             let outcome = try await DataDirectoryRemoval.remove(
                 server.files.dataDirectory, version: server.version / 10000)

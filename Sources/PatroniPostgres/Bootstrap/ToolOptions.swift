@@ -8,12 +8,12 @@ struct ToolOptions {
     /// The names of the options that were rejected.
     var rejectedNames: [String] = []
 
-    init(_ options: [ToolOption], forbidden names: Set<String>) {
+    init(_ options: [CommandLineToolOption], forbidden names: Set<String>) {
         for option in options {
             if names.contains(option.name) {
                 rejectedNames.append(option.name)
             } else {
-                arguments.append(ToolOption(option.name, option.value.map(Self.unquote)).argument)
+                arguments.append(CommandLineToolOption(option.name, option.value.map(Self.unquote)).argument)
             }
         }
     }

@@ -22,7 +22,7 @@ actor CitusNodeManager: CitusNodeTable {
     private var waiters: [Int: CheckedContinuation<Void, Never>] = [:]
     /// Incremented when this server stops being the primary. The results of work started in an earlier generation are
     /// ignored.
-    private var generation = 0
+    private var demotionCount = 0
     /// The most recent error. It is kept so that an error that recurs in every periodic update is logged only once.
     private var lastError = ""
 
@@ -33,7 +33,7 @@ actor CitusNodeManager: CitusNodeTable {
     }
 
     /// Queues updates that make `pg_dist_node` match the topology that was read from the DCS at the time `seen`.
-    func reconcile(_ desired: [CitusTopology], seen: Moment) {
+    func reconcile(_ desired: [CitusTopology], observedAt seen: Moment) {
         queue.reconcile(desired, readAt: seen)
         startProcessing()
     }
@@ -41,7 +41,7 @@ actor CitusNodeManager: CitusNodeTable {
     /// Handles a switchover notification from a Citus worker. If the worker is about to stop its primary, this method
     /// waits until that primary has an unreachable address in `pg_dist_node`, which blocks its clients. Otherwise it
     /// returns immediately.
-    func handle(_ notice: CitusWorkerNotification, _ desired: CitusTopology) async {
+    func handle(_ notice: CitusWorkerNotification, topology desired: CitusTopology) async {
         let number = queue.enqueue(notice, desired, at: time.now)
         startProcessing()
         guard notice.kind == .beforeDemote else { return }
@@ -50,7 +50,7 @@ actor CitusNodeManager: CitusNodeTable {
 
     /// Discards all pending work because this server is no longer the primary (HA-336).
     func reset() async {
-        generation += 1
+        demotionCount += 1
         queue = CitusUpdateQueue()
         alarm?.cancel()
         resumeWaiters()
@@ -79,21 +79,21 @@ actor CitusNodeManager: CitusNodeTable {
                 )
                 queue.clearTransaction()
                 await disconnect()
-            case .change(let update): await process(update)
+            case .applyUpdate(let update): await process(update)
             }
         }
     }
 
     private func process(_ update: CitusUpdateQueue.Update) async {
-        let startGeneration = generation
+        let startGeneration = demotionCount
         var isOpen = false
         do throws(SQLError) {
             isOpen = try await apply(update)
-            if generation == startGeneration { lastError = "" }
+            if demotionCount == startGeneration { lastError = "" }
         } catch {
             // Closing the connection makes the server roll back its transaction.
             await disconnect()
-            if generation == startGeneration, "\(error)" != lastError {
+            if demotionCount == startGeneration, "\(error)" != lastError {
                 lastError = "\(error)"
                 let group = update.desired.group
                 if error.indicatesDemotion {
@@ -104,7 +104,7 @@ actor CitusNodeManager: CitusNodeTable {
                 }
             }
         }
-        if generation == startGeneration { queue.finish(update, isOpen: isOpen, at: time.now) }
+        if demotionCount == startGeneration { queue.finish(update, isOpen: isOpen, at: time.now) }
         resumeWaiters()
     }
 
@@ -112,16 +112,16 @@ actor CitusNodeManager: CitusNodeTable {
     private func apply(_ update: CitusUpdateQueue.Update) async throws(SQLError) -> Bool {
         // Allow the cooldown plus a margin. Citus terminates conflicting statements after the cooldown, so the wait for
         // their locks cannot last much longer.
-        let deadline = time.now + update.cooldown + .seconds(10)
+        let deadline = time.now + update.lockCooldown + .seconds(10)
         let connection = try await ensureConnected(by: deadline)
         let isOpen = queue.transaction != nil
         let rows = try await connection.query(CitusNodeRow.query, by: deadline).compactMap(CitusNodeRow.init)
-        let changes = CitusNodeChanges.between(
-            rows, and: update.desired, isHidden: update.hidesPrimary, hasMoved: isOpen)
+        let changes = CitusNodeChanges.changes(
+            from: rows, to: update.desired, makesPrimaryUnreachable: update.makesPrimaryUnreachable, transactionHasMovedNode: isOpen)
         if changes.isEmpty, !isOpen { return false }
         if !isOpen { try await connection.execute("BEGIN", by: deadline) }
         for change in changes {
-            let statement = change.statement(cooldown: update.cooldown)
+            let statement = change.statement(cooldown: update.lockCooldown)
             _ = try await connection.query(statement.sql, statement.parameters, by: deadline)
         }
         if update.keepsTransactionOpen { return true }
@@ -160,7 +160,7 @@ extension SQLError {
     /// switchover of the coordinator. The next primary reconciles `pg_dist_node` again.
     var indicatesDemotion: Bool {
         switch self {
-        case .connectionLost, .cancelled, .cannotConnect(.refused, _), .cannotConnect(.startingUp, _): true
+        case .connectionLost, .cancelled, .cannotConnect(.noServerListening, _), .cannotConnect(.startingOrStopping, _): true
         // SQLSTATE 25006 is read_only_sql_transaction.
         case .server(let problem): problem.sqlState == "25006"
         case .cannotConnect, .timedOut: false

@@ -28,7 +28,7 @@ extension CitusNodeRow {
 /// A call to a Citus function that changes `pg_dist_node`.
 enum CitusNodeChange: Sendable, Hashable {
     case add(Endpoint, group: Int, isPrimary: Bool)
-    case move(id: Int, to: Endpoint)
+    case updateAddress(id: Int, to: Endpoint)
     case remove(Endpoint)
 
     /// Returns the SQL for the change. `cooldown` is how long statements that use the node may run before Citus
@@ -40,7 +40,7 @@ enum CitusNodeChange: Sendable, Hashable {
                 "SELECT pg_catalog.citus_add_node($1, $2, $3, $4, 'default')",
                 [endpoint.host, String(endpoint.port), String(group), isPrimary ? "primary" : "secondary"]
             )
-        case .move(let id, let endpoint):
+        case .updateAddress(let id, let endpoint):
             (
                 "SELECT pg_catalog.citus_update_node($1, $2, $3, true, $4)",
                 [String(id), endpoint.host, String(endpoint.port), String(cooldown.inNanoseconds / 1_000_000)]

@@ -18,7 +18,7 @@ struct CitusSetup: Sendable {
     func run(by deadline: Moment) async throws(BootstrapError) {
         do throws(SQLError) {
             if citus.database != settings.database { try await createDatabase(by: deadline) }
-            var target = BootstrapUsers.setupConnection(settings.localConnection(.patroni))
+            var target = BootstrapUsers.connectionStringForSetup(from: settings.localConnection(.patroni))
             target["dbname"] = citus.database
             let connection = try await SQLConnection.open(target, by: deadline)
             for (sql, parameters) in statements {
@@ -30,7 +30,7 @@ struct CitusSetup: Sendable {
 
     private func createDatabase(by deadline: Moment) async throws(SQLError) {
         let connection = try await SQLConnection.open(
-            BootstrapUsers.setupConnection(settings.localConnection(.patroni)), by: deadline)
+            BootstrapUsers.connectionStringForSetup(from: settings.localConnection(.patroni)), by: deadline)
         do throws(SQLError) {
             try await connection.execute("CREATE DATABASE \(SQLQuoting.identifier(citus.database))", by: deadline)
         } catch  where error.sqlState == "42P04" {
@@ -45,7 +45,7 @@ struct CitusSetup: Sendable {
         var result: [(String, [String?])] = [("CREATE EXTENSION IF NOT EXISTS citus", [])]
         var login = ConnectionString()
         login["password"] = settings.superuser.password
-        for option in ["sslcert", "sslkey"] { login[option] = settings.superuser.options[option] }
+        for option in ["sslcert", "sslkey"] { login[option] = settings.superuser.connectionOptions[option] }
         if !login.parameters.isEmpty {
             result.append(("INSERT INTO pg_catalog.pg_dist_authinfo VALUES (0, current_user, $1)", [login.text]))
         }

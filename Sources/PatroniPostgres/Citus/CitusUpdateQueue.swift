@@ -14,13 +14,13 @@ struct CitusUpdateQueue: Sendable {
         let desired: CitusTopology
         /// The worker's switchover notification that caused the update, or nil if the update comes from the periodic
         /// comparison of `pg_dist_node` with the DCS.
-        let notice: CitusWorkerNotification?
+        let switchoverNotification: CitusWorkerNotification?
 
         /// Whether the transaction on `pg_dist_node` stays open after this update, until the worker's next switchover
         /// notification.
-        var keepsTransactionOpen: Bool { notice.map { $0.kind != .afterPromote } ?? false }
-        var hidesPrimary: Bool { notice?.kind == .beforeDemote }
-        var cooldown: Duration { notice?.cooldown ?? .seconds(10) }
+        var keepsTransactionOpen: Bool { switchoverNotification.map { $0.kind != .afterPromote } ?? false }
+        var makesPrimaryUnreachable: Bool { switchoverNotification?.kind == .beforeDemote }
+        var lockCooldown: Duration { switchoverNotification?.runningStatementGracePeriod ?? .seconds(10) }
     }
 
     struct OpenTransaction: Sendable, Hashable {
@@ -32,19 +32,19 @@ struct CitusUpdateQueue: Sendable {
     enum Step: Sendable, Hashable {
         case idle
         case wait(until: Moment)
-        case change(Update)
+        case applyUpdate(Update)
         case rollBack
     }
 
     /// The pending `pg_dist_node` updates, oldest first. There is at most one for each Citus group.
     private(set) var updates: [Update] = []
     private(set) var transaction: OpenTransaction?
-    private var lastNoticeTimes: [Int: Moment] = [:]
-    private var lastID = 0
+    private var lastNotificationTimeByGroup: [Int: Moment] = [:]
+    private var lastUpdateID = 0
 
     /// Queues the `pg_dist_node` update for a worker's switchover notification, and returns the ID of the update.
     mutating func enqueue(_ notice: CitusWorkerNotification, _ desired: CitusTopology, at now: Moment) -> Int {
-        lastNoticeTimes[desired.group] = now
+        lastNotificationTimeByGroup[desired.group] = now
         return add(desired, notice)
     }
 
@@ -53,32 +53,32 @@ struct CitusUpdateQueue: Sendable {
     /// incomplete.
     mutating func reconcile(_ all: [CitusTopology], readAt seen: Moment) {
         for desired in all where transaction?.group != desired.group {
-            if let noticed = lastNoticeTimes[desired.group], noticed >= seen { continue }
-            if updates.contains(where: { $0.desired.group == desired.group && $0.notice != nil }) { continue }
+            if let noticed = lastNotificationTimeByGroup[desired.group], noticed >= seen { continue }
+            if updates.contains(where: { $0.desired.group == desired.group && $0.switchoverNotification != nil }) { continue }
             _ = add(desired, nil)
         }
     }
 
     private mutating func add(_ desired: CitusTopology, _ notice: CitusWorkerNotification?) -> Int {
-        lastID += 1
-        let update = Update(id: lastID, desired: desired, notice: notice)
+        lastUpdateID += 1
+        let update = Update(id: lastUpdateID, desired: desired, switchoverNotification: notice)
         if let index = updates.firstIndex(where: { $0.desired.group == desired.group }) {
             updates[index] = update
         } else {
             updates.append(update)
         }
-        return lastID
+        return lastUpdateID
     }
 
     /// Returns what the caller must do next. While a transaction is open, only updates for the Citus group of that
     /// transaction are applied. Otherwise the update for the coordinator's group comes first.
     func nextStep(at now: Moment) -> Step {
         if let transaction {
-            if let update = updates.first(where: { $0.desired.group == transaction.group }) { return .change(update) }
+            if let update = updates.first(where: { $0.desired.group == transaction.group }) { return .applyUpdate(update) }
             return now >= transaction.deadline ? .rollBack : .wait(until: transaction.deadline)
         }
         let first = updates.first { $0.desired.group == CitusGroup.coordinator } ?? updates.first
-        return first.map(Step.change) ?? .idle
+        return first.map(Step.applyUpdate) ?? .idle
     }
 
     /// Removes an update that was applied or has failed. `isOpen` is true if its transaction is still open.
@@ -86,7 +86,7 @@ struct CitusUpdateQueue: Sendable {
         updates.removeAll { $0.id == update.id }
         transaction =
             isOpen
-            ? OpenTransaction(group: update.desired.group, deadline: now + (update.notice?.timeout ?? .zero)) : nil
+            ? OpenTransaction(group: update.desired.group, deadline: now + (update.switchoverNotification?.clientPauseTimeout ?? .zero)) : nil
     }
 
     /// Records that the agent or the server rolled back the transaction.

@@ -21,15 +21,15 @@ actor BackgroundLogin {
     private static let timeout: Duration = .seconds(30)
     /// How long the error of a failed attempt is returned to callers before a new attempt starts. An older error might
     /// not reflect the server's current state.
-    private static let failureLifetime: Duration = .seconds(3)
+    private static let cachedFailureLifetime: Duration = .seconds(3)
 
     private let time: any TimeSource
-    private let setup: String?
+    private let sessionSetupSQL: String?
     private var attempt: Attempt?
 
     /// `setup` is SQL that runs on each new connection.
-    init(setup: String? = nil, time: any TimeSource) {
-        self.setup = setup
+    init(sessionSetupSQL: String? = nil, time: any TimeSource) {
+        self.sessionSetupSQL = sessionSetupSQL
         self.time = time
     }
 
@@ -62,17 +62,17 @@ actor BackgroundLogin {
         guard let outcome = attempt.outcome.resolvedValue else { return false }
         switch outcome.result {
         case .success(let connection): return await !connection.isOpen
-        case .failure: return time.now - outcome.finishedAt > Self.failureLifetime
+        case .failure: return time.now - outcome.finishedAt > Self.cachedFailureLifetime
         }
     }
 
     private func start(_ parameters: ConnectionString) -> Attempt {
         let outcome = PendingValue<Outcome>()
-        let task = Task { [time, setup] in
+        let task = Task { [time, sessionSetupSQL] in
             let result = await Result.of { () async throws(SQLError) -> SQLConnection in
                 let deadline = time.now + Self.timeout
                 let connection = try await SQLConnection.open(parameters, by: deadline, time: time)
-                if let setup { try await connection.execute(setup, by: deadline) }
+                if let sessionSetupSQL { try await connection.execute(sessionSetupSQL, by: deadline) }
                 return connection
             }
             outcome.resolve(Outcome(result: result, finishedAt: time.now))

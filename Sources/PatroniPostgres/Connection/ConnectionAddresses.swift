@@ -17,7 +17,7 @@ extension PostgresSettings {
     /// Returns the agent's superuser connection to the local server (CFG-111, HA-318).
     package func localConnection(_ purpose: ConnectionPurpose, statementTimeout: Bool = true) -> ConnectionString {
         var connection = localAddress(usesUnixSocket: usesUnixSocket)
-        add(superuser, to: &connection)
+        addCredentials(superuser, to: &connection)
         connection["dbname"] = database
         connection["application_name"] = purpose.rawValue
         connection["connect_timeout"] = "3"
@@ -65,7 +65,7 @@ extension PostgresSettings {
 
     private func replicationConnection(_ address: ConnectionString, as user: PostgresUser) -> ConnectionString {
         var connection = address
-        add(user, to: &connection)
+        addCredentials(user, to: &connection)
         connection["replication"] = "1"
         connection["connect_timeout"] = "3"
         connection["application_name"] = ConnectionPurpose.patroni.rawValue
@@ -93,8 +93,8 @@ extension PostgresSettings {
         return addresses.first ?? "localhost"
     }
 
-    private func add(_ user: PostgresUser, to connection: inout ConnectionString) {
-        for (name, value) in user.options { connection[name] = value }
+    private func addCredentials(_ user: PostgresUser, to connection: inout ConnectionString) {
+        for (name, value) in user.connectionOptions { connection[name] = value }
         if !user.username.isEmpty { connection["user"] = user.username }
         if let password = user.password { connection["password"] = password }
     }

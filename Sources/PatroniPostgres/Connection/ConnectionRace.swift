@@ -31,7 +31,7 @@ struct ConnectionRace {
     /// response. Throws if all attempts have failed.
     mutating func startDueAttempts(at now: Moment, by deadline: Moment) throws(SQLError) -> Moment {
         while runningAttempts.isEmpty || now >= nextAttemptTime, let next = unstartedAttempts.popFirst() {
-            guard let handle = LibpqHandle.start(next) else { throw .cannotConnect(.other, message: "out of memory") }
+            guard let handle = LibpqHandle.startConnecting(next) else { throw .cannotConnect(.other, message: "out of memory") }
             // Verbose mode adds the SQLSTATE to the message, which is the only way to obtain it before the connection
             // is established.
             PQsetErrorVerbosity(handle.pgConn, PQERRORS_VERBOSE)
@@ -50,7 +50,7 @@ struct ConnectionRace {
     }
 
     /// Advances the attempts whose socket is ready, and returns the first that has connected.
-    mutating func advance(_ sockets: [pollfd]) -> LibpqHandle? {
+    mutating func advanceReadyAttempts(polledSockets sockets: [pollfd]) -> LibpqHandle? {
         var stillRunning: [PendingConnection] = []
         for (var attempt, socket) in zip(runningAttempts, sockets) {
             if socket.revents != 0 { attempt.status = PQconnectPoll(attempt.handle.pgConn) }
@@ -80,7 +80,7 @@ struct ConnectionRace {
         var kind = SQLError.ConnectFailure.other
         var messages: [String] = []
         for case .cannotConnect(let found, let message) in failures {
-            if found.priority > kind.priority { kind = found }
+            if found.reportingPriority > kind.reportingPriority { kind = found }
             if !messages.contains(message) { messages.append(message) }
         }
         return .cannotConnect(kind, message: messages.isEmpty ? "no address" : messages.joined(separator: "; "))
@@ -88,11 +88,11 @@ struct ConnectionRace {
 }
 
 extension SQLError.ConnectFailure {
-    fileprivate var priority: Int {
+    fileprivate var reportingPriority: Int {
         switch self {
-        case .startingUp, .authentication, .tooManyConnections, .denied: 3
+        case .startingOrStopping, .authenticationFailed, .tooManyConnections, .rejectedByServer: 3
         case .timedOut: 2
-        case .refused: 1
+        case .noServerListening: 1
         case .other: 0
         }
     }

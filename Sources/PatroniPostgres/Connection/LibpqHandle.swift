@@ -13,7 +13,7 @@ final class LibpqHandle {
     deinit { PQfinish(pgConn) }
 
     /// Starts a non-blocking connection attempt.
-    static func start(_ parameters: ConnectionString) -> LibpqHandle? {
+    static func startConnecting(_ parameters: ConnectionString) -> LibpqHandle? {
         let pairs = parameters.parameters.filter { supportedKeywords.isEmpty || supportedKeywords.contains($0.key) }
             .sorted { $0.key < $1.key }
         let keys = pairs.map { strdup($0.key) } + [nil]
@@ -33,7 +33,7 @@ final class LibpqHandle {
         guard let pg = PQconnectdb(connectionString) else { throw .cannotConnect(.other, message: "no memory left") }
         let handle = LibpqHandle(pg)
         guard PQstatus(pg) == CONNECTION_OK, PQsetnonblocking(pg, 1) == 0 else {
-            throw .cannotConnect(.other, message: handle.verbatimMessage)
+            throw .cannotConnect(.other, message: handle.verbatimErrorMessage)
         }
         return handle
     }
@@ -64,11 +64,11 @@ final class LibpqHandle {
     }
 
     /// The last error message as libpq formats it, with its line breaks.
-    var verbatimMessage: String { PQerrorMessage(pgConn).map { String(cString: $0) } ?? "" }
+    var verbatimErrorMessage: String { PQerrorMessage(pgConn).map { String(cString: $0) } ?? "" }
 
     /// libpq's most recent error message as a single line.
     var lastErrorMessage: String {
-        let lines = verbatimMessage.split(whereSeparator: \.isNewline).map(\.trimmed)
+        let lines = verbatimErrorMessage.split(whereSeparator: \.isNewline).map(\.trimmed)
         return lines.isEmpty ? "no reason given" : lines.joined(separator: "; ")
     }
 
@@ -90,8 +90,8 @@ final class LibpqHandle {
             return .cannotConnect(SQLError.ConnectFailure(sqlState: state), message: shown)
         }
         let hints: [(String, SQLError.ConnectFailure)] = [
-            ("Connection refused", .refused), ("No such file or directory", .refused),
-            ("password", .authentication), ("authentication", .authentication), ("timeout expired", .timedOut),
+            ("Connection refused", .noServerListening), ("No such file or directory", .noServerListening),
+            ("password", .authenticationFailed), ("authentication", .authenticationFailed), ("timeout expired", .timedOut),
         ]
         return .cannotConnect(hints.first { text.contains($0.0) }?.1 ?? .other, message: text)
     }
@@ -128,7 +128,7 @@ final class LibpqHandle {
 
     /// Sends a cancel request for the running statement from a separate thread. PQcancel has no timeout and blocks
     /// indefinitely if the server is suspended.
-    func cancel() {
+    func cancelRunningStatement() {
         guard let request = PQgetCancel(pgConn) else { return }
         // Ownership of the pointer passes to the new thread.
         let address = UInt(bitPattern: request)

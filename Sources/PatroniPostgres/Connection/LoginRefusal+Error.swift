@@ -9,12 +9,12 @@ extension LoginRefusal {
         guard case .cannotConnect(let failure, let message) = error else { return nil }
         switch failure {
         // A rejection by pg_hba.conf is recognized by that file name, which appears in the message in every locale.
-        case .authentication:
+        case .authenticationFailed:
             self.init(message.contains("pg_hba.conf") ? .hostBasedAuthentication : .credentials, message)
         case .tooManyConnections: self.init(.connectionLimit, message)
-        case .refused: self.init(.address, message)
-        case .denied(let state) where !Self.isStorageFailure(state): self.init(.other, message)
-        case .denied, .startingUp, .timedOut, .other: return nil
+        case .noServerListening: self.init(.notListeningAtAgentAddress, message)
+        case .rejectedByServer(let state) where !Self.isStorageFailure(state): self.init(.other, message)
+        case .rejectedByServer, .startingOrStopping, .timedOut, .other: return nil
         }
     }
 

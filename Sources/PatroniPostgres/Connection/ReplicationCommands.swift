@@ -16,15 +16,15 @@ package struct SystemIdentity: Sendable, Hashable {
 package enum ReplicationCommands {
     /// Runs IDENTIFY_SYSTEM on a new connection. `parameters` is a replication connection string from
     /// ``PostgresSettings``.
-    package static func identify(
+    package static func identifySystem(
         _ parameters: ConnectionString, by deadline: Moment, time: any TimeSource = SystemTime()
     ) async throws(SQLError) -> SystemIdentity {
         let connection = try await SQLConnection.open(parameters, by: deadline, time: time)
-        return try await identify(connection, by: deadline)
+        return try await identifySystem(connection, by: deadline)
     }
 
     /// Runs IDENTIFY_SYSTEM on an open replication connection.
-    package static func identify(
+    package static func identifySystem(
         _ connection: SQLConnection, by deadline: Moment
     ) async throws(SQLError) -> SystemIdentity {
         let row = try await connection.execute("IDENTIFY_SYSTEM", by: deadline).first

@@ -12,7 +12,7 @@ package actor SQLConnection {
     package nonisolated var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
 
     private let time: any TimeSource
-    private nonisolated let wakeUp: WakeUp
+    private nonisolated let cancellationWakeUp: PollWakeUpEvent
     private var handle: LibpqHandle?
     private var preparedStatements: Set<PreparedStatement> = []
     /// The session's parameters, or nil on a replication connection, which does not accept SQL.
@@ -57,11 +57,11 @@ package actor SQLConnection {
     }
 
     private init(_ time: any TimeSource) throws(SQLError) {
-        guard let wakeUp = WakeUp() else {
+        guard let wakeUp = PollWakeUpEvent() else {
             throw .cannotConnect(.other, message: "no file descriptor left: \(Errno.last)")
         }
         executor = ThreadExecutor()
-        self.wakeUp = wakeUp
+        self.cancellationWakeUp = wakeUp
         self.time = time
     }
 
@@ -78,7 +78,7 @@ package actor SQLConnection {
     package nonisolated func query(
         _ sql: String, _ parameters: [String?] = [], by deadline: Moment
     ) async throws(SQLError) -> [SQLRow] {
-        try await cancellable { connection throws(SQLError) in try connection.run(sql, parameters, deadline) }
+        try await runCancellably { connection throws(SQLError) in try connection.run(sql, parameters, deadline) }
     }
 
     /// Runs a query that reads PostgreSQL settings. The query sees the values that the server is configured with, not
@@ -86,9 +86,9 @@ package actor SQLConnection {
     package nonisolated func queryWithConfiguredSettings(
         _ sql: String, _ parameters: [String?] = [], by deadline: Moment
     ) async throws(SQLError) -> [SQLRow] {
-        try await cancellable { connection throws(SQLError) in
+        try await runCancellably { connection throws(SQLError) in
             do throws(SQLError) {
-                try connection.run(script: connection.session?.beginWithDefaults ?? "BEGIN", deadline)
+                try connection.run(script: connection.session?.beginWithConfiguredValuesSQL ?? "BEGIN", deadline)
                 let rows = try connection.run(sql, parameters, deadline)
                 try connection.run(script: "ROLLBACK", deadline)
                 return rows
@@ -104,9 +104,9 @@ package actor SQLConnection {
     package nonisolated func query(
         _ statement: PreparedStatement, _ parameters: [String?] = [], by deadline: Moment
     ) async throws(SQLError) -> [SQLRow] {
-        try await cancellable { connection throws(SQLError) in
+        try await runCancellably { connection throws(SQLError) in
             try connection.prepare(statement, deadline)
-            return try connection.exchange(statement.sql, deadline) { pg in
+            return try connection.sendAndReadRows(statement.sql, deadline) { pg in
                 Self.withCStrings(parameters) { values in
                     PQsendQueryPrepared(pg, statement.name, Int32(parameters.count), values, nil, nil, 0)
                 }
@@ -117,58 +117,58 @@ package actor SQLConnection {
     /// Runs one or more statements or a replication command, and returns the rows of the last one.
     @discardableResult
     package nonisolated func execute(_ script: String, by deadline: Moment) async throws(SQLError) -> [SQLRow] {
-        try await cancellable { connection throws(SQLError) in try connection.run(script: script, deadline) }
+        try await runCancellably { connection throws(SQLError) in try connection.run(script: script, deadline) }
     }
 
     /// Runs a command that starts a replication stream, reads only the start of the stream and closes the connection.
     /// Throws the server's error if the server sends one instead of data.
-    nonisolated func probeStream(_ command: String, for timeout: Duration, by deadline: Moment) async throws(SQLError) {
-        try await cancellable { connection throws(SQLError) in
-            try connection.beginStream(command, timeout, deadline)
+    nonisolated func probeReplicationStream(_ command: String, for timeout: Duration, by deadline: Moment) async throws(SQLError) {
+        try await runCancellably { connection throws(SQLError) in
+            try connection.readStartOfStream(command: command, dataTimeout: timeout, by: deadline)
         }
     }
 
     private nonisolated func connect(_ parameters: ConnectionString, by deadline: Moment) async throws(SQLError) {
-        try await cancellable { connection throws(SQLError) in
-            try connection.startConnecting(parameters.acceptingReadOnlyDefault(), by: deadline)
+        try await runCancellably { connection throws(SQLError) in
+            try connection.startConnecting(parameters.overridingReadOnlyDefault(), by: deadline)
             if parameters["replication"] == nil { try connection.configureSession(parameters, deadline) }
         }
     }
 
     private func configureSession(_ parameters: ConnectionString, _ deadline: Moment) throws(SQLError) {
         let encoding = PQparameterStatus(handle?.pgConn, "server_encoding").map { String(cString: $0) }
-        let session = SessionParameters(version: serverVersion, encoding: encoding, options: parameters["options"])
+        let session = SessionParameters(version: serverVersion, encoding: encoding, pgOptionsValue: parameters["options"])
         self.session = session
-        try run(script: session.script, deadline)
+        try run(script: session.setStatementsSQL, deadline)
     }
 
     private func run(_ sql: String, _ parameters: [String?], _ deadline: Moment) throws(SQLError) -> [SQLRow] {
-        try exchange(sql, deadline) { pg in
+        try sendAndReadRows(sql, deadline) { pg in
             Self.withCStrings(parameters) { PQsendQueryParams(pg, sql, Int32(parameters.count), nil, $0, nil, nil, 0) }
         }
     }
 
     @discardableResult
     private func run(script: String, _ deadline: Moment) throws(SQLError) -> [SQLRow] {
-        try exchange(script, deadline) { pg in PQsendQuery(pg, script) }
+        try sendAndReadRows(script, deadline) { pg in PQsendQuery(pg, script) }
     }
 
     private func prepare(_ statement: PreparedStatement, _ deadline: Moment) throws(SQLError) {
         if preparedStatements.contains(statement) { return }
-        _ = try exchange(statement.sql, deadline) { pg in
+        _ = try sendAndReadRows(statement.sql, deadline) { pg in
             PQsendPrepare(pg, statement.name, statement.sql, 0, nil)
         }
         preparedStatements.insert(statement)
     }
 
     /// Runs `work` on the connection's thread, and interrupts its poll if the caller's task is cancelled.
-    private nonisolated func cancellable<Value: Sendable>(
+    private nonisolated func runCancellably<Value: Sendable>(
         _ work: @Sendable (isolated SQLConnection) throws(SQLError) -> Value
     ) async throws(SQLError) -> Value {
         let result: Result<Value, SQLError> = await withTaskCancellationHandler {
-            await onThread(work)
+            await runOnConnectionThread(work)
         } onCancel: {
-            wakeUp.signal()
+            cancellationWakeUp.signal()
         }
         return try result.get()
     }
@@ -176,7 +176,7 @@ package actor SQLConnection {
     /// Runs `work` on the connection's dedicated thread. This must be an actor method. A closure passed directly to
     /// `withTaskCancellationHandler` can run on Swift's cooperative thread pool and block it, even if the closure is
     /// isolated to the actor.
-    private func onThread<Value: Sendable>(
+    private func runOnConnectionThread<Value: Sendable>(
         _ work: @Sendable (isolated SQLConnection) throws(SQLError) -> Value
     ) async -> Result<Value, SQLError> {
         executor.preconditionOnThread()
@@ -193,7 +193,7 @@ extension SQLConnection {
     /// - Parameter connectionString: Keywords and values, or a URI.
     package static func openClientSession(_ connectionString: String) async throws(SQLError) -> SQLConnection {
         let connection = try SQLConnection(SystemTime())
-        try await connection.cancellable { connection throws(SQLError) in
+        try await connection.runCancellably { connection throws(SQLError) in
             connection.handle = try LibpqHandle.connect(connectionString)
         }
         return connection
@@ -202,16 +202,16 @@ extension SQLConnection {
     /// Runs a script without a deadline, and returns the result of its last statement. The error has libpq's message
     /// unchanged, including the severity and the position in the statement.
     package nonisolated func executeClientScript(_ script: String) async throws(SQLError) -> SQLResult {
-        try await cancellable { connection throws(SQLError) in
+        try await runCancellably { connection throws(SQLError) in
             guard let handle = connection.handle else { throw .alreadyClosed }
             do throws(SQLError) {
                 guard PQsendQuery(handle.pgConn, script) == 1 else { throw .connectionLost(handle.lastErrorMessage) }
-                try connection.flush(handle, script, .distantFuture)
-                return try connection.results(handle, script, .distantFuture)
+                try connection.flushOutput(of: handle, statement: script, by: .distantFuture)
+                return try connection.readResults(from: handle, statement: script, by: .distantFuture)
             } catch {
                 if error.isConnectionUnusable { connection.close() }
-                guard let state = error.sqlState else { throw .connectionLost(handle.verbatimMessage) }
-                throw .server(ServerErrorResponse(sqlState: state, message: handle.verbatimMessage))
+                guard let state = error.sqlState else { throw .connectionLost(handle.verbatimErrorMessage) }
+                throw .server(ServerErrorResponse(sqlState: state, message: handle.verbatimErrorMessage))
             }
         }
     }
@@ -230,7 +230,7 @@ extension SQLConnection {
 
     /// Waits for any of several sockets, and sets `revents` in each.
     private func wait(_ sockets: inout [pollfd], _ deadline: Moment, mayCancel: Bool = true) -> Readiness {
-        sockets.append(pollfd(fd: mayCancel ? wakeUp.descriptor : -1, events: Int16(POLLIN), revents: 0))
+        sockets.append(pollfd(fd: mayCancel ? cancellationWakeUp.descriptor : -1, events: Int16(POLLIN), revents: 0))
         defer { sockets.removeLast() }
         while true {
             if mayCancel, Task.isCancelled { return .cancelled }
@@ -241,7 +241,7 @@ extension SQLConnection {
             let count = poll(&sockets, nfds_t(sockets.count), Int32(min(60_000, remaining / 1_000_000 + 1)))
             if count <= 0 { continue }
             if sockets.dropLast().contains(where: { $0.revents != 0 }) { return .ready }
-            wakeUp.clear()
+            cancellationWakeUp.clear()
         }
     }
 
@@ -252,7 +252,7 @@ extension SQLConnection {
             let nextWakeUp = try race.startDueAttempts(at: time.now, by: deadline)
             var sockets = race.sockets
             switch wait(&sockets, nextWakeUp) {
-            case .ready: winner = race.advance(sockets)
+            case .ready: winner = race.advanceReadyAttempts(polledSockets: sockets)
             case .timedOut: if time.now >= deadline { throw race.timeoutError }
             case .cancelled: throw .cancelled
             }
@@ -267,36 +267,36 @@ extension SQLConnection {
     }
 
     /// Sends one request and reads the complete response.
-    fileprivate func exchange(
+    fileprivate func sendAndReadRows(
         _ what: String, _ deadline: Moment, _ send: (OpaquePointer) -> Int32
     ) throws(SQLError) -> [SQLRow] {
         guard isOpen, let handle else { throw .alreadyClosed }
         if Task.isCancelled { throw .cancelled }
         // The deadline can pass while the request is queued behind another statement. The connection remains usable.
-        if time.now >= deadline { throw .timedOut(Self.shortened(what)) }
+        if time.now >= deadline { throw .timedOut(Self.shortenedForErrorMessage(what)) }
         do throws(SQLError) {
             guard send(handle.pgConn) == 1 else { throw .connectionLost(handle.lastErrorMessage) }
-            try flush(handle, what, deadline)
-            return try results(handle, what, deadline).rows
+            try flushOutput(of: handle, statement: what, by: deadline)
+            return try readResults(from: handle, statement: what, by: deadline).rows
         } catch {
             if error.isConnectionUnusable { self.handle = nil }
             throw error
         }
     }
 
-    private func flush(_ handle: LibpqHandle, _ what: String, _ deadline: Moment) throws(SQLError) {
+    private func flushOutput(of handle: LibpqHandle, statement what: String, by deadline: Moment) throws(SQLError) {
         while true {
             let remaining = PQflush(handle.pgConn)
             if remaining == 0 { return }
             if remaining < 0 { throw .connectionLost(handle.lastErrorMessage) }
             switch wait(PQsocket(handle.pgConn), POLLIN | POLLOUT, deadline, mayCancel: false) {
             case .ready: if PQconsumeInput(handle.pgConn) == 0 { throw .connectionLost(handle.lastErrorMessage) }
-            case .timedOut, .cancelled: throw .timedOut(Self.shortened(what))
+            case .timedOut, .cancelled: throw .timedOut(Self.shortenedForErrorMessage(what))
             }
         }
     }
 
-    private func results(_ handle: LibpqHandle, _ what: String, _ deadline: Moment) throws(SQLError) -> SQLResult {
+    private func readResults(from handle: LibpqHandle, statement what: String, by deadline: Moment) throws(SQLError) -> SQLResult {
         var last = SQLResult()
         var failure: SQLError?
         var deadline = deadline
@@ -306,13 +306,13 @@ extension SQLConnection {
                 switch wait(PQsocket(handle.pgConn), POLLIN, deadline, mayCancel: !wasCancelled) {
                 case .ready: if PQconsumeInput(handle.pgConn) == 0 { throw .connectionLost(handle.lastErrorMessage) }
                 case .timedOut:
-                    handle.cancel()
+                    handle.cancelRunningStatement()
                     throw wasCancelled
                         ? .connectionLost("the server did not react to a cancellation")
-                        : .timedOut(Self.shortened(what))
+                        : .timedOut(Self.shortenedForErrorMessage(what))
                 case .cancelled:
                     // The server has one second to confirm the cancellation before the connection is closed.
-                    handle.cancel()
+                    handle.cancelRunningStatement()
                     wasCancelled = true
                     deadline = min(deadline, time.now + .seconds(1))
                 }
@@ -335,11 +335,11 @@ extension SQLConnection {
         return last
     }
 
-    fileprivate func beginStream(_ command: String, _ timeout: Duration, _ deadline: Moment) throws(SQLError) {
+    fileprivate func readStartOfStream(command: String, dataTimeout timeout: Duration, by deadline: Moment) throws(SQLError) {
         guard isOpen, let handle else { throw .alreadyClosed }
         defer { self.handle = nil }
         guard PQsendQuery(handle.pgConn, command) == 1 else { throw .connectionLost(handle.lastErrorMessage) }
-        try flush(handle, command, deadline)
+        try flushOutput(of: handle, statement: command, by: deadline)
         var end = deadline
         while true {
             if PQisBusy(handle.pgConn) == 0 {
@@ -363,13 +363,13 @@ extension SQLConnection {
             }
             switch wait(PQsocket(handle.pgConn), POLLIN, end) {
             case .ready: if PQconsumeInput(handle.pgConn) == 0 { throw .connectionLost(handle.lastErrorMessage) }
-            case .timedOut: throw .timedOut(Self.shortened(command))
+            case .timedOut: throw .timedOut(Self.shortenedForErrorMessage(command))
             case .cancelled: throw .cancelled
             }
         }
     }
 
-    private static func shortened(_ sql: String) -> String {
+    private static func shortenedForErrorMessage(_ sql: String) -> String {
         let words = sql.split(whereSeparator: \.isWhitespace).joined(separator: " ")
         return words.count > 80 ? words.prefix(77) + "..." : words
     }

@@ -14,14 +14,14 @@ package enum SQLError: Error, Sendable, Hashable, CustomStringConvertible {
 
     package enum ConnectFailure: Sendable, Hashable {
         /// No server is listening at the address.
-        case refused
+        case noServerListening
         /// The server is starting up, in recovery without hot standby, or shutting down (57P03, 57P01, 57P02).
-        case startingUp
-        case authentication
+        case startingOrStopping
+        case authenticationFailed
         case tooManyConnections
         /// PostgreSQL rejected the connection for another reason, such as a missing database or a library that cannot
         /// be loaded.
-        case denied(sqlState: String)
+        case rejectedByServer(sqlState: String)
         case timedOut
         case other
     }
@@ -37,7 +37,7 @@ package enum SQLError: Error, Sendable, Hashable, CustomStringConvertible {
     }
 
     /// The message of libpq or of the server, without the prefix and the code that ``description`` adds.
-    package var bareMessage: String {
+    package var messageWithoutPrefix: String {
         switch self {
         case .cannotConnect(_, let message), .connectionLost(let message): message
         case .server(let problem): problem.message
@@ -74,10 +74,10 @@ extension SQLError.ConnectFailure {
     init(sqlState: String) {
         self =
             switch sqlState {
-            case "57P01", "57P02", "57P03": .startingUp
+            case "57P01", "57P02", "57P03": .startingOrStopping
             case "53300": .tooManyConnections
-            case let state where state.hasPrefix("28"): .authentication
-            default: .denied(sqlState: sqlState)
+            case let state where state.hasPrefix("28"): .authenticationFailed
+            default: .rejectedByServer(sqlState: sqlState)
             }
     }
 }

@@ -6,7 +6,7 @@ import CLibpq
 package struct SQLResult: Sendable {
     package private(set) var columns: [String] = []
     /// The OID in `pg_type` of each column's type.
-    package private(set) var types: [UInt32] = []
+    package private(set) var columnTypeOIDs: [UInt32] = []
     package private(set) var rows: [SQLRow] = []
 }
 
@@ -22,6 +22,6 @@ extension SQLResult {
             }
             return SQLRow(columns: columns, values: values)
         }
-        self.init(columns: columns, types: indices.map { PQftype(result, $0) }, rows: rows)
+        self.init(columns: columns, columnTypeOIDs: indices.map { PQftype(result, $0) }, rows: rows)
     }
 }

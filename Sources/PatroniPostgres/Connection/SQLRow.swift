@@ -20,7 +20,7 @@ package struct SQLRow: Sendable, Hashable {
     package func bool(_ name: String) -> Bool { self[name] == "t" }
 
     /// Decodes a column produced by `encode(…, 'hex')`. Returns nil if the value is not hexadecimal.
-    func bytes(_ name: String) -> [UInt8]? {
+    func hexDecodedBytes(_ name: String) -> [UInt8]? {
         guard let digits = self[name]?.map(\.hexDigitValue), digits.count.isMultiple(of: 2) else { return nil }
         var bytes: [UInt8] = []
         for index in stride(from: 0, to: digits.count, by: 2) {
@@ -34,7 +34,7 @@ package struct SQLRow: Sendable, Hashable {
     package func time(_ name: String) -> WallTime? { int(name).map { WallTime(microseconds: $0) } }
 
     /// Returns SQL that converts a timestamptz to microseconds since 1970, independent of the time zone and date style.
-    package static func epochMicroseconds(_ expression: String) -> String {
+    package static func epochMicrosecondsSQL(_ expression: String) -> String {
         "(pg_catalog.date_part('epoch', \(expression)) * 1000000)::bigint"
     }
 }

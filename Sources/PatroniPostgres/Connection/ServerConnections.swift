@@ -11,11 +11,11 @@ package final class ServerConnections {
     private let time: any TimeSource
 
     /// The connection for the status queries of the HA loop.
-    let status: ServerInspector
+    let statusInspector: ServerInspector
     /// The connection for the REST API.
-    let api: ServerInspector
+    let restAPIInspector: ServerInspector
     /// The connection for statements that can take longer than a status query.
-    private var maintenance: SQLConnection?
+    private var cachedMaintenanceConnection: SQLConnection?
     private let maintenanceLogin: BackgroundLogin
     /// The address of the running server, if the settings specify a different address for its next start (CFG-283).
     private(set) var runningAddress: ListenSettings?
@@ -23,8 +23,8 @@ package final class ServerConnections {
     init(instance: LocalInstance, time: any TimeSource) {
         self.instance = instance
         self.time = time
-        status = ServerInspector(instance.settings, .heartbeat, time: time)
-        api = ServerInspector(instance.settings, .restAPI, time: time)
+        statusInspector = ServerInspector(instance.settings, .heartbeat, time: time)
+        restAPIInspector = ServerInspector(instance.settings, .restAPI, time: time)
         maintenanceLogin = BackgroundLogin(time: time)
     }
 
@@ -36,30 +36,30 @@ package final class ServerConnections {
     }
 
     /// The parameters for a superuser connection without a statement timeout.
-    package var maintenanceParameters: ConnectionString { settings.localConnection(.patroni, statementTimeout: false) }
+    package var maintenanceConnectionString: ConnectionString { settings.localConnection(.patroni, statementTimeout: false) }
 
     /// Applies the current settings to future connections. If `runningAddress` is nil, they use the configured address.
     func reconfigure(runningAddress: ListenSettings?) async {
         self.runningAddress = runningAddress
-        await status.update(settings)
-        await api.update(settings)
+        await statusInspector.update(settings)
+        await restAPIInspector.update(settings)
     }
 
     /// Closes all persistent connections. Each one reopens when it is next used.
     func closeAll() async {
-        await status.close()
-        await api.close()
+        await statusInspector.close()
+        await restAPIInspector.close()
         // The close runs in the background, because the connection might be blocked on an unresponsive server.
-        if let maintenance { Task { await maintenance.close() } }
-        maintenance = nil
+        if let cachedMaintenanceConnection { Task { await cachedMaintenanceConnection.close() } }
+        cachedMaintenanceConnection = nil
         await maintenanceLogin.cancel()
     }
 
     /// Returns the maintenance connection, and opens it first if necessary.
     func maintenanceConnection(by deadline: Moment) async throws(SQLError) -> SQLConnection {
-        if let maintenance, await maintenance.isOpen { return maintenance }
-        let opened = try await maintenanceLogin.connect(maintenanceParameters, by: deadline)
-        maintenance = opened
+        if let cachedMaintenanceConnection, await cachedMaintenanceConnection.isOpen { return cachedMaintenanceConnection }
+        let opened = try await maintenanceLogin.connect(maintenanceConnectionString, by: deadline)
+        cachedMaintenanceConnection = opened
         return opened
     }
 
@@ -68,8 +68,8 @@ package final class ServerConnections {
     func withMaintenanceConnection<Value>(
         by deadline: Moment, _ body: (SQLConnection) async throws(SQLError) -> Value
     ) async throws(SQLError) -> Value {
-        if let maintenance {
-            do throws(SQLError) { return try await body(maintenance) } catch {
+        if let cachedMaintenanceConnection {
+            do throws(SQLError) { return try await body(cachedMaintenanceConnection) } catch {
                 if error != .alreadyClosed { throw error }
             }
         }
@@ -77,8 +77,8 @@ package final class ServerConnections {
     }
 
     /// Opens a new superuser connection without a statement timeout, to `database` or else to the configured database.
-    func open(database: String? = nil, by deadline: Moment) async throws(SQLError) -> SQLConnection {
-        var parameters = maintenanceParameters
+    func openSuperuserConnection(database: String? = nil, by deadline: Moment) async throws(SQLError) -> SQLConnection {
+        var parameters = maintenanceConnectionString
         if let database { parameters["dbname"] = database }
         return try await SQLConnection.open(parameters, by: deadline, time: time)
     }

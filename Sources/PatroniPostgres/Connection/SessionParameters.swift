@@ -22,21 +22,21 @@ package struct SessionParameters: Sendable {
     ///   - version: The server's `server_version_num`.
     ///   - encoding: The server's encoding, so that text is not converted.
     ///   - options: The connection's `options`. A `statement_timeout` in them is kept.
-    package init(version: Int, encoding: String? = nil, options: String? = nil) {
-        if options?.contains("statement_timeout") != true { values.append(("statement_timeout", "0")) }
+    package init(version: Int, encoding: String? = nil, pgOptionsValue: String? = nil) {
+        if pgOptionsValue?.contains("statement_timeout") != true { values.append(("statement_timeout", "0")) }
         if let encoding { values.append(("client_encoding", encoding)) }
         if version >= 140_000 { values.append(("idle_session_timeout", "0")) }
         if version >= 170_000 { values.append(("transaction_timeout", "0")) }
     }
 
     /// The `SET` statements. They take no snapshot, so a replica accepts them at any isolation level.
-    var script: String { values.map { "SET \($0.name) = \(SQLQuoting.literal($0.value));" }.joined() }
+    var setStatementsSQL: String { values.map { "SET \($0.name) = \(SQLQuoting.literal($0.value));" }.joined() }
 
     /// SQL that begins a transaction in which the parameters have their configured values.
-    var beginWithDefaults: String { "BEGIN;" + values.map { "SET LOCAL \($0.name) TO DEFAULT;" }.joined() }
+    var beginWithConfiguredValuesSQL: String { "BEGIN;" + values.map { "SET LOCAL \($0.name) TO DEFAULT;" }.joined() }
 
     /// The value of `PGOPTIONS` for PostgreSQL's client applications.
-    package var options: String {
+    package var pgOptionsValue: String {
         values.map { "-c \($0.name)=\($0.value.escaping([" ": "\\ ", "\\": "\\\\"]))" }.joined(separator: " ")
     }
 }
@@ -45,7 +45,7 @@ extension ConnectionString {
     /// Returns a copy whose `options` turn `default_transaction_read_only` off if the connection requires a writable
     /// server. libpq evaluates `target_session_attrs=read-write` before any `SET` can run, and would otherwise reject a
     /// primary on which that parameter is on.
-    func acceptingReadOnlyDefault() -> ConnectionString {
+    func overridingReadOnlyDefault() -> ConnectionString {
         guard self["target_session_attrs"] == "read-write" else { return self }
         var copy = self
         copy["options"] = (self["options"].map { $0 + " " } ?? "") + "-c default_transaction_read_only=off"

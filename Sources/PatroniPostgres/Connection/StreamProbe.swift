@@ -19,7 +19,7 @@ struct StreamProbe: Sendable {
 
     /// Returns the reason why streaming fails, or nil if the upstream would send WAL. The first test uses no
     /// replication slot. The slot is tested only if that test succeeds, because a slot serves one connection at a time.
-    func obstacle(by deadline: Moment, time: any TimeSource = SystemTime()) async -> StreamObstacle? {
+    func findStreamingObstacle(by deadline: Moment, time: any TimeSource = SystemTime()) async -> StreamingFailure? {
         let rest = "PHYSICAL \(startLSN) TIMELINE \(timeline)"
         if let found = await probe("START_REPLICATION \(rest)", by: deadline, time) { return found }
         guard let slot else { return nil }
@@ -28,7 +28,7 @@ struct StreamProbe: Sendable {
 
     private func probe(
         _ command: String, by deadline: Moment, _ time: any TimeSource
-    ) async -> StreamObstacle? {
+    ) async -> StreamingFailure? {
         var parameters = upstream
         parameters["replication"] = "1"
         parameters["connect_timeout"] = "3"
@@ -37,16 +37,16 @@ struct StreamProbe: Sendable {
         parameters["application_name"] = ConnectionPurpose.patroni.rawValue
         do throws(SQLError) {
             let connection = try await SQLConnection.open(parameters, by: deadline, time: time)
-            try await connection.probeStream(command, for: Self.timeout, by: deadline)
+            try await connection.probeReplicationStream(command, for: Self.timeout, by: deadline)
             return nil
         } catch {
             switch error {
             case .cancelled: return nil
             // SQLSTATE 58P01 is undefined_file. For this command, the missing file is always a WAL segment.
             case .server(let response) where response.sqlState == "58P01": return .walRemoved(response.message)
-            case .server(let response): return .refused(response.message)
-            case .cannotConnect(_, let message): return .refused(message)
-            case .timedOut, .connectionLost: return .refused(error.description)
+            case .server(let response): return .recoverable(response.message)
+            case .cannotConnect(_, let message): return .recoverable(message)
+            case .timedOut, .connectionLost: return .recoverable(error.description)
             }
         }
     }

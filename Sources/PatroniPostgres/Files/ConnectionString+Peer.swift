@@ -22,7 +22,7 @@ package struct ServerAddress: Sendable, Hashable, CustomStringConvertible {
 
     /// Returns nil if the remote source is only a WAL archive.
     package init?(_ remote: StandbyClusterSource) {
-        guard remote.hasServer else { return nil }
+        guard remote.hasRemoteServer else { return nil }
         host = remote.hosts.map(Self.normalizedList)
         port = remote.ports.map(Self.normalizedList)
     }
@@ -61,7 +61,7 @@ package struct ServerAddress: Sendable, Hashable, CustomStringConvertible {
 
 extension ConnectionString {
     /// The PostgreSQL version that introduced each keyword.
-    private static let minimumVersions = [
+    private static let minimumVersionByKeyword = [
         "gssencmode": 120_000, "channel_binding": 130_000, "sslpassword": 130_000, "sslcrldir": 140_000,
         "sslnegotiation": 170_000,
     ]
@@ -72,7 +72,7 @@ extension ConnectionString {
     }
 
     package init(to address: ServerAddress, as user: PostgresUser, database: String? = nil) {
-        self.init(user.options)
+        self.init(user.connectionOptions)
         self["host"] = address.host
         self["port"] = address.port
         self["dbname"] = address.database ?? database
@@ -90,7 +90,7 @@ extension ConnectionString {
     /// Returns the string for a server or tool of the given version. The password is omitted if a passfile is set.
     package func text(version: Int) -> String {
         var known = self
-        for (keyword, since) in Self.minimumVersions where version < since { known[keyword] = nil }
+        for (keyword, since) in Self.minimumVersionByKeyword where version < since { known[keyword] = nil }
         if known["passfile"] != nil { known["password"] = nil }
         return known.text
     }
@@ -135,7 +135,7 @@ extension ConnectionString {
             if login.count == 2 { result["password"] = percentDecode(login[1]) }
             rest = rest[rest.index(after: at)...]
         }
-        let addresses = rest.split(separator: ",").compactMap { Endpoint.split(String($0), defaultPort: 5432) }
+        let addresses = rest.split(separator: ",").compactMap { Endpoint.splitHostAndPort(String($0), defaultPort: 5432) }
         if !addresses.isEmpty {
             result["host"] = addresses.map(\.host).joined(separator: ",")
             result["port"] = addresses.map { String($0.port) }.joined(separator: ",")

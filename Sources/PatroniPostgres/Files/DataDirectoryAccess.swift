@@ -18,10 +18,10 @@ package enum DataDirectoryAccessError: Error, Sendable, Hashable, CustomStringCo
                 + "directory. On a volume the mount point itself belongs to another user: let data_dir be a directory "
                 + "below it, which is ours because we make it; an existing one needs chown -R \(us) by its owner"
         case .modeChangeFailed(let path, let mode, let error):
-            "\(path) has mode \(FileOwnership.text(mode: mode)), PostgreSQL wants 0700 or 0750, and: \(error). "
+            "\(path) has mode \(FileOwnership.octalString(mode: mode)), PostgreSQL wants 0700 or 0750, and: \(error). "
                 + "Is the volume mounted read-only?"
         case .modeChangeIgnored(let path, let mode):
-            "\(path) keeps mode \(FileOwnership.text(mode: mode)) whatever it is set to, PostgreSQL wants 0700 or 0750: "
+            "\(path) keeps mode \(FileOwnership.octalString(mode: mode)) whatever it is set to, PostgreSQL wants 0700 or 0750: "
                 + "this file system keeps no permissions (CIFS, Azure Files, some FUSE mounts). Mount it with "
                 + "dir_mode=0700,file_mode=0600 and our uid, or use a block volume"
         case .unreadable(let error): error.description
@@ -39,30 +39,30 @@ package enum DataDirectoryAccess {
         package var to: UInt32
 
         package var description: String {
-            "\(path) had mode \(FileOwnership.text(mode: from)), with which PostgreSQL does not start (a volume's "
-                + "fsGroup sets it at each mount); it is \(FileOwnership.text(mode: to)) now"
+            "\(path) had mode \(FileOwnership.octalString(mode: from)), with which PostgreSQL does not start (a volume's "
+                + "fsGroup sets it at each mount); it is \(FileOwnership.octalString(mode: to)) now"
         }
     }
 
     /// Performs the same check as PostgreSQL's `checkDataDir`: other users have no permissions, and the group cannot
     /// write.
-    package static func isAccepted(_ mode: UInt32) -> Bool { mode & 0o027 == 0 && mode & 0o700 == 0o700 }
+    package static func isModeAcceptedByPostgres(_ mode: UInt32) -> Bool { mode & 0o027 == 0 && mode & 0o700 == 0o700 }
 
     /// Corrects the mode. Returns nil if it was already correct or the directory does not exist. This call blocks.
     ///
     /// `user` is the uid that runs PostgreSQL. For root nothing is checked, because root runs PostgreSQL as a different
     /// user.
-    package static func correct(
+    package static func correctMode(
         _ path: FilePath, user: UInt32 = SystemInfo.userID
     ) throws(DataDirectoryAccessError) -> Correction? {
         guard user != 0, let found = try ownership(path) else { return nil }
         guard found.user == user else { throw .wrongOwner(path: path, owner: found.user, us: user) }
-        if isAccepted(found.mode) { return nil }
+        if isModeAcceptedByPostgres(found.mode) { return nil }
         // Use initdb's default mode, because the group permissions that the directory originally had are unknown.
         do throws(FileError) { try FileOwnership.setMode(0o700, of: path) } catch {
             throw .modeChangeFailed(path: path, mode: found.mode, error)
         }
-        guard let updated = try ownership(path), isAccepted(updated.mode) else {
+        guard let updated = try ownership(path), isModeAcceptedByPostgres(updated.mode) else {
             throw .modeChangeIgnored(path: path, mode: found.mode)
         }
         return Correction(path: path, from: found.mode, to: updated.mode)
@@ -70,7 +70,7 @@ package enum DataDirectoryAccess {
 
     /// Sets the mode of the agent's own files in the data directory to 0600 or 0640, to match the directory's group
     /// access. Earlier releases always used 0600. This call blocks.
-    static func correctAgentFiles(in path: FilePath) {
+    static func correctAgentFileModes(in path: FilePath) {
         for name in (try? FileReading.names(in: path)) ?? [] where agentFiles.contains(name) {
             try? FileOwnership.setMode(GroupAccess.fileMode(in: path), of: path.appending(name))
         }

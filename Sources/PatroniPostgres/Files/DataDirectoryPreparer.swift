@@ -25,8 +25,8 @@ struct DataDirectoryPreparer {
         do throws(DataDirectoryAccessError) {
             let correction = try await offPool {
                 () throws(DataDirectoryAccessError) -> DataDirectoryAccess.Correction? in
-                defer { DataDirectoryAccess.correctAgentFiles(in: directory) }
-                return try DataDirectoryAccess.correct(directory)
+                defer { DataDirectoryAccess.correctAgentFileModes(in: directory) }
+                return try DataDirectoryAccess.correctMode(directory)
             }
             if let correction { log.warning("\(correction)") }
         } catch { throw JobFailure(error.description) }
@@ -44,7 +44,7 @@ struct DataDirectoryPreparer {
     /// Removes empty lock files from socket directories that the agent does not configure. Finding those directories runs the
     /// `postgres` binary, so it is done only after a failed start.
     func removeEmptyLockFilesInDefaultDirectories(_ server: LocalServer) async {
-        let values = ConfiguredValues(files: server.files, binaries: instance.binaries)
+        let values = OfflineSettingsReader(files: server.files, binaries: instance.binaries)
         await removeEmptyLockFiles(
             socketDirectories: await values.value("unix_socket_directories", by: time.now + .seconds(2)))
     }

@@ -19,17 +19,17 @@ package struct DebianCluster: Sendable, Equatable {
     package var configurationFile: FilePath { configurationDirectory.appending("postgresql.conf") }
 
     /// A Perl script that resolves the data directory with Debian's own library, as `pg_dropcluster` does.
-    private static let script = """
+    private static let dataDirectoryLookupScript = """
         my %settings = PgCommon::read_cluster_conf_file(@ARGV, 'postgresql.conf');
         print join "\\0", PgCommon::cluster_data_directory(@ARGV, \\%settings) // '', sort grep /[.]/, keys %settings;
         """
 
     /// Returns the clusters whose data directory is `dataDirectory` or contains it.
-    package static func owning(_ dataDirectory: FilePath, root: FilePath = defaultRoot) async -> [DebianCluster] {
+    package static func clusters(containing dataDirectory: FilePath, root: FilePath = defaultRoot) async -> [DebianCluster] {
         var found: [DebianCluster] = []
-        for (version, name) in await offPool({ registered(in: root) }) {
+        for (version, name) in await offPool({ registeredClusters(in: root) }) {
             let result = try? await ProgramRun(
-                ["perl", "-MPgCommon", "-e", script, "--", version, name],
+                ["perl", "-MPgCommon", "-e", dataDirectoryLookupScript, "--", version, name],
                 environment: ["PG_CLUSTER_CONF_ROOT": root.string]
             ).result(by: SystemTime().now + .seconds(30))
             let fields = (result?.isSuccess == true ? result?.output ?? "" : "")
@@ -45,10 +45,10 @@ package struct DebianCluster: Sendable, Equatable {
     }
 
     private static func resolved(_ path: FilePath) -> FilePath {
-        FileReading.resolvedPath(path).lexicallyNormalized()
+        FileReading.resolvingLinksInExistingPart(of: path).lexicallyNormalized()
     }
 
-    private static func registered(in root: FilePath) -> [(version: String, name: String)] {
+    private static func registeredClusters(in root: FilePath) -> [(version: String, name: String)] {
         func names(_ directory: FilePath) -> [String] {
             ((try? FileReading.names(in: directory)) ?? []).sorted()
         }

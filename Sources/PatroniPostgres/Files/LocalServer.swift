@@ -32,28 +32,28 @@ package struct LocalServer: Sendable, Equatable {
 package struct ServerFiles: Sendable, Equatable {
     package var dataDirectory: FilePath
     package var configurationDirectory: FilePath
-    var configuration: FilePath
+    var mainConfigurationFile: FilePath
     package var baseConfiguration: FilePath
     package var hostBasedAuthentication: FilePath
     package var identityMap: FilePath
-    var automaticConfiguration: FilePath
+    var autoConfFile: FilePath
     var standbySignal: FilePath
     var recoverySignal: FilePath
     package var walDirectory: FilePath
-    var archiveStatus: FilePath
+    var archiveStatusDirectory: FilePath
 
     init(_ settings: PostgresSettings) {
         dataDirectory = settings.dataDirectory
         configurationDirectory = settings.configDirectory.isEmpty ? dataDirectory : settings.configDirectory
-        configuration = configurationDirectory.appending("\(settings.configBaseName).conf")
+        mainConfigurationFile = configurationDirectory.appending("\(settings.configBaseName).conf")
         baseConfiguration = configurationDirectory.appending("\(settings.configBaseName).base.conf")
         hostBasedAuthentication = configurationDirectory.appending("pg_hba.conf")
         identityMap = configurationDirectory.appending("pg_ident.conf")
-        automaticConfiguration = dataDirectory.appending("postgresql.auto.conf")
+        autoConfFile = dataDirectory.appending("postgresql.auto.conf")
         standbySignal = dataDirectory.appending("standby.signal")
         recoverySignal = dataDirectory.appending("recovery.signal")
         walDirectory = dataDirectory.appending("pg_wal")
-        archiveStatus = walDirectory.appending("archive_status")
+        archiveStatusDirectory = walDirectory.appending("archive_status")
     }
 
     /// Returns the path of the file's backup copy in the data directory, from which a cloned replica restores it
@@ -64,7 +64,7 @@ package struct ServerFiles: Sendable, Equatable {
     /// file that initdb wrote.
     func restoreSources(of file: FilePath) -> [FilePath] {
         let own =
-            file == configuration ? [file.fileName, "postgresql.conf"] : [file.fileName]
+            file == mainConfigurationFile ? [file.fileName, "postgresql.conf"] : [file.fileName]
         return ([backup(of: file)] + own.map { dataDirectory.appending($0) }).filter { $0 != file }
     }
 

@@ -35,11 +35,11 @@ enum Passfile {
     {
         let (writer, fallback) = (ServerFileWriter(files: server.files), fallbackPath(server.files))
         do throws(FileError) {
-            let isChanged = try writer.write(server.settings.passfile, text(for: connection), mode: 0o600)
+            let isChanged = try writer.writeIfChanged(server.settings.passfile, text(for: connection), mode: 0o600)
             if server.settings.passfile != fallback { try? DurableFile.remove(fallback) }
             return (server.settings.passfile, isChanged, nil)
         } catch {
-            let isChanged = try writer.write(fallback, text(for: connection), mode: 0o600)
+            let isChanged = try writer.writeIfChanged(fallback, text(for: connection), mode: 0o600)
             return (fallback, isChanged, "\(error); using password file \"\(fallback)\" instead")
         }
     }

@@ -3,7 +3,7 @@
 import SystemPackage
 
 /// The action required to make a running server follow its upstream.
-enum RecoveryChange: Sendable, Hashable {
+enum RequiredRecoveryAction: Sendable, Hashable {
     case none
     /// Write the configuration and reload.
     case reload(because: [String])
@@ -19,7 +19,7 @@ enum RecoveryChange: Sendable, Hashable {
 }
 
 /// The recovery settings that a running server reports.
-struct RunningRecovery: Sendable, Equatable {
+struct RunningRecoverySettings: Sendable, Equatable {
     /// Rows of pg_settings for the recovery settings.
     var parameters: [RunningParameter]
     /// The running WAL receiver, which might still use older values than pg_settings shows.
@@ -51,8 +51,8 @@ extension RecoveryConfiguration {
     /// Compares the running settings with the desired ones. `isFirstCheck` is true if the agent has just found the
     /// server running, which forces one rewrite of the configuration (HA-260).
     static func requiredChange(
-        to desired: RecoverySettings, from running: RunningRecovery, _ server: LocalServer, isFirstCheck: Bool
-    ) -> RecoveryChange {
+        to desired: RecoverySettings, from running: RunningRecoverySettings, _ server: LocalServer, isFirstCheck: Bool
+    ) -> RequiredRecoveryAction {
         guard running.hasStandbySignal else { return .restart(because: ["standby.signal is missing"]) }
         var reload: [String] = isFirstCheck ? ["this server was found running"] : []
         var restart: [String] = []
@@ -74,12 +74,12 @@ extension RecoveryConfiguration {
         guard externallyConfigurableSettings.contains(row.name), desired.parameters[row.name] == nil else {
             return false
         }
-        return row.sourceFile != server.files.configuration.string
-            && row.sourceFile != server.files.automaticConfiguration.string
+        return row.sourceFile != server.files.mainConfigurationFile.string
+            && row.sourceFile != server.files.autoConfFile.string
     }
 
     private static func difference(
-        _ row: RunningParameter, _ desired: RecoverySettings, _ running: RunningRecovery, _ server: LocalServer
+        _ row: RunningParameter, _ desired: RecoverySettings, _ running: RunningRecoverySettings, _ server: LocalServer
     ) -> String? {
         switch row.name {
         case "primary_conninfo": return conninfoDifference(row.setting, desired.upstream, running, server)
@@ -99,7 +99,7 @@ extension RecoveryConfiguration {
     }
 
     private static func conninfoDifference(
-        _ setting: String, _ desired: ConnectionString?, _ running: RunningRecovery, _ server: LocalServer
+        _ setting: String, _ desired: ConnectionString?, _ running: RunningRecoverySettings, _ server: LocalServer
     ) -> String? {
         guard let desired else {
             return setting.isEmpty ? nil : "primary_conninfo: set, but there is no upstream to follow"
@@ -121,7 +121,7 @@ extension RecoveryConfiguration {
         for (keyword, value) in desired.parameters.sorted(by: { $0.key < $1.key }) {
             // Servers before version 17 ignore `dbname` in `primary_conninfo` (HA-258).
             if keyword == "dbname", server.version < 170_000 { continue }
-            let actual = current[keyword] ?? defaults[keyword]
+            let actual = current[keyword] ?? libpqDefaults[keyword]
             if actual != value {
                 return keyword.hasSuffix("password")
                     ? "primary_conninfo: another \(keyword)"
@@ -133,7 +133,7 @@ extension RecoveryConfiguration {
 
     /// libpq's defaults for omitted keywords. With them, a `primary_conninfo` that someone else wrote compares equal to
     /// the agent's if both mean the same.
-    private static let defaults = [
+    private static let libpqDefaults = [
         "sslmode": "prefer", "gssencmode": "prefer", "channel_binding": "prefer", "sslnegotiation": "postgres",
     ]
 }

@@ -29,7 +29,7 @@ enum RecoveryConfiguration {
     static func following(
         _ endpoint: Endpoint?, _ server: LocalServer, useSlots: Bool, in standbyCluster: StandbyClusterSource? = nil
     ) -> RecoverySettings {
-        let parameters = parameters(server, standbyCluster)
+        let parameters = upstreamIndependentParameters(server, standbyCluster)
         guard let endpoint else { return RecoverySettings(parameters: parameters) }
         return following(
             ServerAddress(endpoint), slot: useSlots ? server.name.slotName : nil, parameters, server)
@@ -41,7 +41,7 @@ enum RecoveryConfiguration {
     static func following(
         remote: StandbyClusterSource, _ server: LocalServer, useSlots: Bool, first: ServerAddress? = nil
     ) -> RecoverySettings {
-        var parameters = parameters(server, remote)
+        var parameters = upstreamIndependentParameters(server, remote)
         if let delay = remote.recoveryMinApplyDelay { parameters["recovery_min_apply_delay"] = delay }
         guard let address = ServerAddress(remote)?.movingToFront(first) else {
             return RecoverySettings(parameters: parameters)
@@ -56,7 +56,7 @@ enum RecoveryConfiguration {
     private static func following(
         _ address: ServerAddress, slot: String?, _ parameters: Parameters, _ server: LocalServer
     ) -> RecoverySettings {
-        var settings = RecoverySettings(upstream: upstream(address, server), parameters: parameters)
+        var settings = RecoverySettings(upstream: walReceiverConnection(to: address, for: server), parameters: parameters)
         if let slot { settings.parameters["primary_slot_name"] = slot }
         return settings
     }
@@ -70,7 +70,7 @@ enum RecoveryConfiguration {
     ]
 
     /// Returns the recovery settings that do not depend on the upstream.
-    private static func parameters(_ server: LocalServer, _ standbyCluster: StandbyClusterSource?) -> Parameters {
+    private static func upstreamIndependentParameters(_ server: LocalServer, _ standbyCluster: StandbyClusterSource?) -> Parameters {
         var parameters = ServerParameters.recoveryConfiguration(server).filter { name in
             let name = name.lowercased()
             return !name.hasPrefix("recovery_target") && name != "primary_conninfo" && name != "primary_slot_name"
@@ -92,12 +92,12 @@ enum RecoveryConfiguration {
     }
 
     /// Returns the WAL receiver's connection string (HA-252).
-    static func upstream(_ address: ServerAddress, _ server: LocalServer) -> ConnectionString {
+    static func walReceiverConnection(to address: ServerAddress, for server: LocalServer) -> ConnectionString {
         var connection = ConnectionString(
             to: address, as: server.settings.replication, database: server.settings.database)
         // Remove the default `connect_timeout` that is added for tools, because it has no effect on a WAL receiver.
         // Keep a value that the operator has configured.
-        connection["connect_timeout"] = server.settings.replication.options["connect_timeout"]
+        connection["connect_timeout"] = server.settings.replication.connectionOptions["connect_timeout"]
         connection["application_name"] = server.name.text
         connection.setDefault("sslmode", "prefer")
         connection.setDefault("gssencmode", "prefer")
@@ -107,7 +107,7 @@ enum RecoveryConfiguration {
     }
 
     /// Returns the recovery settings from the section of a custom bootstrap method (HA-060).
-    static func custom(_ section: JSONObject) -> RecoverySettings {
+    static func settings(fromBootstrapMethod section: JSONObject) -> RecoverySettings {
         var parameters = Parameters(section)
         let isStandby = parameters["standby_mode"].flatMap(ParameterText.boolean) ?? false
         parameters["standby_mode"] = nil
@@ -127,12 +127,12 @@ enum RecoveryConfiguration {
         }
         parameters["pause_at_recovery_target"] = nil
         if let upstream = recovery.upstream {
-            parameters["primary_conninfo"] = conninfo(upstream, server).text(version: server.version)
+            parameters["primary_conninfo"] = primaryConninfo(to: upstream, for: server).text(version: server.version)
         }
         var text = "\n# recovery.conf\n"
         var warnings: [String] = []
         for (name, value) in parameters.sorted {
-            let checked = ParameterRules.checkRecovery(name, value, version: server.version)
+            let checked = ParameterRules.checkRecoverySetting(name: name, value: value, version: server.version)
             if let warning = checked.warning { warnings.append(warning) }
             if let value = checked.value { text += ConfigurationText.setting(name, value) }
         }
@@ -141,7 +141,7 @@ enum RecoveryConfiguration {
 
     /// Returns the value for `primary_conninfo`. It refers to the passfile, so that the password does not appear in the
     /// configuration.
-    static func conninfo(_ upstream: ConnectionString, _ server: LocalServer) -> ConnectionString {
+    static func primaryConninfo(to upstream: ConnectionString, for server: LocalServer) -> ConnectionString {
         var connection = upstream
         if connection["password"] != nil { connection["passfile"] = server.settings.passfile.string }
         return connection

@@ -35,7 +35,7 @@ struct RecoveryTarget: Sendable, Hashable, CustomStringConvertible {
         guard isRecovery || isStandby && FileReading.exists(files.dataDirectory.appending("backup_label")) else {
             return nil
         }
-        let texts = [files.configuration, files.automaticConfiguration].compactMap {
+        let texts = [files.mainConfigurationFile, files.autoConfFile].compactMap {
             try? FileReading.text($0, limit: ServerFileWriter.maximumFileSize)
         }
         guard let target = RecoveryTarget(configuration: texts.joined(separator: "\n")) else { return nil }

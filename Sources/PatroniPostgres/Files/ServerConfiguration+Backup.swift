@@ -11,7 +11,7 @@ extension ServerConfiguration {
         func isOwn(_ parameter: String, _ path: FilePath) -> Bool {
             (parameters[parameter] ?? path.string) == path.string
         }
-        var saved = [files.configuration]
+        var saved = [files.mainConfigurationFile]
         if server.settings.customConfigurationFile == nil { saved.append(files.baseConfiguration) }
         if isOwn("hba_file", files.hostBasedAuthentication) { saved.append(files.hostBasedAuthentication) }
         if isOwn("ident_file", files.identityMap) { saved.append(files.identityMap) }
@@ -19,7 +19,7 @@ extension ServerConfiguration {
     }
 
     /// Saves backup copies of the files after a successful start.
-    func saveBackups(_ parameters: Parameters) async throws(FileError) {
+    func saveBackupCopies(_ parameters: Parameters) async throws(FileError) {
         let files = server.files
         let saved = backedUpFiles(parameters)
         let trust = HostBasedAuthentication.trustRules(server.settings)
@@ -46,7 +46,7 @@ extension ServerConfiguration {
                 if let source = files.restoreSources(of: path).first(where: FileReading.exists) {
                     try writer.copy(source, to: path)
                 } else if path == files.identityMap {
-                    _ = try writer.create(path)
+                    _ = try writer.createEmptyFileIfMissing(path)
                 }
             }
         }
@@ -57,19 +57,19 @@ extension ServerConfiguration {
     func appendHBARules(_ lines: [String], _ parameters: Parameters) async throws(FileError) {
         let path = server.files.hostBasedAuthentication
         let isConfigured =
-            server.settings.hba?.isEmpty == false || (parameters["hba_file"] ?? path.string) != path.string
+            server.settings.hbaLines?.isEmpty == false || (parameters["hba_file"] ?? path.string) != path.string
         if lines.isEmpty || isConfigured { return }
         let files = server.files
         _ = try await offPool { () throws(FileError) -> Bool in
             let text = try FileReading.text(path, limit: ServerFileWriter.maximumFileSize)
             let added = "\n" + lines.joined(separator: "\n") + "\n"
-            return try ServerFileWriter(files: files).write(path, text + added)
+            return try ServerFileWriter(files: files).writeIfChanged(path, text + added)
         }
     }
 
     /// Prepares a cloned or restored data directory by restoring missing configuration files and removing the promote
     /// trigger file (HA-060, HA-073).
-    func prepareRestored(_ parameters: Parameters) async throws(FileError) {
+    func prepareRestoredDataDirectory(_ parameters: Parameters) async throws(FileError) {
         try await restoreFromBackups(parameters)
         let trigger = ServerParameters.recoveryConfiguration(server)["promote_trigger_file"] ?? "promote"
         let path = server.files.dataDirectory.pushing(FilePath(trigger))

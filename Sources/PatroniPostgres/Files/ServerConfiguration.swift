@@ -7,7 +7,7 @@ import SystemPackage
 /// The desired contents of the server's configuration files.
 package struct DesiredConfiguration: Sendable, Hashable {
     /// The source of the client authentication rules.
-    enum Access: Sendable, Hashable {
+    enum AuthenticationRules: Sendable, Hashable {
         /// The configured rules apply. Files for which no rules are configured are left unchanged.
         case configured
         /// Local connections need no password, for the duration of a custom bootstrap (HA-061).
@@ -18,13 +18,13 @@ package struct DesiredConfiguration: Sendable, Hashable {
     var parameters: Parameters
     /// The recovery settings, or nil on a primary, which has no recovery section and no signal files.
     var recovery: RecoverySettings?
-    var access = Access.configured
+    var authenticationRules = AuthenticationRules.configured
     /// Whether `hot_standby_feedback` is forced on. Logical slots require it on this node and on its upstream
     /// (CFG-252).
     var enforcesHotStandbyFeedback = false
     /// Whether the signal files and postgresql.auto.conf are left unchanged, because the restored backup has its own
     /// recovery settings (HA-060).
-    var keepsExistingRecovery = false
+    var keepsExistingRecoverySettings = false
 
     package init(parameters: Parameters, recovery: RecoverySettings? = nil) {
         self.parameters = parameters
@@ -34,14 +34,14 @@ package struct DesiredConfiguration: Sendable, Hashable {
 
 /// The result of writing the configuration files.
 struct ConfigurationChange: Sendable, Hashable {
-    var files: Set<ConfigurationFile> = []
+    var changedFiles: Set<ConfigurationFile> = []
     /// Warnings about values that were omitted or corrected, for the agent's log.
     var warnings: [String] = []
 
     /// Whether a running server must be reloaded.
     var needsReload: Bool {
-        !files.isDisjoint(with: [
-            .configuration, .hostBasedAuthentication, .identityMap, .automaticConfiguration, .passfile,
+        !changedFiles.isDisjoint(with: [
+            .configuration, .hostBasedAuthentication, .identityMap, .autoConf, .passfile,
         ])
     }
 }
@@ -51,13 +51,13 @@ package struct ServerConfiguration: Sendable {
     let server: LocalServer
     /// The lower-case names of parameters that the installed PostgreSQL supports but for which the agent has no
     /// built-in validation rule. See ``KnownSettings``.
-    let knownSettings: Set<String>
+    let serverSupportedSettingNames: Set<String>
     private var files: ServerFiles { server.files }
     private var writer: ServerFileWriter { ServerFileWriter(files: files) }
 
-    package init(_ server: LocalServer, knownSettings: Set<String> = []) {
+    package init(_ server: LocalServer, serverSupportedSettingNames: Set<String> = []) {
         self.server = server
-        self.knownSettings = knownSettings
+        self.serverSupportedSettingNames = serverSupportedSettingNames
     }
 
     /// Renders postgresql.conf, with warnings about values that were omitted or corrected (CFG-255, CFG-265).
@@ -67,10 +67,10 @@ package struct ServerConfiguration: Sendable {
         let include = server.settings.customConfigurationFile?.string ?? files.baseConfiguration.fileName
         var text = ConfigurationText.header + "include \(ConfigurationText.quoted(include))\n\n"
         var warnings: [String] = []
-        let isTrusting = desired.access != .configured
+        let isTrusting = desired.authenticationRules != .configured
         for (name, value) in parameters.sorted where !(isTrusting && name.lowercased() == "hba_file") {
             let checked = ParameterRules.check(name, value, version: server.version) {
-                knownSettings.contains($0.lowercased())
+                serverSupportedSettingNames.contains($0.lowercased())
             }
             if let warning = checked.warning { warnings.append(warning) }
             if let value = checked.value { text += ConfigurationText.setting(name, value) }
@@ -83,7 +83,7 @@ package struct ServerConfiguration: Sendable {
             let section = RecoveryConfiguration.text(recovery, server)
             text += section.text
             warnings += section.warnings
-        } else if !desired.keepsExistingRecovery {
+        } else if !desired.keepsExistingRecoverySettings {
             text += "\n# no recovery target\n"
             for (name, value) in RecoveryConfiguration.clearedTargetSettings.sorted {
                 text += ConfigurationText.setting(name, value)
@@ -94,7 +94,7 @@ package struct ServerConfiguration: Sendable {
 
     /// Updates all files to match `wanted` and returns which ones changed. Files that already match are not rewritten.
     func apply(_ desired: DesiredConfiguration) async throws(FileError) -> ConfigurationChange {
-        try await changeOffPool(files.configuration) { () throws(FileError) -> ConfigurationChange in
+        try await changeFileUnlessJobCancelled(files.mainConfigurationFile) { () throws(FileError) -> ConfigurationChange in
             try applyBlocking(desired)
         }
     }
@@ -102,7 +102,7 @@ package struct ServerConfiguration: Sendable {
     private func applyBlocking(_ desired: DesiredConfiguration) throws(FileError) -> ConfigurationChange {
         var change = ConfigurationChange()
         func record(_ file: ConfigurationFile, _ isWritten: Bool) {
-            if isWritten { change.files.insert(file) }
+            if isWritten { change.changedFiles.insert(file) }
         }
         try writer.createConfigurationDirectory()
         if server.settings.customConfigurationFile == nil { try writer.ensureBaseConfiguration() }
@@ -113,29 +113,29 @@ package struct ServerConfiguration: Sendable {
             effective.settings.passfile = passfile.path
             if let warning = passfile.warning { change.warnings.append(warning) }
         }
-        let (text, warnings) = ServerConfiguration(effective, knownSettings: knownSettings).text(desired)
+        let (text, warnings) = ServerConfiguration(effective, serverSupportedSettingNames: serverSupportedSettingNames).text(desired)
         change.warnings += warnings
-        record(.configuration, try writer.write(files.configuration, text))
-        if !desired.keepsExistingRecovery {
-            let automatic = try? FileReading.text(files.automaticConfiguration, limit: ServerFileWriter.maximumFileSize)
+        record(.configuration, try writer.writeIfChanged(files.mainConfigurationFile, text))
+        if !desired.keepsExistingRecoverySettings {
+            let automatic = try? FileReading.text(files.autoConfFile, limit: ServerFileWriter.maximumFileSize)
             if let target = automatic.flatMap(RecoveryTarget.init(configuration:)) {
-                change.warnings.append("removing \(target) from \"\(files.automaticConfiguration)\"")
+                change.warnings.append("removing \(target) from \"\(files.autoConfFile)\"")
             }
-            record(.automaticConfiguration, try writer.removeRecoverySettingsFromAutoConf())
-            record(.signal, try writeSignals(desired.recovery?.signal))
+            record(.autoConf, try writer.removeRecoverySettingsFromAutoConf())
+            record(.signalFile, try updateSignalFiles(desired.recovery?.signal))
         }
         let access = authenticationFileContents(desired)
         if let text = access.hostBased {
-            record(.hostBasedAuthentication, try writer.write(files.hostBasedAuthentication, text))
+            record(.hostBasedAuthentication, try writer.writeIfChanged(files.hostBasedAuthentication, text))
         }
-        if let text = access.identityMap { record(.identityMap, try writer.write(files.identityMap, text)) }
+        if let text = access.identityMap { record(.identityMap, try writer.writeIfChanged(files.identityMap, text)) }
         return change
     }
 
     /// Returns the contents of pg_hba.conf and pg_ident.conf, or nil for a file that is left unchanged (CFG-101,
     /// CFG-103, CFG-534).
     func authenticationFileContents(_ desired: DesiredConfiguration) -> (hostBased: String?, identityMap: String?) {
-        if desired.access == .trust { return (HostBasedAuthentication.trustRules(server.settings), nil) }
+        if desired.authenticationRules == .trust { return (HostBasedAuthentication.trustRules(server.settings), nil) }
         func text(_ lines: [String]?, _ parameter: String, _ ownPath: FilePath) -> String? {
             guard let lines, !lines.isEmpty, (desired.parameters[parameter] ?? ownPath.string) == ownPath.string else {
                 return nil
@@ -143,8 +143,8 @@ package struct ServerConfiguration: Sendable {
             return HostBasedAuthentication.text(lines)
         }
         return (
-            text(server.settings.hba, "hba_file", files.hostBasedAuthentication),
-            text(server.settings.ident, "ident_file", files.identityMap)
+            text(server.settings.hbaLines, "hba_file", files.hostBasedAuthentication),
+            text(server.settings.identLines, "ident_file", files.identityMap)
         )
     }
 
@@ -153,20 +153,20 @@ package struct ServerConfiguration: Sendable {
     /// connection.
     func applyAuthenticationFiles(_ parameters: Parameters) async throws(FileError) -> Bool {
         let access = authenticationFileContents(DesiredConfiguration(parameters: parameters))
-        return try await changeOffPool(files.hostBasedAuthentication) { () throws(FileError) -> Bool in
+        return try await changeFileUnlessJobCancelled(files.hostBasedAuthentication) { () throws(FileError) -> Bool in
             var isWritten = false
-            if let text = access.hostBased, try writer.write(files.hostBasedAuthentication, text) { isWritten = true }
-            if let text = access.identityMap, try writer.write(files.identityMap, text) { isWritten = true }
+            if let text = access.hostBased, try writer.writeIfChanged(files.hostBasedAuthentication, text) { isWritten = true }
+            if let text = access.identityMap, try writer.writeIfChanged(files.identityMap, text) { isWritten = true }
             return isWritten
         }
     }
 
-    private func writeSignals(_ signal: RecoverySettings.Signal?) throws(FileError) -> Bool {
+    private func updateSignalFiles(_ signal: RecoverySettings.Signal?) throws(FileError) -> Bool {
         switch signal {
-        case .standby: return try writer.create(files.standbySignal)
+        case .standby: return try writer.createEmptyFileIfMissing(files.standbySignal)
         case .recovery:
             let isRemoved = try writer.remove(files.standbySignal)
-            return try writer.create(files.recoverySignal) || isRemoved
+            return try writer.createEmptyFileIfMissing(files.recoverySignal) || isRemoved
         case nil:
             let isRemoved = try writer.remove(files.standbySignal)
             return try writer.remove(files.recoverySignal) || isRemoved
@@ -174,10 +174,10 @@ package struct ServerConfiguration: Sendable {
     }
 
     /// Writes the passfile for a tool and returns the environment variables that give the tool its password.
-    package func passfileEnvironment(for connection: ConnectionString) async -> [String: String] {
+    package func writePassfileAndReturnEnvironment(for connection: ConnectionString) async -> [String: String] {
         guard let password = connection["password"] else { return [:] }
         let path = server.settings.passfile
-        let written = await offPool { try? writer.write(path, Passfile.text(for: connection), mode: 0o600) }
+        let written = await offPool { try? writer.writeIfChanged(path, Passfile.text(for: connection), mode: 0o600) }
         // If the passfile could not be written, pass the password in the environment. The usual fallback, a passfile in
         // the data directory, is not possible because pg_basebackup requires that directory to be empty.
         return written == nil ? ["PGPASSWORD": password] : ["PGPASSFILE": path.string]
@@ -190,7 +190,7 @@ package struct ServerConfiguration: Sendable {
 
     /// Removes the signal files, so that the next start does not enter recovery (HA-060, HA-077).
     func removeSignalFiles() async throws(FileError) {
-        _ = try await offPool { () throws(FileError) -> Bool in try writeSignals(nil) }
+        _ = try await offPool { () throws(FileError) -> Bool in try updateSignalFiles(nil) }
     }
 
     func hasStandbySignal() async -> Bool {

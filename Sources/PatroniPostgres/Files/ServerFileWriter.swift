@@ -8,17 +8,17 @@ import SystemPackage
 
 /// A file that the agent writes for the server.
 enum ConfigurationFile: String, Sendable, Hashable, CaseIterable {
-    case configuration, hostBasedAuthentication, identityMap, automaticConfiguration, signal, passfile
+    case configuration, hostBasedAuthentication, identityMap, autoConf = "automaticConfiguration", signalFile = "signal", passfile
 }
 
 package struct ServerFileWriter: Sendable {
     var files: ServerFiles
 
     /// Writes `text` unless the file already has that content and mode. Returns whether the file was written.
-    func write(_ path: FilePath, _ text: String, mode: UInt32? = nil) throws(FileError) -> Bool {
+    func writeIfChanged(_ path: FilePath, _ text: String, mode: UInt32? = nil) throws(FileError) -> Bool {
         // Symbolic links are followed, because Debian links configuration files to other locations.
         let path = FileReading.realPath(path) ?? path
-        let desired = mode ?? self.mode(of: path)
+        let desired = mode ?? self.desiredMode(for: path)
         if let current = try? FileReading.bytes(path, limit: Self.maximumFileSize), current.elementsEqual(text.utf8) {
             if Self.permissions(path) == desired { return false }
         }
@@ -27,9 +27,9 @@ package struct ServerFileWriter: Sendable {
         return true
     }
 
-    func create(_ path: FilePath) throws(FileError) -> Bool {
+    func createEmptyFileIfMissing(_ path: FilePath) throws(FileError) -> Bool {
         if FileReading.exists(path) { return false }
-        try AtomicFile.write(path, "", mode: mode(of: path))
+        try AtomicFile.write(path, "", mode: desiredMode(for: path))
         inheritOwner(path)
         return true
     }
@@ -44,7 +44,7 @@ package struct ServerFileWriter: Sendable {
         let bytes = try FileReading.bytes(path, limit: Self.maximumFileSize)
         let target = FileReading.realPath(target) ?? target
         if let current = try? FileReading.bytes(target, limit: Self.maximumFileSize), current == bytes { return }
-        try AtomicFile.write(target, bytes, mode: mode(of: target))
+        try AtomicFile.write(target, bytes, mode: desiredMode(for: target))
         inheritOwner(target)
     }
 
@@ -61,15 +61,15 @@ package struct ServerFileWriter: Sendable {
         if FileReading.exists(files.baseConfiguration) { return }
         let include = "include '\(files.baseConfiguration.fileName)'"
         let all =
-            [files.configuration] + files.restoreSources(of: files.baseConfiguration)
-            + files.restoreSources(of: files.configuration)
+            [files.mainConfigurationFile] + files.restoreSources(of: files.baseConfiguration)
+            + files.restoreSources(of: files.mainConfigurationFile)
         for path in all where FileReading.exists(path) {
             // A file that includes the base configuration cannot serve as the base configuration.
             if try FileReading.text(path, limit: Self.maximumFileSize).contains(include) { continue }
-            if path != files.configuration { return try copy(path, to: files.baseConfiguration) }
+            if path != files.mainConfigurationFile { return try copy(path, to: files.baseConfiguration) }
             return try DurableFile.move(path, to: files.baseConfiguration)
         }
-        throw FileError("find the server's own settings, as initdb writes them, at", files.configuration, .notFound)
+        throw FileError("find the server's own settings, as initdb writes them, at", files.mainConfigurationFile, .notFound)
     }
 
     /// If the agent runs as root, gives the file the owner of its directory, because the server runs as a different
@@ -83,7 +83,7 @@ package struct ServerFileWriter: Sendable {
 
     /// Returns the mode for a file. In the data directory it is 0600 or 0640, matching the directory. Elsewhere the
     /// umask applies (CFG-264).
-    func mode(of path: FilePath) -> UInt32 {
+    func desiredMode(for path: FilePath) -> UInt32 {
         let inside = [files.dataDirectory, FileReading.realPath(files.dataDirectory) ?? files.dataDirectory].contains {
             path.starts(with: $0)
         }
@@ -106,13 +106,13 @@ package struct ServerFileWriter: Sendable {
     /// Removes recovery settings from postgresql.auto.conf, because they would override the recovery settings that the
     /// agent writes (CFG-261). Returns whether the file changed.
     func removeRecoverySettingsFromAutoConf() throws(FileError) -> Bool {
-        let path = files.automaticConfiguration
+        let path = files.autoConfFile
         guard let text = try? FileReading.text(path, limit: Self.maximumFileSize) else { return false }
         let lines = text.splitAtLineFeeds(omittingEmptyLines: false)
         let kept = lines.filter { line in
             ConfigurationLine(line).map { !ParameterRules.isRecoverySetting($0.name) } ?? true
         }
         if kept.count == lines.count { return false }
-        return try write(path, kept.joined(separator: "\n"))
+        return try writeIfChanged(path, kept.joined(separator: "\n"))
     }
 }

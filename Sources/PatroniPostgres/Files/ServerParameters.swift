@@ -7,17 +7,17 @@ import SystemPackage
 
 package enum ServerParameters {
     /// The parameters that are passed on the postmaster's command line, in Patroni's order (CFG-234 to CFG-248).
-    static let commandLineNames = [
+    static let commandLineParameterNames = [
         "listen_addresses", "port", "cluster_name", "wal_level", "hot_standby", "max_connections", "max_wal_senders",
         "max_prepared_transactions", "max_locks_per_transaction", "track_commit_timestamp", "max_replication_slots",
         "max_worker_processes", "wal_log_hints",
     ]
 
     /// Returns all desired parameters for `server`. They have not yet been validated against the rules for its version.
-    package static func desired(_ server: LocalServer, synchronous: SynchronousStandbyNames = .configured) -> Parameters
+    package static func desired(_ server: LocalServer, synchronous: SynchronousStandbyNamesSource = .configuredByOperator) -> Parameters
     {
         let settings = server.settings
-        var result = Parameters(settings.parameters).merging(Parameters(settings.controlledParameters))
+        var result = Parameters(settings.parameters).merging(Parameters(settings.agentControlledParameters))
         result["cluster_name"] = server.scope
         result["listen_addresses"] = settings.listenAddresses
         result["port"] = String(settings.port)
@@ -25,7 +25,7 @@ package enum ServerParameters {
             // These are PostgreSQL's defaults. Version 19 enforces the limit more strictly and has a higher default.
             result["max_locks_per_transaction"] = server.version >= 190_000 ? "128" : "64"
         }
-        if case .managed(let names) = synchronous { result["synchronous_standby_names"] = names }
+        if case .managedByAgent(let names) = synchronous { result["synchronous_standby_names"] = names }
         if settings.citus != nil {
             result = result.adjustedForCitus(
                 localHost: settings.localAddress(usesUnixSocket: settings.usesUnixSocket)["host"])
@@ -55,15 +55,15 @@ package enum ServerParameters {
     }
 
     /// Returns the launch configuration for a postmaster with these parameters (HA-312).
-    static func launch(_ server: LocalServer, _ parameters: Parameters) -> PostmasterLaunch {
+    static func launchConfiguration(_ server: LocalServer, _ parameters: Parameters) -> PostmasterLaunch {
         PostmasterLaunch(
-            dataDirectory: server.files.dataDirectory, configurationFile: server.files.configuration,
-            options: options(parameters))
+            dataDirectory: server.files.dataDirectory, configurationFile: server.files.mainConfigurationFile,
+            options: commandLineOptions(parameters))
     }
 
     /// Returns the command-line parameters as name-value pairs for ``PostmasterLaunch``.
-    package static func options(_ parameters: Parameters) -> [(name: String, value: String)] {
-        commandLineNames.compactMap { name in parameters[name].map { (name, $0) } }
+    package static func commandLineOptions(_ parameters: Parameters) -> [(name: String, value: String)] {
+        commandLineParameterNames.compactMap { name in parameters[name].map { (name, $0) } }
     }
 
     /// Maps parameter names to their labels in the output of pg_controldata.
@@ -76,11 +76,11 @@ package enum ServerParameters {
     ]
 
     /// The parameters that must be at least as high on a replica as on the primary that wrote its WAL.
-    static var hotStandbyLimits: [String] { controlDataLabels.map(\.0) }
+    static var namesOfLimitsThatMustCoverPrimary: [String] { controlDataLabels.map(\.0) }
 
     /// Raises parameters to the values that the primary used, because a replica with lower values shuts down
     /// immediately (CFG-250). `controlData` is the output of pg_controldata, keyed by label.
-    static func raisedForStandby(
+    static func raisedToPrimaryValues(
         _ parameters: Parameters, controlData: [String: String]
     ) -> (parameters: Parameters, pendingRestart: PendingRestart) {
         var result = parameters

@@ -20,27 +20,27 @@ final class FencerGuard: Sendable {
         /// The reason why the fencer could not be started.
         var startError: String?
         /// The postmaster that the fencer kills when the lease expires.
-        var server: ProcessHandle?
+        var postmaster: ProcessHandle?
         /// The reason why the search for a running postmaster was inconclusive, or nil if it was conclusive. The fencer
         /// cannot kill a postmaster that has not been identified.
         var postmasterLookupError: String?
         /// The most recent warning, so that it is logged only once.
         var lastWarning: String?
         /// The record that a previous fencer process killed PostgreSQL. It is kept until the HA loop has read it.
-        var unreportedEvent: Fencer.KillRecord?
+        var unreportedKill: Fencer.KillRecord?
         /// Whether a fencer must be running.
         var isEnabled = true
         /// Until when PostgreSQL is allowed to accept writes, or nil if the agent has not set a limit yet.
-        var writeLimit: LeaderLease.Limit?
+        var writesAllowedUntil: LeaderLease.Deadline?
 
         /// Whether the fencer has yet to confirm that it can see the postmaster.
-        var isAwaitingConfirmation: Bool {
-            server?.hasExited == false && fencer?.hasExited == false && fencer?.canKillPostmaster == nil
+        var isFencerStillLocatingPostmaster: Bool {
+            postmaster?.hasExited == false && fencer?.hasExited == false && fencer?.canKillPostmaster == nil
         }
 
         /// Whether a postmaster that the fencer cannot kill is running or might be running.
         var isServerUnfenceable: Bool {
-            postmasterLookupError != nil || fencer?.canKillPostmaster == false && server?.hasExited == false
+            postmasterLookupError != nil || fencer?.canKillPostmaster == false && postmaster?.hasExited == false
         }
 
         /// The reason why PostgreSQL would not be fenced in time. A fencer that cannot see the postmaster counts as
@@ -49,8 +49,8 @@ final class FencerGuard: Sendable {
             if let startError { return "no fencer: \(startError)" }
             if fencer?.hasExited == true { return "the fencer is gone" }
             if let postmasterLookupError { return "no fencer: \(postmasterLookupError)" }
-            guard isServerUnfenceable, let server else { return nil }
-            return "no fencer: \(Fencer.accessProblem(for: server) ?? "it can't see PostgreSQL (pid \(server.pid))")"
+            guard isServerUnfenceable, let postmaster else { return nil }
+            return "no fencer: \(Fencer.reasonCannotKill(postmaster) ?? "it can't see PostgreSQL (pid \(postmaster.pid))")"
         }
     }
 
@@ -69,7 +69,7 @@ final class FencerGuard: Sendable {
         self.log = log
         state.withLock { state in
             switch search {
-            case .found(let postmaster): state.server = postmaster.process
+            case .found(let postmaster): state.postmaster = postmaster.process
             case .inconclusive(let reason): state.postmasterLookupError = reason
             case .stopped: break
             }
@@ -87,9 +87,9 @@ final class FencerGuard: Sendable {
             state.isEnabled = isPending
             if isPending {
                 start(&state)
-                if let limit = state.writeLimit { state.fencer?.setDeadline(limit.end.map { $0 - Fencing.margin }) }
+                if let limit = state.writesAllowedUntil { state.fencer?.setDeadline(limit.end.map { $0 - Fencing.marginBeforeLeaseExpiry }) }
             } else {
-                state.unreportedEvent = state.fencer?.lastKill ?? state.unreportedEvent
+                state.unreportedKill = state.fencer?.lastKill ?? state.unreportedKill
                 state.fencer.take()?.terminate()
             }
         }
@@ -97,20 +97,20 @@ final class FencerGuard: Sendable {
 
     func allowWrites(until end: Moment?) {
         state.withLock { state in
-            state.writeLimit = end.map(LeaderLease.Limit.until) ?? .unlimited
+            state.writesAllowedUntil = end.map(LeaderLease.Deadline.until) ?? .unlimited
             guard state.isEnabled else { return }
             if state.fencer?.hasExited != false, end != nil { start(&state) }
-            state.fencer?.setDeadline(end.map { $0 - Fencing.margin })
+            state.fencer?.setDeadline(end.map { $0 - Fencing.marginBeforeLeaseExpiry })
             warnIfUnfenceable(&state)
         }
     }
 
-    func expectSuspension(from moment: Moment?) { state.withLock { $0.fencer?.expectSuspension(from: moment) } }
+    func expectSuspension(from moment: Moment?) { state.withLock { $0.fencer?.expectPostgresSuspended(from: moment) } }
 
     /// Passes a postmaster to the fencer. Call this for every postmaster as soon as it exists.
     func setPostmaster(_ server: ProcessHandle) {
         state.withLock { state in
-            state.server = server
+            state.postmaster = server
             state.fencer?.setPostmaster(server)
         }
     }
@@ -125,13 +125,13 @@ final class FencerGuard: Sendable {
             guard isRequired else { return nil }
             let time = SystemTime()
             let end = time.now + .seconds(1)
-            while state.withLock({ $0.isAwaitingConfirmation }), time.now < end {
+            while state.withLock({ $0.isFencerStillLocatingPostmaster }), time.now < end {
                 await time.sleep(until: time.now + .milliseconds(5))
             }
             return state.withLock { state in
                 let gap =
                     state.unavailabilityReason
-                    ?? (state.isAwaitingConfirmation ? "the fencer has not found PostgreSQL yet" : nil)
+                    ?? (state.isFencerStillLocatingPostmaster ? "the fencer has not found PostgreSQL yet" : nil)
                 return gap.map { "fencer.mode is required, and there is none: \($0)" }
             }
         }
@@ -139,7 +139,7 @@ final class FencerGuard: Sendable {
 
     /// The reason why a required fencer cannot kill PostgreSQL, or nil if it can or if the fencer is optional. While
     /// there is a reason, PostgreSQL must not remain a primary.
-    var failureReason: String? {
+    var stepDownReason: String? {
         guard isRequired else { return nil }
         return state.withLock { state in
             state.isServerUnfenceable ? state.unavailabilityReason.map { "fencer.mode is required: \($0)" } : nil
@@ -151,9 +151,9 @@ final class FencerGuard: Sendable {
 
     func takeFencingEvent() -> FencingEvent? {
         state.withLock { state in
-            let strike = state.fencer?.lastKill ?? state.unreportedEvent
+            let strike = state.fencer?.lastKill ?? state.unreportedKill
             state.fencer?.clearLastKill()
-            state.unreportedEvent = nil
+            state.unreportedKill = nil
             return strike.map { FencingEvent(at: $0.at, terminatedProcessCount: $0.processCount) }
         }
     }
@@ -162,8 +162,8 @@ final class FencerGuard: Sendable {
         if state.fencer != nil { log.error("the fencer is gone, starting another one") }
         do throws(PatroniPlatform.Errno) {
             let (fencer, earlier) = try Fencer.start(
-                guarding: FileReading.resolvedPath(directory), server: state.server)
-            (state.fencer, state.unreportedEvent, state.startError) = (fencer, earlier, nil)
+                guarding: FileReading.resolvingLinksInExistingPart(of: directory), server: state.postmaster)
+            (state.fencer, state.unreportedKill, state.startError) = (fencer, earlier, nil)
         } catch {
             if state.startError == nil { log.warning("no fencer: \(error). \(Self.splitBrainWarning)") }
             (state.fencer, state.startError) = (nil, "\(error)")

@@ -23,7 +23,7 @@ package struct LeaseGuards: LeaseGuard {
         (fencer, watchdog) = await offPool {
             (
                 FencerGuard(
-                    configuration.fencer, dataDirectory: postgres.dataDirectory, search: search,
+                    configuration.fencerMode, dataDirectory: postgres.dataDirectory, search: search,
                     log: Logger(label: "patroni.fencer")),
                 WatchdogGuard(configuration.watchdog, cluster, time: time, log: Logger(label: "patroni.watchdog"))
             )
@@ -34,7 +34,7 @@ package struct LeaseGuards: LeaseGuard {
     package var startupError: String? { get async { await fencer.requiredFencerProblem } }
 
     /// Performs the final update of the watchdog device. Call this before the agent exits.
-    package func finish() async { await watchdog.finish() }
+    package func prepareForAgentExit() async { await watchdog.prepareForAgentExit() }
 
     package func allowWrites(until end: Moment?) { fencer.allowWrites(until: end) }
     package func setWatchdogDeadline(_ end: Moment?) { watchdog.setLeaseExpiry(end) }
@@ -48,19 +48,19 @@ package struct LeaseGuards: LeaseGuard {
         }
     }
 
-    package var stepDownReason: String? { watchdog.failureReason ?? fencer.failureReason }
+    package var stepDownReason: String? { watchdog.failureReason ?? fencer.stepDownReason }
     package func takeFencingEvent() -> FencingEvent? { fencer.takeFencingEvent() }
     package func apply(_ settings: WatchdogSettings, _ cluster: ClusterSettings) {
         watchdog.applySettings(settings, cluster)
     }
 
-    package var summary: String? {
+    package var statusSummary: String? {
         Self.summary(fencer: fencer.unavailabilityReason, watchdog: watchdog.unavailabilityReason)
     }
 
     /// Returns the reason why the watchdog device is unusable, as far as that can be determined without activating it.
     package static func problem(with watchdog: WatchdogSettings, _ cluster: ClusterSettings) -> WatchdogProblem? {
-        WatchdogTarget(watchdog, cluster).problem
+        DesiredWatchdogState(watchdog, cluster).problem
     }
 
     /// Returns which of the fencer and the watchdog are working or, if neither is, the reasons. The parameters `fencer`

@@ -10,18 +10,18 @@ import SystemPackage
 /// The state of the watchdog device. Any method can block on the hardware.
 struct WatchdogController {
     /// The delay before a failed activation is retried, unless the settings change.
-    static let retryDelay: Duration = .seconds(60)
+    static let activationRetryDelay: Duration = .seconds(60)
 
     private var device: WatchdogDevice?
     /// The desired state (settings and lease expiry) that was most recently applied to the device.
-    private var appliedTarget: WatchdogTarget?
+    private var appliedTarget: DesiredWatchdogState?
     /// The time of the next keepalive, unless the lease is renewed earlier.
     private var nextKeepalive: Moment?
-    private var failure: (problem: WatchdogProblem, order: WatchdogTarget, at: Moment)?
+    private var failure: (problem: WatchdogProblem, order: DesiredWatchdogState, at: Moment)?
     /// Watchdog devices that are no longer needed but cannot be disabled. They still receive keepalives, because they
     /// would otherwise reset a healthy node.
-    private var idleDevices: [WatchdogDevice] = []
-    private var nextIdleKeepalive: Moment?
+    private var unstoppableDevices: [WatchdogDevice] = []
+    private var nextUnstoppableDeviceKeepalive: Moment?
     private let log: Logger
     private let open: DeviceOpener
 
@@ -42,35 +42,35 @@ struct WatchdogController {
 
     /// Activates the device, sends a keepalive or disables the device, as `target` requires. Returns the time at which
     /// this method must be called again if `target` does not change.
-    mutating func update(_ target: WatchdogTarget, at now: Moment) -> Moment? {
-        let next = guardLease(target, at: now)
-        return [next, feedIdle(at: now)].compactMap(\.self).min()
+    mutating func update(_ target: DesiredWatchdogState, at now: Moment) -> Moment? {
+        let next = updateActiveDevice(target, at: now)
+        return [next, sendKeepalivesToUnstoppableDevices(at: now)].compactMap(\.self).min()
     }
 
     /// Prepares for the agent's exit. A device that cannot be disabled gets a final keepalive, so that the agent has as
     /// much time as possible to restart before the node is reset.
-    mutating func finish() {
-        for device in idleDevices {
+    mutating func prepareForAgentExit() {
+        for device in unstoppableDevices {
             try? device.keepAlive()
             log.warning(
-                "Watchdog implementation can't be disabled. System will reboot after \(device.timeout) seconds when watchdog times out."
+                "Watchdog implementation can't be disabled. System will reboot after \(device.timeoutSeconds) seconds when watchdog times out."
             )
             try? device.stop()
         }
-        idleDevices = []
+        unstoppableDevices = []
     }
 
-    private mutating func feedIdle(at now: Moment) -> Moment? {
-        guard let shortest = idleDevices.map(\.timeout).min() else { return nil }
-        if let nextIdleKeepalive, now < nextIdleKeepalive { return nextIdleKeepalive }
-        for device in idleDevices {
+    private mutating func sendKeepalivesToUnstoppableDevices(at now: Moment) -> Moment? {
+        guard let shortest = unstoppableDevices.map(\.timeoutSeconds).min() else { return nil }
+        if let nextUnstoppableDeviceKeepalive, now < nextUnstoppableDeviceKeepalive { return nextUnstoppableDeviceKeepalive }
+        for device in unstoppableDevices {
             do throws(FileError) { try device.keepAlive() } catch { log.error("This machine will be reset: \(error)") }
         }
-        nextIdleKeepalive = now + .seconds(Int64(shortest)) / 3
-        return nextIdleKeepalive
+        nextUnstoppableDeviceKeepalive = now + .seconds(Int64(shortest)) / 3
+        return nextUnstoppableDeviceKeepalive
     }
 
-    private mutating func guardLease(_ target: WatchdogTarget, at now: Moment) -> Moment? {
+    private mutating func updateActiveDevice(_ target: DesiredWatchdogState, at now: Moment) -> Moment? {
         if let appliedTarget,
             appliedTarget.settings.device != target.settings.device
                 || appliedTarget.settings.driver != target.settings.driver
@@ -87,7 +87,7 @@ struct WatchdogController {
         if isAwaitingRetry(target, now) { return nil }
         do throws(WatchdogProblem) {
             if device == nil { device = try start(target, driver) }
-            return try feed(target, until: end, now)
+            return try sendKeepaliveIfDue(target, until: end, now)
         } catch {
             report(error, target, now)
             stop()
@@ -96,29 +96,29 @@ struct WatchdogController {
     }
 
     /// Returns the reason why no device protects or can protect the lease, or nil if there is no problem.
-    func problem(_ target: WatchdogTarget, at now: Moment) -> WatchdogProblem? {
+    func problem(_ target: DesiredWatchdogState, at now: Moment) -> WatchdogProblem? {
         if device != nil { return nil }
         return isAwaitingRetry(target, now) ? failure?.problem : target.problem
     }
 
     /// Returns the time at which a failed activation is retried, or nil if the device is active or has not failed with
     /// these settings.
-    func nextRetry(_ target: WatchdogTarget) -> Moment? {
+    func nextActivationRetryTime(_ target: DesiredWatchdogState) -> Moment? {
         guard device == nil, let failure, failure.order.hasSameSettings(as: target) else { return nil }
-        return failure.at + Self.retryDelay
+        return failure.at + Self.activationRetryDelay
     }
 
-    private func isAwaitingRetry(_ target: WatchdogTarget, _ now: Moment) -> Bool {
-        nextRetry(target).map { now < $0 } ?? false
+    private func isAwaitingRetry(_ target: DesiredWatchdogState, _ now: Moment) -> Bool {
+        nextActivationRetryTime(target).map { now < $0 } ?? false
     }
 
-    private mutating func start(_ target: WatchdogTarget, _ driver: WatchdogDevice.Driver) throws(WatchdogProblem)
+    private mutating func start(_ target: DesiredWatchdogState, _ driver: WatchdogDevice.Driver) throws(WatchdogProblem)
         -> WatchdogDevice
     {
         if let problem = target.problem { throw problem }
         var device: WatchdogDevice
-        if let index = idleDevices.firstIndex(where: { $0.path == target.settings.device }) {
-            device = idleDevices.remove(at: index)
+        if let index = unstoppableDevices.firstIndex(where: { $0.path == target.settings.device }) {
+            device = unstoppableDevices.remove(at: index)
         } else {
             device = try Self.mappingDeviceErrors(target) { [open] () throws(FileError) in
                 try open(target.settings.device, driver)
@@ -130,39 +130,39 @@ struct WatchdogController {
             }
             try validateTimeout(device, target)
         } catch {
-            release(device)
+            disarmOrKeepFeeding(device)
             throw error
         }
         if !device.canBeStopped {
             log.warning("Watchdog implementation can't be disabled. Watchdog will trigger after Patroni has ended.")
         }
         log.info(
-            "\(device.name) activated with \(device.timeout) second timeout, timing slack \(target.slackSeconds) seconds"
+            "\(device.name) activated with \(device.timeoutSeconds) second timeout, timing slack \(target.slackSeconds) seconds"
         )
         return device
     }
 
     /// Checks the device's actual timeout, because a driver can impose its own (HA-295).
-    private func validateTimeout(_ device: WatchdogDevice, _ target: WatchdogTarget) throws(WatchdogProblem) {
-        if device.timeout < target.loopWait {
+    private func validateTimeout(_ device: WatchdogDevice, _ target: DesiredWatchdogState) throws(WatchdogProblem) {
+        if device.timeoutSeconds < target.loopWait {
             throw WatchdogProblem(
                 finding:
-                    "\(device.path) waits for \(device.timeout) s only, less than loop_wait (\(target.loopWait) s)",
+                    "\(device.path) waits for \(device.timeoutSeconds) s only, less than loop_wait (\(target.loopWait) s)",
                 remedy: "lower loop_wait, or use a device whose timeout can be set")
         }
-        guard device.timeout > target.timeout else { return }
+        guard device.timeoutSeconds > target.timeout else { return }
         if target.settings.mode == .required {
             throw WatchdogProblem(
-                finding: "\(device.path) waits for \(device.timeout) s, too long for a lease of \(target.ttl) s",
+                finding: "\(device.path) waits for \(device.timeoutSeconds) s, too long for a lease of \(target.ttl) s",
                 remedy: "raise ttl, or use a device whose timeout can be set")
         }
         log.warning(
-            "Watchdog timeout \(device.timeout) seconds does not ensure safe termination within \(target.timeout) seconds"
+            "Watchdog timeout \(device.timeoutSeconds) seconds does not ensure safe termination within \(target.timeout) seconds"
         )
     }
 
-    private mutating func feed(
-        _ target: WatchdogTarget, until end: Moment, _ now: Moment
+    private mutating func sendKeepaliveIfDue(
+        _ target: DesiredWatchdogState, until end: Moment, _ now: Moment
     ) throws(WatchdogProblem) -> Moment? {
         guard var device else { return nil }
         let isRenewed = appliedTarget?.leaseExpiry != end
@@ -170,24 +170,24 @@ struct WatchdogController {
         let seconds = target.timeout(at: now, until: end)
         // Change the device's timeout only when the lease is renewed, because new settings also take effect for the
         // lease only at a renewal (HA-296).
-        if isRenewed, device.supportsSettingTimeout, seconds != device.timeout {
+        if isRenewed, device.supportsSettingTimeout, seconds != device.timeoutSeconds {
             try Self.mappingDeviceErrors(target) { () throws(FileError) in try device.setTimeout(seconds) }
             self.device = device
         }
         // Always send a keepalive after a lease renewal. At that point, the device's timeout either fits within the
         // lease or cannot be changed.
-        if isRenewed || KeepaliveTiming.isSafe(at: now, timeout: device.timeout, until: end) {
+        if isRenewed || KeepaliveTiming.isSafe(at: now, timeout: device.timeoutSeconds, until: end) {
             try Self.mappingDeviceErrors(target) { () throws(FileError) in try device.keepAlive() }
         }
         if isRenewed {
             if let appliedTarget, !appliedTarget.hasSameSettings(as: target) {
                 log.info(
-                    "\(device.name) updated with \(device.timeout) second timeout, timing slack \(target.slackSeconds) seconds"
+                    "\(device.name) updated with \(device.timeoutSeconds) second timeout, timing slack \(target.slackSeconds) seconds"
                 )
             }
             appliedTarget = target
         }
-        nextKeepalive = KeepaliveTiming.next(after: now, timeout: device.timeout, until: end)
+        nextKeepalive = KeepaliveTiming.next(after: now, timeout: device.timeoutSeconds, until: end)
         return nextKeepalive
     }
 
@@ -195,21 +195,21 @@ struct WatchdogController {
     private mutating func stop() {
         guard let device else { return }
         (self.device, appliedTarget) = (nil, nil)
-        release(device)
+        disarmOrKeepFeeding(device)
     }
 
-    private mutating func release(_ device: WatchdogDevice) {
+    private mutating func disarmOrKeepFeeding(_ device: WatchdogDevice) {
         guard device.disarm() else {
             log.warning("\(device.path) can't be stopped: it is fed as long as this agent runs")
-            idleDevices.append(device)
-            nextIdleKeepalive = nil
+            unstoppableDevices.append(device)
+            nextUnstoppableDeviceKeepalive = nil
             return
         }
         do throws(FileError) { try device.stop() } catch { log.error("Error while disabling watchdog: \(error)") }
     }
 
     /// Logs each problem once. The absence of an optional device is logged at debug level (HA-299).
-    private mutating func report(_ problem: WatchdogProblem, _ target: WatchdogTarget, _ now: Moment) {
+    private mutating func report(_ problem: WatchdogProblem, _ target: DesiredWatchdogState, _ now: Moment) {
         let isNewProblem = failure?.problem != problem
         failure = (problem, target, now)
         if !isNewProblem { return }
@@ -218,7 +218,7 @@ struct WatchdogController {
     }
 
     private static func mappingDeviceErrors<Value>(
-        _ target: WatchdogTarget, _ body: () throws(FileError) -> Value
+        _ target: DesiredWatchdogState, _ body: () throws(FileError) -> Value
     ) throws(WatchdogProblem) -> Value {
         do throws(FileError) { return try body() } catch {
             throw WatchdogProblem(
@@ -228,9 +228,9 @@ struct WatchdogController {
     }
 }
 
-extension WatchdogTarget {
+extension DesiredWatchdogState {
     /// Returns whether the targets are equal except for the lease.
-    func hasSameSettings(as other: WatchdogTarget) -> Bool {
+    func hasSameSettings(as other: DesiredWatchdogState) -> Bool {
         settings == other.settings && ttl == other.ttl && loopWait == other.loopWait
     }
 }

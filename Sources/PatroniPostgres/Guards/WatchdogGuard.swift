@@ -12,11 +12,11 @@ import Synchronization
 /// Resets the node if neither the agent nor the fencer has stopped a primary in time.
 actor WatchdogGuard {
     private struct SharedState {
-        var target: WatchdogTarget
+        var target: DesiredWatchdogState
         var problem: WatchdogProblem?
         /// The time at which a failed activation of the device is retried. Until then, lease renewals do not trigger an
         /// update of the device. It is nil while an update is running.
-        var retryTime: Moment?
+        var activationRetryTime: Moment?
     }
 
     private nonisolated let executor = ThreadExecutor()
@@ -32,7 +32,7 @@ actor WatchdogGuard {
 
     /// Creates the guard. This call blocks while it checks the device file.
     init(_ settings: WatchdogSettings, _ cluster: ClusterSettings, time: any TimeSource, log: Logger) {
-        let target = WatchdogTarget(settings, cluster)
+        let target = DesiredWatchdogState(settings, cluster)
         sharedState = Mutex(SharedState(target: target, problem: target.problem))
         controller = WatchdogController(log: log)
         self.time = time
@@ -44,14 +44,14 @@ actor WatchdogGuard {
             defer { state.target.leaseExpiry = end }
             // If the leader requires a watchdog, every renewal must verify that the device is still available.
             if state.target.settings.mode == .required { return false }
-            if let retryTime = state.retryTime, time.now < retryTime { return true }
+            if let retryTime = state.activationRetryTime, time.now < retryTime { return true }
             return end == nil && state.target.leaseExpiry == nil
         }
         if !skipsUpdate { scheduleUpdate() }
     }
 
     nonisolated func applySettings(_ watchdog: WatchdogSettings, _ settings: ClusterSettings) {
-        sharedState.withLock { $0.target = WatchdogTarget(watchdog, settings, leaseExpiry: $0.target.leaseExpiry) }
+        sharedState.withLock { $0.target = DesiredWatchdogState(watchdog, settings, leaseExpiry: $0.target.leaseExpiry) }
         scheduleUpdate()
     }
 
@@ -63,13 +63,13 @@ actor WatchdogGuard {
         alarm?.cancel()
         timerGeneration += 1
         let target = sharedState.withLock { state in
-            state.retryTime = nil
+            state.activationRetryTime = nil
             return state.target
         }
         let next = controller.update(target, at: time.now)
         let problem = controller.problem(target, at: time.now)
-        let retryTime = controller.nextRetry(target)
-        sharedState.withLock { ($0.problem, $0.retryTime) = (problem, retryTime) }
+        let retryTime = controller.nextActivationRetryTime(target)
+        sharedState.withLock { ($0.problem, $0.activationRetryTime) = (problem, retryTime) }
         alarm = next.map { [timerGeneration] at in
             time.alarm(at: at) { [weak self] in Task { await self?.handleTimer(timerGeneration) } }
         }
@@ -100,10 +100,10 @@ actor WatchdogGuard {
     nonisolated var unavailabilityReason: String? { sharedState.withLock { $0.problem?.finding } }
 
     /// Updates the device one last time. Call this before the agent exits.
-    func finish() {
+    func prepareForAgentExit() {
         update()
         alarm?.cancel()
-        controller.finish()
+        controller.prepareForAgentExit()
         guard controller.isArmed else { return }
         log.error("Leaving watchdog running: PostgreSQL could not be stopped, so this machine will be reset")
     }

@@ -14,7 +14,7 @@ package struct WatchdogProblem: Error, Sendable, Hashable, CustomStringConvertib
 }
 
 /// The expiry of this member's lease, and the watchdog settings that apply until then.
-struct WatchdogTarget: Sendable, Equatable {
+struct DesiredWatchdogState: Sendable, Equatable {
     var settings: WatchdogSettings
     var ttl: Int
     var loopWait: Int
@@ -37,7 +37,7 @@ struct WatchdogTarget: Sendable, Equatable {
     var driver: WatchdogDevice.Driver? {
         switch settings.driver {
         case .linux: .linux
-        case .testing: .testing
+        case .testing: .testPipe
         case .unknown: nil
         }
     }
@@ -55,7 +55,7 @@ struct WatchdogTarget: Sendable, Equatable {
                 finding: "the watchdog's timeout would be \(timeout) s, less than loop_wait (\(loopWait) s)",
                 remedy: "raise ttl (\(ttl) s), or lower loop_wait or watchdog.safety_margin")
         }
-        return WatchdogDevice.problem(with: settings.device).map { problem in
+        return WatchdogDevice.reasonCannotOpen(settings.device).map { problem in
             WatchdogProblem(
                 finding: problem,
                 remedy: "load a driver (modprobe softdog) and make this user the owner of \(settings.device)")

@@ -10,38 +10,38 @@ import Synchronization
 /// Runs on the caller's executor and uses a dedicated connection, so a query that hangs here cannot delay the HA loop.
 final class APIStatusReader: Sendable {
     /// How long to wait after a rejected connection, because each attempt adds a line to the server log.
-    private static let backoff: Duration = .seconds(5)
+    private static let delayAfterRejectedLogin: Duration = .seconds(5)
 
     /// The HA loop's observations share this cache.
-    let unreplayedWAL: UnreplayedWAL
+    let unreplayedWAL: UnreplayedWALScanner
     private let connection: ServerInspector
     private let time: any TimeSource
     private let lastRejection = Mutex<Moment?>(nil)
 
     @PostgresActor
     init(_ base: BaseComponents) {
-        unreplayedWAL = UnreplayedWAL(dataDirectory: base.instance.settings.dataDirectory, time: base.time)
-        connection = base.connections.api
+        unreplayedWAL = UnreplayedWALScanner(dataDirectory: base.instance.settings.dataDirectory, time: base.time)
+        connection = base.connections.restAPIInspector
         time = base.time
     }
 
     /// If the server rejects the connection, the result has no status and the caller uses the HA loop's last observation.
-    func read(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerReading {
+    func read(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerStatusQueryResult {
         let requestedAt = time.now
-        let unknown = ServerReading(status: nil, requestedAt: requestedAt)
-        if let rejection = lastRejection.withLock({ $0 }), requestedAt - rejection < Self.backoff { return unknown }
+        let unknown = ServerStatusQueryResult(status: nil, requestedAt: requestedAt)
+        if let rejection = lastRejection.withLock({ $0 }), requestedAt - rejection < Self.delayAfterRejectedLogin { return unknown }
         do throws(SQLError) {
             let server = try await connection.queryRunningServer(leaderTimeline: leaderTimeline, by: deadline)
             let senders = (try? await connection.walSenders(by: deadline)) ?? []
             let status = await unreplayedWAL.addingEndOfLocalWAL(to: .running(server), by: deadline)
-            return ServerReading(status: status, walSenders: senders, requestedAt: requestedAt)
+            return ServerStatusQueryResult(status: status, walSenders: senders, requestedAt: requestedAt)
         } catch {
             // If nothing listens at the address, the server might have exited since the last observation.
-            if let refusal = LoginRefusal(error), refusal.cause != .address {
+            if let refusal = LoginRefusal(error), refusal.cause != .notListeningAtAgentAddress {
                 lastRejection.withLock { $0 = requestedAt }
                 return unknown
             }
-            return ServerReading(status: .unresponsive(error.description), requestedAt: requestedAt)
+            return ServerStatusQueryResult(status: .unresponsive(error.description), requestedAt: requestedAt)
         }
     }
 

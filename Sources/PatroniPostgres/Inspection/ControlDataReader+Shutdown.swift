@@ -20,7 +20,7 @@ extension ControlDataReader {
             previous.resourceManager == "XLOG",
             previous.description == "SWITCH"
         else { return ShutdownCheckpoint(location: location) }
-        return ShutdownCheckpoint(location: location, lastPosition: checkpoint.previous)
+        return ShutdownCheckpoint(location: location, lastLeaderLSN: checkpoint.previous)
     }
 
     private static let minimumSegmentSize: UInt64 = 1 << 20

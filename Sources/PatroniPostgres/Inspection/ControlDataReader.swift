@@ -26,7 +26,7 @@ package struct ControlDataReader: Sendable {
     }
 
     /// Classifies the contents of the data directory.
-    package func inspect(by deadline: Moment) async -> DataDirectory {
+    package func inspect(by deadline: Moment) async -> DataDirectoryState {
         let directory = dataDirectory
         let contents = await offPool(by: deadline) { () -> DirectoryContents in Self.classify(directory) }
         switch contents {
@@ -36,7 +36,7 @@ package struct ControlDataReader: Sendable {
         case .inaccessible(let reason): return .inaccessible(reason)
         case .otherFiles:
             do throws(ControlDataError) { return .initialized(try await read(by: deadline)) } catch {
-                return .unreadable(error.description)
+                return .systemIdentifierUnreadable(error.description)
             }
         }
     }
@@ -71,7 +71,7 @@ package struct ControlDataReader: Sendable {
     private static func readBlocking(_ directory: FilePath) -> Result<ControlData, ControlFile.ParseError> {
         do throws(FileError) {
             let found = ControlFile.parse(try FileReading.bytes(directory.appending("global/pg_control"), limit: 16384))
-            return found.map { isUnstartedBackup(directory, $0) ? $0.startingUp : $0 }
+            return found.map { isUnstartedBackup(directory, $0) ? $0.withStartingUpState : $0 }
         } catch {
             return .failure(.file(error.description))
         }
@@ -85,7 +85,7 @@ package struct ControlDataReader: Sendable {
     }
 
     /// Returns all labels and values that pg_controldata prints, in order (HA-082).
-    package func report(by deadline: Moment) async throws(ControlDataError) -> [(label: String, value: String)] {
+    package func pgControldataOutput(by deadline: Moment) async throws(ControlDataError) -> [(label: String, value: String)] {
         let result: ProgramResult
         do throws(ProgramError) {
             result = try await binaries.run(.controlData, [dataDirectory.string], english: true, by: deadline)
@@ -103,14 +103,14 @@ package struct ControlDataReader: Sendable {
     }
 
     private func readWithPgControldata(by deadline: Moment) async throws(ControlDataError) -> ControlData {
-        let lines = Dictionary(try await report(by: deadline).map { ($0.label, $0.value) }, uniquingKeysWith: { $1 })
+        let lines = Dictionary(try await pgControldataOutput(by: deadline).map { ($0.label, $0.value) }, uniquingKeysWith: { $1 })
         guard let data = ControlData(controlDataLines: lines) else {
             throw ControlDataError("pg_controldata printed no system identifier or an unknown cluster state")
         }
         let directory = dataDirectory
         let isCopy = await offPool(by: deadline) { () -> Bool in Self.isUnstartedBackup(directory, data) }
         guard let isCopy else { throw ControlDataError("\(dataDirectory) did not answer in time") }
-        return isCopy ? data.startingUp : data
+        return isCopy ? data.withStartingUpState : data
     }
 
     private enum DirectoryContents: Sendable {
@@ -149,7 +149,7 @@ package struct ControlDataReader: Sendable {
 }
 
 extension ControlData {
-    fileprivate var startingUp: Self {
+    fileprivate var withStartingUpState: Self {
         var copy = self
         copy.state = .startingUp
         return copy

@@ -41,7 +41,7 @@ struct FallbackStatusProbe: Sendable {
         var server = RunningServer(
             recovery: .primary(position: position),
             timeline: identity?.timeline ?? known?.timeline ?? control.newestTimeline, version: version,
-            postmasterStart: lastStatus?.postmasterStart)
+            postmasterStartTime: lastStatus?.postmasterStartTime)
         if !isPrimary {
             let replayed = max(known?.standby?.replayed ?? .zero, control.minimumRecoveryEnd ?? .zero)
             server.recovery = .standby(
@@ -59,7 +59,7 @@ struct FallbackStatusProbe: Sendable {
         for connection in [
             settings.localReplicationConnection(), settings.replicationConnection(to: settings.connectAddress),
         ] {
-            if let found = try? await ReplicationCommands.identify(connection, by: deadline, time: time) {
+            if let found = try? await ReplicationCommands.identifySystem(connection, by: deadline, time: time) {
                 return found
             }
         }

@@ -28,5 +28,5 @@ struct FlushStallDetector: Sendable {
 
     /// How long WAL can stay unflushed before the agent tests the storage with a small write. It is longer than any
     /// healthy disk needs.
-    static let threshold: Duration = .seconds(5)
+    static let stallDurationBeforeWriteTest: Duration = .seconds(5)
 }

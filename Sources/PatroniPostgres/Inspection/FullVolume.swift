@@ -10,12 +10,12 @@ enum FullVolume {
     static let minimumFreeSpace: UInt64 = 16 << 20
 
     /// Returns the data directory or its `pg_wal` if that is on a full volume, and otherwise nil. This call blocks.
-    static func find(_ files: ServerFiles) -> FilePath? {
+    static func directoryOnFullVolume(among files: ServerFiles) -> FilePath? {
         [files.dataDirectory, files.walDirectory].first(where: isFull)
     }
 
     /// Returns whether an error message from PostgreSQL, one of its tools or the agent reports ENOSPC or EDQUOT.
-    static func isReported(in message: String) -> Bool {
+    static func isOutOfSpaceError(in message: String) -> Bool {
         message.contains("No space left on device") || message.contains("quota exceeded")
     }
 

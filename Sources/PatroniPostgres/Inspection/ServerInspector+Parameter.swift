@@ -27,7 +27,7 @@ extension ServerInspector {
         func shown(_ text: String?) -> String {
             ParameterNumber.formatted(text ?? "", type: row["vartype"] ?? "", unit: row["unit"])
         }
-        let files = entries.map { ParameterReading.Entry(file: $0[0] ?? "", value: $0[1] ?? "") }
+        let files = entries.map { ParameterReading.ConfigurationFileEntry(file: $0[0] ?? "", value: $0[1] ?? "") }
         // If the value comes from the agent's own session, role or database, it does not apply to other clients. Report
         // the value from the configuration files or the default instead.
         let isSessionOverride = ["client", "session", "user", "database", "database user"].contains(row["source"] ?? "")
@@ -35,7 +35,7 @@ extension ServerInspector {
         return ParameterReading(
             name: name, value: value, context: row["context"] ?? "",
             source: isSessionOverride ? (files.isEmpty ? "default" : "configuration file") : row["source"] ?? "",
-            isPendingRestart: row.bool("pending_restart"), defaultValue: shown(row["boot_val"]), entries: files,
-            overrides: exceptions.map { "\($0[0] ?? ""): \($0[1] ?? "")" })
+            isPendingRestart: row.bool("pending_restart"), defaultValue: shown(row["boot_val"]), configurationFileEntries: files,
+            roleAndDatabaseOverrides: exceptions.map { "\($0[0] ?? ""): \($0[1] ?? "")" })
     }
 }

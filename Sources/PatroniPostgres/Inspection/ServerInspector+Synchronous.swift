@@ -32,8 +32,8 @@ extension ServerInspector {
         let row = try await query(Self.settingsQuery, by: deadline).first
         let streams = try await query(Self.walSendersQuery, by: deadline).map(StandbyStream.init)
         return SynchronousStatus(
-            standbyNames: row?["names"] ?? "", commitLevel: row?["level"] ?? "on",
-            position: row?.lsn("position") ?? .zero,
+            standbyNames: row?["names"] ?? "", synchronousCommitLevel: row?["level"] ?? "on",
+            endOfWAL: row?.lsn("position") ?? .zero,
             streams: streams, supportsQuorumCommit: row?["any"] != "f")
     }
 }
@@ -45,6 +45,6 @@ extension StandbyStream {
         self.init(
             name: name, isStreaming: row["state"] == "streaming", syncState: row["sync_state"] ?? "async",
             written: row.lsn("write_lsn"), flushed: row.lsn("flush_lsn"), replayed: row.lsn("replay_lsn"),
-            isImpostor: row["slot"] != name.slotName && slots.contains { $0 == name.slotName })
+            isOtherClientUsingMemberName: row["slot"] != name.slotName && slots.contains { $0 == name.slotName })
     }
 }

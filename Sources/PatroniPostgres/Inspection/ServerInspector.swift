@@ -18,7 +18,7 @@ actor ServerInspector {
     private var newestTimeline: (timeline: Timeline, postmasterStart: WallTime)?
     private var stallDetector = FlushStallDetector()
     /// How long a primary's WAL has been waiting to be flushed.
-    private var flushDelay: Duration?
+    private var walFlushStallDuration: Duration?
     /// The reason why the server rejected the most recent login, or nil if it accepted it or did not respond.
     private(set) var loginRefusal: LoginRefusal?
     /// The time at which the server last read its configuration files, as of the most recent status.
@@ -45,7 +45,7 @@ actor ServerInspector {
         self.settings = settings
         self.purpose = purpose
         self.time = time
-        login = BackgroundLogin(setup: Self.setLockTimeoutSQL, time: time)
+        login = BackgroundLogin(sessionSetupSQL: Self.setLockTimeoutSQL, time: time)
     }
 
     /// Applies new settings to future connections. The current connection is closed if its connection string has
@@ -85,7 +85,7 @@ actor ServerInspector {
             loginRefusal = LoginRefusal(error)
             statusFailure = StatusFailure(error)
             switch error {
-            case .cannotConnect(.refused, _), .cannotConnect(.startingUp, _): return .starting
+            case .cannotConnect(.noServerListening, _), .cannotConnect(.startingOrStopping, _): return .starting
             case .cannotConnect, .server, .timedOut, .connectionLost, .cancelled:
                 return .unresponsive(error.description)
             }
@@ -109,9 +109,9 @@ actor ServerInspector {
         lastReloadTime = snapshot.lastReloadTime
         applyDelay = snapshot.applyDelay
         if case .primary(let flushed) = server.recovery, let inserted = snapshot.insertLSN {
-            flushDelay = stallDetector.record(flushed: flushed, inserted: inserted, at: time.now)
+            walFlushStallDuration = stallDetector.record(flushed: flushed, inserted: inserted, at: time.now)
         } else {
-            flushDelay = nil
+            walFlushStallDuration = nil
         }
         if !server.isPrimary {
             server.timeline = await standbyTimeline(snapshot, leaderTimeline: leaderTimeline, by: deadline)
@@ -124,7 +124,7 @@ actor ServerInspector {
     /// Tests whether a primary with unflushed WAL can still write. Returns the problem, or nil if it can write or has
     /// nothing to flush.
     private func checkWALFlush(by deadline: Moment) async -> String? {
-        guard let flushDelay, flushDelay >= FlushStallDetector.threshold else { return nil }
+        guard let walFlushStallDuration, walFlushStallDuration >= FlushStallDetector.stallDurationBeforeWriteTest else { return nil }
         do throws(SQLError) {
             let connection = try await SQLConnection.open(settings.localConnection(purpose), by: deadline, time: time)
             // This write uses a local commit, because it tests storage and not replication.
@@ -136,7 +136,7 @@ actor ServerInspector {
             return nil
         } catch {
             guard case .timedOut = error else { return nil }
-            return "it answers, but nothing that it writes has reached the disk for \(flushDelay.wholeSeconds) s"
+            return "it answers, but nothing that it writes has reached the disk for \(walFlushStallDuration.wholeSeconds) s"
         }
     }
 
@@ -186,7 +186,7 @@ actor ServerInspector {
     private func standbyTimeline(
         _ snapshot: StatusQuery.Snapshot, leaderTimeline: Timeline?, by deadline: Moment
     ) async -> Timeline? {
-        let start = snapshot.server.postmasterStart
+        let start = snapshot.server.postmasterStartTime
         if let known = standbyTimeline, known.postmasterStart == start, known.received == snapshot.receivedTimeline,
             known.checkpoint == snapshot.checkpointTimeline,
             leaderTimeline == nil || known.timeline == leaderTimeline,
@@ -199,7 +199,7 @@ actor ServerInspector {
         let identifyDeadline = min(deadline, time.now + .seconds(2))
         for asSuperuser in [false, true] {
             guard
-                let system = try? await ReplicationCommands.identify(
+                let system = try? await ReplicationCommands.identifySystem(
                     settings.localReplicationConnection(asSuperuser: asSuperuser), by: identifyDeadline, time: time)
             else { continue }
             standbyTimeline = StandbyTimeline(

@@ -31,9 +31,9 @@ final class ServerMonitor {
     private let dataSize: DatabaseSizeCache
 
     /// The last successful status query, which stands in for details that are unavailable while the server rejects the agent.
-    private var lastResponse: (pid: Int32, server: RunningServer)?
+    private var lastSuccessfulStatus: (pid: Int32, server: RunningServer)?
     /// True until a search finds no process of an earlier agent in the data directory. Any later process belongs to this agent.
-    private var mightHaveStrayProcesses = true
+    private var mightHaveOrphanedTools = true
     private var cachedTimelineStart: (timeline: Timeline, postmasterStart: WallTime?, row: TimelineHistory.Row)?
 
     init(
@@ -54,7 +54,7 @@ final class ServerMonitor {
         self.rewinder = rewinder
         self.archiver = archiver
         self.upgrade = upgrade
-        changeEvents = base.changeStream
+        changeEvents = base.cycleTriggerStream
         liveness = LivenessMonitor(time: base.time)
         dataSize = DatabaseSizeCache(time: base.time)
     }
@@ -67,67 +67,67 @@ final class ServerMonitor {
         // A server that might be running is never reported as stopped.
         let response =
             if let error = tracker.postmasterLookupError { ServerStatus.unresponsive(error) } else {
-                await connections.status.status(of: tracker.postmaster, leaderTimeline: leaderTimeline, by: deadline)
+                await connections.statusInspector.status(of: tracker.postmaster, leaderTimeline: leaderTimeline, by: deadline)
             }
         let status = await apiReader.unreplayedWAL.addingEndOfLocalWAL(
-            to: resolveRejection(in: response, by: deadline), by: deadline)
+            to: recoverStatusIfLoginRejected(response, by: deadline), by: deadline)
         await recordLiveness(after: status)
         if let running = status.running {
             instance.recordVersion(of: running)
             if running.loginRefusal == nil {
-                restarts.refreshIfReloaded(at: await connections.status.lastReloadTime)
+                restarts.refreshIfReloaded(at: await connections.statusInspector.lastReloadTime)
                 await configuration.reconcileIfDeferred(by: deadline)
             }
         }
         archiver.archiveHistoryFilesIfNeeded(for: status.running)
         var observation = ServerObservation(
-            directory: directory, status: status, slots: slots.positions, missingSlots: slots.missingSlots,
-            pendingRestart: restarts.pending.json ?? [:],
+            directory: directory, status: status, slotLSNs: slots.slotLSNs, logicalSlotsToCopy: slots.logicalSlotsToCopy,
+            parametersPendingRestart: restarts.pending.json ?? [:],
             timelineOrigin: await timelineStart(of: status.running, by: deadline),
-            connectAddress: connections.runningAddress?.connectAddress, convertedDatabase: upgrade.convertedCluster)
-        observation.hasRetiredCopy = upgrade.hasRetiredCopy
+            connectAddress: connections.runningAddress?.connectAddress, stagedUpgradedClusterID: upgrade.stagedClusterIdentifier)
+        observation.hasPreUpgradeDataCopy = upgrade.hasOldClusterCopyToDelete
         observation.hasPromotionRequest = await promotion.updatePendingRequest(for: status, by: deadline)
         observation.isSuspended = tracker.postmaster?.isSuspended == true
         observation.conditions = await conditions(by: deadline)
-        if instance.cluster.useSlots, status.running != nil { observation.slotProblems = slots.problems }
+        if instance.cluster.useSlots, status.running != nil { observation.slotProblems = slots.problemsBySlotName }
         return observation
     }
 
     /// Reports the data directory as inaccessible while an upgrade or a process of an earlier agent is changing it.
-    private func inspectDataDirectory(by deadline: Moment) async -> DataDirectory {
+    private func inspectDataDirectory(by deadline: Moment) async -> DataDirectoryState {
         if let reason = upgrade.dataDirectoryObstacle { return .inaccessible(reason) }
-        if mightHaveStrayProcesses, tracker.postmaster == nil {
+        if mightHaveOrphanedTools, tracker.postmaster == nil {
             let directory = instance.settings.dataDirectory
             if let stray = await OrphanedTool.find(workingOn: directory, instance.binaries, by: deadline) {
                 return .inaccessible(stray.description)
             }
-            mightHaveStrayProcesses = false
+            mightHaveOrphanedTools = false
         }
-        return await instance.controlData.inspect(by: deadline)
+        return await instance.controlDataReader.inspect(by: deadline)
     }
 
     /// If the server rejected the status query, determines its status by other means and restores the access files. A running
     /// server keeps its role even though the agent cannot connect.
-    private func resolveRejection(in response: ServerStatus, by deadline: Moment) async -> ServerStatus {
-        guard let postmaster = tracker.running, response != .stopped else { return response }
+    private func recoverStatusIfLoginRejected(_ response: ServerStatus, by deadline: Moment) async -> ServerStatus {
+        guard let postmaster = tracker.runningPostmaster, response != .stopped else { return response }
         if let running = response.running {
-            lastResponse = (postmaster.pid, running)
+            lastSuccessfulStatus = (postmaster.pid, running)
             configuration.recordAcceptedConnection()
             return response
         }
-        guard let refusal = await connections.status.loginRefusal else { return response }
+        guard let refusal = await connections.statusInspector.loginRefusal else { return response }
         let fallback = FallbackStatusProbe(
-            settings: connections.settings, reader: instance.controlData, postmaster: postmaster,
+            settings: connections.settings, reader: instance.controlDataReader, postmaster: postmaster,
             version: instance.version ?? 130_000,
-            lastStatus: lastResponse?.pid == postmaster.pid ? lastResponse?.server : nil
+            lastStatus: lastSuccessfulStatus?.pid == postmaster.pid ? lastSuccessfulStatus?.server : nil
         )
         if let server = await fallback.observe(refusal, by: deadline, time: time) {
-            await configuration.restoreAccessFilesOnce()
+            await configuration.rewriteAuthenticationFilesOnce()
             return .running(server)
         }
         // A server that is starting or stopping is not expected to listen.
         if response == .starting { return response }
-        await configuration.restoreAccessFilesOnce()
+        await configuration.rewriteAuthenticationFilesOnce()
         return .unresponsive(refusal.description)
     }
 
@@ -135,39 +135,39 @@ final class ServerMonitor {
     private func timelineStart(of running: RunningServer?, by deadline: Moment) async -> TimelineHistory.Row? {
         guard let running, let timeline = running.timeline, timeline > Timeline(1) else { return nil }
         if let cached = cachedTimelineStart, cached.timeline == timeline,
-            cached.postmasterStart == running.postmasterStart
+            cached.postmasterStart == running.postmasterStartTime
         {
             return cached.row
         }
         guard let row = await history(of: timeline, by: deadline)?.rows.last else { return nil }
-        cachedTimelineStart = (timeline, running.postmasterStart, row)
+        cachedTimelineStart = (timeline, running.postmasterStartTime, row)
         return row
     }
 
     /// Collects the local conditions that explain a member's state in `patronictl why`.
-    private func conditions(by deadline: Moment) async -> ServerConditions {
-        var conditions = ServerConditions()
+    private func conditions(by deadline: Moment) async -> ServerDiagnosticConditions {
+        var conditions = ServerDiagnosticConditions()
         let files = ServerFiles(instance.settings)
         // After the deadline the volume might be hung, and one more call would block one more thread.
         if time.now < deadline {
-            conditions.directoryOnFullVolume = await offPool(by: deadline) { FullVolume.find(files)?.string } ?? nil
+            conditions.directoryOnFullVolume = await offPool(by: deadline) { FullVolume.directoryOnFullVolume(among: files)?.string } ?? nil
         }
-        conditions.applyDelay = await connections.status.applyDelay
-        conditions.rewindObstacle = rewinder.obstacle
+        conditions.recoveryMinApplyDelay = await connections.statusInspector.applyDelay
+        conditions.rewindObstacle = rewinder.rewindRetryReason
         return conditions
     }
 
-    nonisolated func read(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerReading {
+    nonisolated func readStatusForRESTAPI(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerStatusQueryResult {
         await apiReader.read(leaderTimeline: leaderTimeline, by: deadline)
     }
 
     // MARK: probes
 
-    func checkLiveness(by deadline: Moment) async -> Liveness {
-        guard let postmaster = tracker.running else { return .noSign }
+    func checkLiveness(by deadline: Moment) async -> PrimaryLiveness {
+        guard let postmaster = tracker.runningPostmaster else { return .noSignOfLife }
         let parameters = connections.settings.localConnection(.heartbeat)
         return await liveness.checkLiveness(postmaster, by: deadline) {
-            [connection = connections.status, time] deadline in
+            [connection = connections.statusInspector, time] deadline in
             // The existing connection works if logins are slow, and a new one works if only the agent's backend is stuck.
             async let existing = try? connection.query(StatusQuery.statement, by: deadline)
             let new = try? await SQLConnection.queryOnce(
@@ -178,14 +178,14 @@ final class ServerMonitor {
 
     private func recordLiveness(after status: ServerStatus) async {
         guard case .unresponsive = status, let postmaster = tracker.postmaster else { return await liveness.reset() }
-        await liveness.record(await connections.status.statusFailure, of: postmaster)
+        await liveness.record(await connections.statusInspector.statusFailure, of: postmaster)
     }
 
     func probeWrite(_ kind: WriteProbeKind, by deadline: Moment) async -> WriteReport? {
         guard tracker.isRunning,
             var report = await WriteProbe(settings: connections.settings, time: time).run(kind, by: deadline)
         else { return nil }
-        if report.outcome == .written { report.dataSize = await dataSize.currentSize(connections.settings) }
+        if report.outcome == .written { report.baseBackupSize = await dataSize.currentSize(connections.settings) }
         return report
     }
 
@@ -201,21 +201,21 @@ final class ServerMonitor {
             return true
         } catch {
             switch error {
-            case .cannotConnect(.refused, _), .cannotConnect(.timedOut, _), .cannotConnect(.other, _), .timedOut,
+            case .cannotConnect(.noServerListening, _), .cannotConnect(.timedOut, _), .cannotConnect(.other, _), .timedOut,
                 .connectionLost, .cancelled:
-                return await hasReceivedMessage(since: start, by: deadline)
+                return await hasWALReceiverReceivedMessage(since: start, by: deadline)
             case .cannotConnect, .server: return true
             }
         }
     }
 
     /// A message from before `start` does not count, because it might be the last one that a failed node sent.
-    private func hasReceivedMessage(since start: Moment, by deadline: Moment) async -> Bool {
+    private func hasWALReceiverReceivedMessage(since start: Moment, by deadline: Moment) async -> Bool {
         let sql = """
             SELECT extract(epoch FROM pg_catalog.clock_timestamp() - last_msg_receipt_time) AS age
             FROM pg_catalog.pg_stat_get_wal_receiver() WHERE status = 'streaming'
             """
-        guard let row = try? await connections.status.query(sql, by: deadline).first,
+        guard let row = try? await connections.statusInspector.query(sql, by: deadline).first,
             let age = row["age"].flatMap(Double.init)
         else { return false }
         return Duration.seconds(age) < time.now - start
@@ -224,10 +224,10 @@ final class ServerMonitor {
     // MARK: files
 
     func shutdownCheckpoint(by deadline: Moment) async -> ShutdownCheckpoint? {
-        guard let control = try? await instance.controlData.read(by: deadline), control.state == .shutDown else {
+        guard let control = try? await instance.controlDataReader.read(by: deadline), control.state == .shutDown else {
             return nil
         }
-        return await instance.controlData.shutdownCheckpoint(control, by: deadline)
+        return await instance.controlDataReader.shutdownCheckpoint(control, by: deadline)
     }
 
     func history(of timeline: Timeline, by deadline: Moment) async -> TimelineHistory? {

@@ -16,11 +16,11 @@ enum StatusQuery {
          CASE WHEN pg_is_in_recovery() THEN NULL ELSE pg_current_wal_insert_lsn() END AS inserted,
          pg_last_wal_replay_lsn() AS replayed, pg_last_wal_receive_lsn() AS received,
          CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() ELSE false END AS is_paused,
-         \(SQLRow.epochMicroseconds("pg_last_xact_replay_timestamp()")) AS replayed_time,
+         \(SQLRow.epochMicrosecondsSQL("pg_last_xact_replay_timestamp()")) AS replayed_time,
          r.status AS receiver, r.written_lsn AS receiver_written, r.latest_end_lsn AS latest_end,
          CASE WHEN r.latest_end_lsn IS NULL THEN NULL ELSE r.received_tli END AS received_timeline,
          r.sender_host, r.sender_port, current_setting('restore_command') AS restore_command,
-         \(SQLRow.epochMicroseconds("pg_postmaster_start_time()")) AS started, \(SQLRow.epochMicroseconds("pg_conf_load_time()")) AS reloaded,
+         \(SQLRow.epochMicrosecondsSQL("pg_postmaster_start_time()")) AS started, \(SQLRow.epochMicrosecondsSQL("pg_conf_load_time()")) AS reloaded,
          current_setting('server_version_num') AS version, c.timeline_id AS checkpoint_timeline,
          current_setting('recovery_min_apply_delay') AS apply_delay
          FROM pg_stat_get_wal_receiver() AS r, pg_control_checkpoint() AS c
@@ -45,7 +45,7 @@ enum StatusQuery {
             insertLSN = row.lsn("inserted")
             lastReloadTime = row.time("reloaded")
             guard let version = row.int("version") else { return nil }
-            let recovery: RunningServer.Recovery
+            let recovery: RunningServer.RecoveryState
             if row.bool("in_recovery") {
                 recovery = .standby(Self.progress(row))
                 applyDelay = row["apply_delay"] == "0" ? nil : row["apply_delay"]
@@ -55,7 +55,7 @@ enum StatusQuery {
             }
             server = RunningServer(
                 recovery: recovery, timeline: timeline("timeline"), version: Int(version),
-                postmasterStart: row.time("started"))
+                postmasterStartTime: row.time("started"))
         }
 
         private static func progress(_ row: SQLRow) -> StandbyProgress {
@@ -74,7 +74,7 @@ enum StatusQuery {
             return StandbyProgress(
                 received: received, replayed: row.lsn("replayed") ?? .zero, replicationState: state,
                 upstream: upstream, isReplayPaused: row.bool("is_paused"), replayedTimestamp: row.time("replayed_time"),
-                latestUpstreamEnd: row.lsn("latest_end"))
+                latestUpstreamLSN: row.lsn("latest_end"))
         }
     }
 }

@@ -9,7 +9,7 @@ import SystemPackage
 /// Scans `pg_wal` to find how much WAL a restarted replica has. PostgreSQL reports no received LSN until it has
 /// replayed everything in `pg_wal` and started its WAL receiver. The end of the WAL on disk does not move during that
 /// time, so one scan per postmaster is enough.
-actor UnreplayedWAL {
+actor UnreplayedWALScanner {
     private let directory: FilePath
     private let time: any TimeSource
     private var scan: (postmasterStart: WallTime?, end: PendingValue<LSN>)?
@@ -25,14 +25,14 @@ actor UnreplayedWAL {
         guard var server = status.running, var progress = server.standby, let timeline = server.timeline,
             progress.received == nil || server.loginRefusal != nil && !progress.isStreaming
         else { return status }
-        let pending = await end(from: progress.position, on: timeline, postmasterStart: server.postmasterStart)
+        let pending = await startOrReuseScan(from: progress.position, on: timeline, postmasterStart: server.postmasterStartTime)
         guard let end = await pending.value(by: deadline, time: time) else { return .starting }
         if end > progress.position { progress.endOfLocalWAL = end }
         server.recovery = .standby(progress)
         return .running(server)
     }
 
-    private func end(from position: LSN, on timeline: Timeline, postmasterStart: WallTime?) -> PendingValue<LSN> {
+    private func startOrReuseScan(from position: LSN, on timeline: Timeline, postmasterStart: WallTime?) -> PendingValue<LSN> {
         // Reuse the previous scan if it is for the same postmaster. If the postmaster's start time is unknown, reuse
         // only a scan that is still running, because a completed scan might be for an earlier postmaster.
         if let scan, scan.postmasterStart == postmasterStart, postmasterStart != nil || scan.end.resolvedValue == nil {
@@ -70,7 +70,7 @@ actor UnreplayedWAL {
     private static func findEnd(in wal: WALDirectory, from position: LSN) -> LSN? {
         let first = wal.segment(of: position)
         var last = first
-        while wal.isInUse(last + 1) { last += 1 }
+        while wal.isSegmentWritten(last + 1) { last += 1 }
         let firstPage = LSN(position.rawValue / wal.header.pageSize * wal.header.pageSize)
         for segment in (first...last).reversed() {
             guard var reader = WALReader(wal.header, wal, firstAfter: max(firstPage, wal.start(of: segment))),

@@ -15,9 +15,9 @@ package struct WALDirectory: WALSource, Sendable {
     package init(_ path: FilePath, timelines: [Timeline]) throws(WALReadError) {
         self.path = path
         self.timelines = timelines
-        var problem = WALReadError.noWAL
+        var problem = WALReadError.invalidSegmentHeader
         let files = ((try? FileReading.names(in: path)) ?? []).filter {
-            $0.utf8.count == 24 && OfflineWALArchiver.isSegment($0)
+            $0.utf8.count == 24 && OfflineWALArchiver.isSegmentFileName($0)
         }
         for file in files {
             // Preallocated segments have no valid header.
@@ -25,7 +25,7 @@ package struct WALDirectory: WALSource, Sendable {
             do throws(WALReadError) {
                 header = try WALFileHeader(first)
                 return
-            } catch { if problem == .noWAL { problem = error } }
+            } catch { if problem == .invalidSegmentHeader { problem = error } }
         }
         throw problem
     }
@@ -38,16 +38,16 @@ package struct WALDirectory: WALSource, Sendable {
     /// Returns the name of the segment's file, or nil if it does not exist.
     package func fileName(of segment: UInt64) -> String? {
         let piece = WALRange(start: start(of: segment), count: 0)
-        return timelines.lazy.map { piece.fileName($0, segment: segmentSize) }.first {
+        return timelines.lazy.map { piece.segmentFileName(on: $0, segmentSize: segmentSize) }.first {
             FileReading.exists(path.appending($0))
         }
     }
 
     /// Returns whether the segment has been written. A recycled segment has its new name, but its first page still has
     /// the old address.
-    func isInUse(_ segment: UInt64) -> Bool {
+    func isSegmentWritten(_ segment: UInt64) -> Bool {
         let start = start(of: segment)
-        return (try? WALFileHeader(bytes(from: start, count: WALFileHeader.size)))?.address == start
+        return (try? WALFileHeader(bytes(from: start, count: WALFileHeader.size)))?.startLSN == start
     }
 
     /// Returns the end of the last valid record at or after `position`, even if damage or a missing file precedes that
@@ -55,7 +55,7 @@ package struct WALDirectory: WALSource, Sendable {
     package func endOfLastRecord(from position: LSN) -> LSN? {
         let first = segment(of: position)
         let later = ((try? FileReading.names(in: path)) ?? []).compactMap(segment(named:)).filter { $0 > first }
-        for segment in Set(later).sorted(by: >).filter(isInUse) + [first] {
+        for segment in Set(later).sorted(by: >).filter(isSegmentWritten) + [first] {
             var reader = WALReader(header, self, from: max(position, start(of: segment)))
             var end: LSN?
             if segment > first, let found = WALReader(header, self, firstAfter: start(of: segment)) { reader = found }

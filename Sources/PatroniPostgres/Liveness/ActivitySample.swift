@@ -13,7 +13,7 @@ struct ActivitySample: Sendable {
         /// The process state from `/proc/PID/stat`.
         var state: Character
         /// The number of voluntary context switches, which increases whenever the process wakes up and waits again.
-        var wakeUps: UInt64
+        var voluntaryContextSwitches: UInt64
         var cpuTime: Duration
     }
 
@@ -27,7 +27,7 @@ extension ActivitySample {
     init(postmaster: Int32, walDirectory: FilePath, sampledAt: Moment) {
         self.init(sampledAt: sampledAt, processes: [:], walSegments: [:])
         for child in ProcessTable.children(of: postmaster) { processes[child.pid] = Process(reading: child) }
-        for name in (try? FileReading.names(in: walDirectory)) ?? [] where OfflineWALArchiver.isSegment(name) {
+        for name in (try? FileReading.names(in: walDirectory)) ?? [] where OfflineWALArchiver.isSegmentFileName(name) {
             walSegments[name] = FileStamp(walDirectory.appending(name))
         }
     }
@@ -45,13 +45,13 @@ extension ActivitySample {
         }
         // After a storage failure, sessions can still read from memory and wait for locks, so neither counts as
         // activity.
-        let isBlockedOnStorage = pairs.contains { $0.new.state == "D" && $0.new.wakeUps == $0.old.wakeUps }
+        let isBlockedOnStorage = pairs.contains { $0.new.state == "D" && $0.new.voluntaryContextSwitches == $0.old.voluntaryContextSwitches }
         if failure == .storageFault || isBlockedOnStorage { return nil }
-        if failure == .lockTimeout || pairs.contains(where: \.new.isLoginWaitingForLock) { return .lockWait }
+        if failure == .lockTimeout || pairs.contains(where: \.new.isLoginWaitingForLock) { return .agentSessionWaitingForLock }
         if pairs.contains(where: { $0.new.hasWorked(since: $0.old, interval: sampledAt - earlier.sampledAt) }) {
             return .sessionsWorking
         }
-        return pairs.contains(where: \.new.isAuthenticating) ? .slowLogin : nil
+        return pairs.contains(where: \.new.isAuthenticating) ? .loginInProgress : nil
     }
 }
 
@@ -63,8 +63,8 @@ extension ActivitySample.Process {
         else { return nil }
         let switches = status.split(separator: "\n").first { $0.hasPrefix("voluntary_ctxt_switches:") }
         self.init(
-            startTicks: entry.startTicks, title: title.trimmed, state: entry.state,
-            wakeUps: switches?.split(whereSeparator: \.isWhitespace).last.flatMap { UInt64($0) } ?? 0,
+            startTicks: entry.startTicksSinceBoot, title: title.trimmed, state: entry.state,
+            voluntaryContextSwitches: switches?.split(whereSeparator: \.isWhitespace).last.flatMap { UInt64($0) } ?? 0,
             cpuTime: entry.cpuTime)
     }
 
@@ -84,6 +84,6 @@ extension ActivitySample.Process {
         guard ServerProcess(pid: 0, title: title).isClientBackend else { return false }
         if cpuTime - old.cpuTime >= max(.milliseconds(30), interval / 20) { return true }
         // With update_process_title off, the title ends with the client's address: `[local]` or `10.0.0.7(4711)`.
-        return wakeUps > old.wakeUps && [" idle", " idle in transaction", "]", ")"].contains(where: title.hasSuffix)
+        return voluntaryContextSwitches > old.voluntaryContextSwitches && [" idle", " idle in transaction", "]", ")"].contains(where: title.hasSuffix)
     }
 }

@@ -13,7 +13,7 @@ actor LivenessMonitor {
         var began: Moment
         var failure: StatusFailure
         var sample: ActivitySample?
-        var liveness = Liveness.noSign
+        var liveness = PrimaryLiveness.noSignOfLife
     }
 
     /// How long after the first failed status query a login in progress still counts as evidence of activity. The limit
@@ -27,7 +27,7 @@ actor LivenessMonitor {
     private var outage: Outage?
     /// Resolves when the activity sample that is being taken is complete. Only one sample is taken at a time, so that a
     /// hung volume blocks only one thread.
-    private var sampling: PendingValue<Void>?
+    private var sampleInProgress: PendingValue<Void>?
 
     init(time: any TimeSource) { self.time = time }
 
@@ -48,10 +48,10 @@ actor LivenessMonitor {
     /// first runs the test query `query` and takes a new activity sample.
     func checkLiveness(
         _ postmaster: Postmaster, by deadline: Moment, query: @Sendable (Moment) async -> Bool
-    ) async -> Liveness {
+    ) async -> PrimaryLiveness {
         if outage?.postmaster.pid != postmaster.pid { record(.noResponse, of: postmaster) }
         if case .seen(_, let at)? = outage?.liveness, time.now - at < Self.evidenceLifetime {
-            return outage?.liveness ?? .noSign
+            return outage?.liveness ?? .noSignOfLife
         }
         // The query is skipped if storage has failed, because the server still responds from memory. It is also skipped
         // if the postmaster is suspended, because waiting would delay the failover.
@@ -60,14 +60,14 @@ actor LivenessMonitor {
         let hasAnswered = skipsQuery ? false : await query(time.now + (deadline - time.now) / 4)
         let isSampled = await startSample()?.value(by: deadline, time: time) != nil
         if hasAnswered, isSampled { outage?.liveness = .seen(.querySucceeded, at: time.now) }
-        return outage?.liveness ?? .noSign
+        return outage?.liveness ?? .noSignOfLife
     }
 
     @discardableResult
     private func startSample() -> PendingValue<Void>? {
-        guard sampling == nil, let postmaster = outage?.postmaster else { return sampling }
+        guard sampleInProgress == nil, let postmaster = outage?.postmaster else { return sampleInProgress }
         let done = PendingValue<Void>()
-        sampling = done
+        sampleInProgress = done
         Task { [time] in
             let sample = await offPool {
                 ActivitySample(
@@ -76,7 +76,7 @@ actor LivenessMonitor {
                 )
             }
             add(sample)
-            sampling = nil
+            sampleInProgress = nil
             done.resolve(())
         }
         return done
@@ -86,7 +86,7 @@ actor LivenessMonitor {
         guard let current = outage, sample.sampledAt >= current.began else { return }
         outage?.sample = sample
         guard let earlier = current.sample, let sign = sample.signOfLife(since: earlier, failure: current.failure),
-            sign != .slowLogin || sample.sampledAt - current.began < Self.slowLoginLimit
+            sign != .loginInProgress || sample.sampledAt - current.began < Self.slowLoginLimit
         else { return }
         outage?.liveness = .seen(sign, at: sample.sampledAt)
     }

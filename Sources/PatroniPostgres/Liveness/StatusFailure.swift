@@ -13,7 +13,7 @@ enum StatusFailure: Sendable, Hashable {
     init(_ error: SQLError) {
         switch error {
         case .server(let response): self.init(sqlState: response.sqlState)
-        case .cannotConnect(.denied(let sqlState), _): self.init(sqlState: sqlState)
+        case .cannotConnect(.rejectedByServer(let sqlState), _): self.init(sqlState: sqlState)
         case .cannotConnect, .timedOut, .connectionLost, .cancelled: self = .noResponse
         }
     }

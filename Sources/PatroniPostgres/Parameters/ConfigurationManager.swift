@@ -21,9 +21,9 @@ final class ConfigurationManager {
     private let apiReader: APIStatusReader
 
     /// Whether the server's parameters have yet to be read, because it was adopted or rejected the agent's connection.
-    private var needsComparison = false
+    private var needsParameterComparison = false
     /// Whether the access files have been written since the server last accepted a connection.
-    private var hasRestoredAccessFiles = false
+    private var hasRewrittenAuthenticationFiles = false
 
     init(_ base: BaseComponents, restarts: PendingRestartTracker, apiReader: APIStatusReader) {
         instance = base.instance
@@ -48,7 +48,7 @@ final class ConfigurationManager {
                 ? address : nil)
         apiReader.resetBackoff()
         await scripts.update(settings)
-        let hasNewAccessRules = previous.hba != settings.hba || previous.ident != settings.ident
+        let hasNewAccessRules = previous.hbaLines != settings.hbaLines || previous.identLines != settings.identLines
         if !isUnchanged || force { await reconcile(force: force || hasNewAccessRules) }
     }
 
@@ -59,15 +59,15 @@ final class ConfigurationManager {
     /// Brings the running server in line with the desired parameters. If `force` is true, the files are rewritten and reloaded
     /// even if no parameter differs.
     func reconcile(force: Bool) async {
-        guard !writer.isBootstrapping, let postmaster = tracker.running, let server = try? await instance.server()
+        guard !writer.isBootstrapping, let postmaster = tracker.runningPostmaster, let server = try? await instance.server()
         else { return }
         let desired = writer.desiredParameters(server)
         do throws(SQLError) {
-            let names = ParameterDifference.names(desired: desired, previous: writer.written)
+            let names = ParameterDifference.namesToQuery(desired: desired, previous: writer.writtenParameters)
             let deadline = time.now + .seconds(3)
             let connection = try await connections.maintenanceConnection(by: deadline)
             let running = try await RunningSettings.read(names, connection, by: deadline)
-            let difference = ParameterDifference(desired: desired, previous: writer.written, running: running)
+            let difference = ParameterDifference(desired: desired, previous: writer.writtenParameters, running: running)
             for message in difference.messages { log.info("\(message)") }
             restarts.replace(with: difference.pendingRestart)
             guard difference.needsReload || force else { return }
@@ -85,11 +85,11 @@ final class ConfigurationManager {
     /// Performs a comparison that had to wait until the server accepted connections. The parameters of an adopted server were not
     /// written by this agent, so they are read from the server first (HA-018).
     func reconcileIfDeferred(by deadline: Moment) async {
-        guard needsComparison else { return }
-        needsComparison = false
+        guard needsParameterComparison else { return }
+        needsParameterComparison = false
         guard let server = try? await instance.server() else { return }
         do throws(SQLError) {
-            let running = try await RunningSettings.current(
+            let running = try await RunningSettings.readConfiguredParameters(
                 server, try await connections.maintenanceConnection(by: deadline), by: deadline)
             writer.recordRunningParameters(running, of: server)
         } catch { log.warning("the running server's settings could not be read: \(error)") }
@@ -99,35 +99,35 @@ final class ConfigurationManager {
     /// Records that the agent has started the server with files that it has just written.
     func recordLaunch() {
         writer.recordLaunch()
-        (needsComparison, hasRestoredAccessFiles) = (false, true)
+        (needsParameterComparison, hasRewrittenAuthenticationFiles) = (false, true)
     }
 
     /// Records that the agent has found the server running.
-    func recordAdoption() {
-        writer.recordAdoption()
-        (needsComparison, hasRestoredAccessFiles) = (true, false)
+    func recordServerFoundRunning() {
+        writer.recordServerFoundRunning()
+        (needsParameterComparison, hasRewrittenAuthenticationFiles) = (true, false)
     }
 
     // MARK: rejected connections
 
     /// Records a successful status query, so that the next rejection restores the access files again.
-    func recordAcceptedConnection() { hasRestoredAccessFiles = false }
+    func recordAcceptedConnection() { hasRewrittenAuthenticationFiles = false }
 
     /// Rewrites the access files once for each period in which the server rejects the agent. An operator might have edited them,
     /// or an earlier agent might have exited before it wrote the current rules.
-    func restoreAccessFilesOnce() async {
-        if hasRestoredAccessFiles { return }
-        hasRestoredAccessFiles = true
-        await writer.writeAccessFiles()
+    func rewriteAuthenticationFilesOnce() async {
+        if hasRewrittenAuthenticationFiles { return }
+        hasRewrittenAuthenticationFiles = true
+        await writer.writeAuthenticationFiles()
     }
 
     /// Writes new parameters for a server that rejects the agent's connection. The synchronous standbys and the upstream of an
     /// adopted server are unknown, so in that case only the access files are written.
     private func writeWithoutComparison(_ desired: Parameters, _ server: LocalServer) async {
         let isReplica = await ServerConfiguration(server).hasStandbySignal()
-        if writer.written.isEmpty || isReplica && writer.recovery == nil { return await writer.writeAccessFiles() }
+        if writer.writtenParameters.isEmpty || isReplica && writer.writtenRecoverySettings == nil { return await writer.writeAuthenticationFiles() }
         await writer.writeAndReload(desired, server)
-        needsComparison = true
+        needsParameterComparison = true
         log.info("PostgreSQL refuses this agent's login: its configuration is written and loaded without one")
     }
 }

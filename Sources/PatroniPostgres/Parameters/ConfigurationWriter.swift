@@ -19,21 +19,21 @@ package final class ConfigurationWriter {
     private let log: Logger
 
     /// The parameters in the files. The value is empty if they are unknown.
-    private(set) var written = Parameters() { didSet { writeCount += 1 } }
+    private(set) var writtenParameters = Parameters() { didSet { writeCount += 1 } }
     /// The recovery settings in the files, or nil if they are unknown or the server is a primary.
-    private(set) var recovery: RecoverySettings?
+    private(set) var writtenRecoverySettings: RecoverySettings?
     /// Whether the agent found the server running and has not rewritten its recovery settings since.
-    private(set) var isAdopted = false
+    private(set) var wasServerFoundRunning = false
     /// Whether a bootstrap is in progress. The bootstrap owns the files, and connects without a password (CFG-276).
     private(set) var isBootstrapping = false
     private var writeCount = 0
     /// Determines whether the agent or the operator sets `synchronous_standby_names`.
-    private var synchronousNames = SynchronousStandbyNames.configured
+    private var synchronousNames = SynchronousStandbyNamesSource.configuredByOperator
     /// Whether `hot_standby_feedback` is forced on, so that vacuum on the primary cannot invalidate logical slots (HA-276).
     private var enforcesHotStandbyFeedback = false
     /// The host to try first if a standby cluster can stream from several.
-    private(set) var preferredHost: ServerAddress?
-    private var cachedParameterNames: Set<String>?
+    private(set) var preferredUpstreamHost: ServerAddress?
+    private var cachedSupportedParameterNames: Set<String>?
 
     init(instance: LocalInstance, tracker: PostmasterTracker, time: any TimeSource, log: Logger) {
         self.instance = instance
@@ -43,7 +43,7 @@ package final class ConfigurationWriter {
     }
 
     /// Increases whenever the settings or the written parameters are replaced.
-    var revision: Int { instance.revision + writeCount }
+    var revision: Int { instance.settingsRevision + writeCount }
 
     // MARK: desired contents
 
@@ -53,18 +53,18 @@ package final class ConfigurationWriter {
 
     /// Returns the parameters in the files. On a replica they can be higher than the configured values (CFG-250).
     func effectiveParameters(_ server: LocalServer) async -> Parameters {
-        if !written.isEmpty { return written }
+        if !writtenParameters.isEmpty { return writtenParameters }
         let desired = desiredParameters(server)
-        guard let report = try? await instance.controlData.report(by: time.now + .seconds(5)) else { return desired }
+        guard let report = try? await instance.controlDataReader.pgControldataOutput(by: time.now + .seconds(5)) else { return desired }
         let lines = Dictionary(report.map { ($0.label, $0.value) }, uniquingKeysWith: { $1 })
-        return ServerParameters.raisedForStandby(desired, controlData: lines).parameters
+        return ServerParameters.raisedToPrimaryValues(desired, controlData: lines).parameters
     }
 
     func recoverySettings(for upstream: Upstream, _ server: LocalServer) -> RecoverySettings {
         let cluster = instance.cluster
         return switch upstream {
         case .remote(let remote):
-            RecoveryConfiguration.following(remote: remote, server, useSlots: cluster.useSlots, first: preferredHost)
+            RecoveryConfiguration.following(remote: remote, server, useSlots: cluster.useSlots, first: preferredUpstreamHost)
         case .member, .nobody:
             RecoveryConfiguration.following(
                 upstream.member, server, useSlots: cluster.useSlots, in: cluster.standbyCluster)
@@ -77,16 +77,16 @@ package final class ConfigurationWriter {
     }
 
     /// Uses `names` from the next write on.
-    func useSynchronousNames(_ names: SynchronousStandbyNames) { synchronousNames = names }
+    func setSynchronousNamesForNextWrite(_ names: SynchronousStandbyNamesSource) { synchronousNames = names }
 
     /// Drops the synchronous standbys before a replica starts. After a promotion it would otherwise wait for outdated standbys
     /// (HA-197).
     func resetSynchronousNames() {
-        synchronousNames = instance.cluster.managesSynchronousStandbys ? .managed(nil) : .configured
+        synchronousNames = instance.cluster.managesSynchronousStandbys ? .managedByAgent(nil) : .configuredByOperator
     }
 
     /// Lists `host` first in the recovery settings from the next write on.
-    func prefer(host: ServerAddress) { preferredHost = host }
+    func prefer(host: ServerAddress) { preferredUpstreamHost = host }
 
     // MARK: writing
 
@@ -95,20 +95,20 @@ package final class ConfigurationWriter {
         var desired = configuration
         desired.enforcesHotStandbyFeedback = enforcesHotStandbyFeedback
         // A point-in-time recovery that an operator started manually must be able to finish.
-        if !isBootstrapping, await pendingRecoveryTarget(server) != nil { desired.keepsExistingRecovery = true }
+        if !isBootstrapping, await pendingRecoveryTarget(server) != nil { desired.keepsExistingRecoverySettings = true }
         do throws(FileError) {
-            let change = try await ServerConfiguration(server, knownSettings: await parameterNames()).apply(desired)
+            let change = try await ServerConfiguration(server, serverSupportedSettingNames: await supportedParameterNames()).apply(desired)
             for warning in change.warnings { log.warning("\(warning)") }
         } catch { throw JobFailure(error.description) }
-        recovery = desired.recovery
-        written = desired.parameters
+        writtenRecoverySettings = desired.recovery
+        writtenParameters = desired.parameters
     }
 
     /// Writes `parameters` with the current recovery settings and reloads the server. Failures are logged.
     func writeAndReload(_ parameters: Parameters, _ server: LocalServer) async {
         // The recovery settings of an adopted replica are unknown until the next cycle compares and writes them.
-        if await ServerConfiguration(server).hasStandbySignal(), recovery == nil { return }
-        let desired = DesiredConfiguration(parameters: parameters, recovery: recovery)
+        if await ServerConfiguration(server).hasStandbySignal(), writtenRecoverySettings == nil { return }
+        let desired = DesiredConfiguration(parameters: parameters, recovery: writtenRecoverySettings)
         do throws(JobFailure) { try await write(desired, server) } catch {
             log.error("the new settings could not be written: \(error)")
             return
@@ -121,16 +121,16 @@ package final class ConfigurationWriter {
         let server = try await instance.server()
         let recovery = recoverySettings(for: upstream, server)
         // The parameters that were read from an adopted server lack every change that is pending a restart.
-        if isAdopted { written = Parameters() }
+        if wasServerFoundRunning { writtenParameters = Parameters() }
         var desired = DesiredConfiguration(parameters: await effectiveParameters(server), recovery: recovery)
-        desired.keepsExistingRecovery = false
+        desired.keepsExistingRecoverySettings = false
         try await write(desired, server)
         try tracker.reload()
-        isAdopted = false
+        wasServerFoundRunning = false
     }
 
     /// Writes only `pg_hba.conf` and `pg_ident.conf`, which requires no connection, and reloads the server if they have changed.
-    func writeAccessFiles() async {
+    func writeAuthenticationFiles() async {
         guard !isBootstrapping, let postmaster = tracker.postmaster, let server = try? await instance.server() else {
             return
         }
@@ -159,18 +159,18 @@ package final class ConfigurationWriter {
     func disableRestoreCommand() async throws(JobFailure) -> Parameters? {
         let server = try await instance.server()
         // Before PostgreSQL 14, a change of restore_command requires a restart.
-        guard server.version >= 140_000, let recovery else { return nil }
+        guard server.version >= 140_000, let writtenRecoverySettings else { return nil }
         let parameters = await effectiveParameters(server)
-        let commands = [parameters["restore_command"], recovery.parameters["restore_command"]]
+        let commands = [parameters["restore_command"], writtenRecoverySettings.parameters["restore_command"]]
         guard commands.contains(where: { $0?.isEmpty == false }) else { return nil }
-        var withoutArchive = DesiredConfiguration(parameters: parameters, recovery: recovery)
+        var withoutArchive = DesiredConfiguration(parameters: parameters, recovery: writtenRecoverySettings)
         withoutArchive.parameters["restore_command"] = ""
         withoutArchive.recovery?.parameters["restore_command"] = ""
         log.warning(
             "the last promotion ended PostgreSQL, as half a segment in the archive does: promoting without restore_command"
         )
         try await write(withoutArchive, server)
-        written = parameters
+        writtenParameters = parameters
         try tracker.reload()
         // The startup process must read the new settings before it receives the promotion request.
         await time.sleep(until: time.now + .milliseconds(200))
@@ -187,17 +187,17 @@ package final class ConfigurationWriter {
 
     /// Returns the names of the parameters that the installed PostgreSQL supports. The result is cached, because obtaining it
     /// runs the `postgres` binary.
-    private func parameterNames() async -> Set<String> {
-        if let cachedParameterNames { return cachedParameterNames }
-        let names = await ConfiguredValues.supportedSettings(instance.binaries, by: time.now + .seconds(10))
-        cachedParameterNames = names
+    private func supportedParameterNames() async -> Set<String> {
+        if let cachedSupportedParameterNames { return cachedSupportedParameterNames }
+        let names = await OfflineSettingsReader.supportedSettings(instance.binaries, by: time.now + .seconds(10))
+        cachedSupportedParameterNames = names
         return names
     }
 
     // MARK: changes made by other components
 
     /// Runs a bootstrap, during which a reload of the agent's configuration leaves the files unchanged.
-    func duringBootstrap(_ body: @PostgresActor () async throws(JobFailure) -> Void) async throws(JobFailure) {
+    func withBootstrapInProgress(_ body: @PostgresActor () async throws(JobFailure) -> Void) async throws(JobFailure) {
         isBootstrapping = true
         defer { isBootstrapping = false }
         try await body()
@@ -205,38 +205,38 @@ package final class ConfigurationWriter {
 
     /// Records the parameters that a bootstrap has written for the new primary.
     func recordBootstrap(parameters: Parameters) {
-        recovery = nil
-        written = parameters
+        writtenRecoverySettings = nil
+        writtenParameters = parameters
     }
 
-    func recordLaunch() { isAdopted = false }
+    func recordLaunch() { wasServerFoundRunning = false }
 
     /// Records that the running server uses files that this agent did not write.
-    func recordAdoption() {
-        isAdopted = true
-        recovery = nil
+    func recordServerFoundRunning() {
+        wasServerFoundRunning = true
+        writtenRecoverySettings = nil
     }
 
     /// Records the parameters of an adopted server. Its synchronous standbys remain in effect until the HA loop changes them.
     func recordRunningParameters(_ parameters: Parameters, of server: LocalServer) {
-        written = parameters
+        writtenParameters = parameters
         let key = Self.synchronousNamesParameter
         guard let names = parameters[key], !names.isEmpty else { return }
-        if names != ServerParameters.desired(server)[key] { synchronousNames = .managed(names) }
+        if names != ServerParameters.desired(server)[key] { synchronousNames = .managedByAgent(names) }
     }
 
     /// Records that the running server already uses `settings`.
-    func recordRunningRecovery(_ settings: RecoverySettings) { recovery = settings }
+    func recordRunningRecoverySettings(_ settings: RecoverySettings) { writtenRecoverySettings = settings }
 
     /// Call this method after the server has been stopped, promoted or cloned.
-    func invalidateRecovery() { recovery = nil }
+    func forgetWrittenRecoverySettings() { writtenRecoverySettings = nil }
 
     /// Call this method after `pg_rewind`, which replaces the files with those of its source.
-    func invalidateFiles() {
-        recovery = nil
-        written = Parameters()
+    func forgetWrittenConfiguration() {
+        writtenRecoverySettings = nil
+        writtenParameters = Parameters()
     }
 
     /// Call this method after the major version has changed.
-    package func invalidateVersion() { (cachedParameterNames, recovery) = (nil, nil) }
+    package func discardVersionDependentState() { (cachedSupportedParameterNames, writtenRecoverySettings) = (nil, nil) }
 }

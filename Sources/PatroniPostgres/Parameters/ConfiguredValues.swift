@@ -10,19 +10,19 @@ enum ArchiveMethod: Sendable, Hashable {
     case command(String)
     /// Archiving is on, but `archive_command` is empty. Either the server uses `archive_library`, which works only
     /// while the server is running, or no archive is configured yet.
-    case library
+    case libraryOrUnconfigured
     /// The `postgres` binary did not report the settings.
     case unknown
 }
 
-package struct ConfiguredValues: Sendable {
+package struct OfflineSettingsReader: Sendable {
     let files: ServerFiles
     let binaries: PostgresBinaries
 
     /// Returns the value that a setting would have after a restart, or nil if it cannot be determined (CFG-278).
     func value(_ name: String, by deadline: Moment) async -> String? {
         let result = try? await binaries.run(
-            .postgres, ["-D", files.dataDirectory.string, "-C", name, "--config-file=\(files.configuration)"],
+            .postgres, ["-D", files.dataDirectory.string, "-C", name, "--config-file=\(files.mainConfigurationFile)"],
             by: deadline)
         guard let result, result.isSuccess else { return nil }
         return result.output.hasSuffix("\n") ? String(result.output.dropLast()) : result.output
@@ -33,7 +33,7 @@ package struct ConfiguredValues: Sendable {
         guard let mode = await value("archive_mode", by: deadline) else { return .unknown }
         if mode == "off" { return .off }
         guard let command = await value("archive_command", by: deadline) else { return .unknown }
-        return command.isEmpty ? .library : .command(command)
+        return command.isEmpty ? .libraryOrUnconfigured : .command(command)
     }
 
     /// Returns the archive command if archiving is on.

@@ -19,7 +19,7 @@ package enum ExplicitSettings {
           FROM pg_catalog.pg_settings
           WHERE context <> 'internal' AND setting <> '(disabled)'
             AND source IN ('configuration file', 'command line', 'environment variable')
-            OR name IN (\(ControlledParameter.all.map { "'\($0.name)'" }.joined(separator: ", ")))
+            OR name IN (\(AgentControlledParameter.all.map { "'\($0.name)'" }.joined(separator: ", ")))
           UNION ALL
           SELECT pg_catalog.replace(parts[1], '-', '_'), parts[2], 2, place
           FROM pg_catalog.unnest(pg_catalog.string_to_array(pg_catalog.regexp_replace(

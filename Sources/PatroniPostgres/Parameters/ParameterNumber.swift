@@ -15,28 +15,28 @@ struct BaseUnit: Sendable, Equatable {
         multiple = Double(digits) ?? 1
     }
 
-    var size: Double { multiple * unit.size }
+    var size: Double { multiple * unit.sizeInBytesOrMicroseconds }
 
     /// Converts a value to this unit, rounding to the next smaller unit as PostgreSQL does (CFG-040). Returns nil if
     /// the units are incompatible.
     func convert(_ value: Double, from unit: ParameterUnit) -> Double? {
-        guard unit.family == self.unit.family else { return nil }
-        let converted = value * unit.size / size
+        guard unit.unitsOfSameKind == self.unit.unitsOfSameKind else { return nil }
+        let converted = value * unit.sizeInBytesOrMicroseconds / size
         guard let smaller = unit.nextSmaller else { return converted }
-        let step = smaller.size / size
+        let step = smaller.sizeInBytesOrMicroseconds / size
         return (converted / step).rounded(.toNearestOrEven) * step
     }
 
     /// Formats a value in the largest unit in which it is a whole number. The special values 0 and -1 get no unit.
     func format(_ value: Double) -> String {
-        guard value > 0 else { return ParameterNumber.plain(value) }
+        guard value > 0 else { return ParameterNumber.formattedWithoutUnit(value) }
         let total = value * size
-        let fitting = unit.family.first { candidate in
-            let shown = total / candidate.size
+        let fitting = unit.unitsOfSameKind.first { candidate in
+            let shown = total / candidate.sizeInBytesOrMicroseconds
             return shown >= 1 && abs(shown.rounded() / shown - 1) <= 1e-8
         }
-        guard let fitting else { return ParameterNumber.plain(value * multiple) + unit.rawValue }
-        return ParameterNumber.plain((total / fitting.size).rounded()) + fitting.rawValue
+        guard let fitting else { return ParameterNumber.formattedWithoutUnit(value * multiple) + unit.rawValue }
+        return ParameterNumber.formattedWithoutUnit((total / fitting.sizeInBytesOrMicroseconds).rounded()) + fitting.rawValue
     }
 }
 
@@ -49,7 +49,7 @@ package enum ParameterNumber {
 
     /// Parses a real number in the base unit. Returns nil if the text is not a valid number.
     static func real(_ text: String, unit: String?) -> Double? {
-        let (number, suffix) = SettingNumber.split(text)
+        let (number, suffix) = SettingNumberParser.splitIntoNumberAndUnit(text)
         guard let value = number else { return nil }
         if suffix.isEmpty { return value }
         guard let unit = unit.flatMap(BaseUnit.init), let given = ParameterUnit(rawValue: suffix) else { return nil }
@@ -63,7 +63,7 @@ package enum ParameterNumber {
         return base.format(value)
     }
 
-    static func plain(_ value: Double) -> String {
+    static func formattedWithoutUnit(_ value: Double) -> String {
         Int64(exactly: value).map { String($0) } ?? String(value)
     }
 }

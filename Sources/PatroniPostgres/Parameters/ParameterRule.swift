@@ -91,7 +91,7 @@ extension ParameterRule {
         case .real(let low, let high, let unit):
             guard let number = ParameterNumber.real(value, unit: unit) else { return notANumber(value, unit) }
             if number >= low, number <= high { return .accepted(value) }
-            return clamped(value, to: ParameterNumber.plain(number < low ? low : high), unit)
+            return clamped(value, to: ParameterNumber.formattedWithoutUnit(number < low ? low : high), unit)
         }
     }
 

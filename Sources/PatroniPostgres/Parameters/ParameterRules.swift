@@ -2,20 +2,20 @@
 
 /// The settings that exist in each PostgreSQL version, and their valid values.
 enum ParameterRules {
-    private static let ordinary = index(
+    private static let nonRecoveryRulesByName = groupedByName(
         ParameterRule.settingsAtoD + ParameterRule.settingsEtoL + ParameterRule.settingsMtoZ)
-    private static let recovery = index(ParameterRule.recoverySettings)
+    private static let recoveryRulesByName = groupedByName(ParameterRule.recoverySettings)
 
     /// Recovery settings that only older versions had. They are never written as ordinary settings (CFG-254).
-    private static let retiredRecovery: Set<String> = ["pause_at_recovery_target", "standby_mode", "trigger_file"]
+    private static let obsoleteRecoverySettingNames: Set<String> = ["pause_at_recovery_target", "standby_mode", "trigger_file"]
 
-    private static func index(_ rules: [ParameterRule]) -> [String: [ParameterRule]] {
+    private static func groupedByName(_ rules: [ParameterRule]) -> [String: [ParameterRule]] {
         Dictionary(grouping: rules) { $0.name.lowercased() }
     }
 
     static func isRecoverySetting(_ name: String) -> Bool {
         let name = name.lowercased()
-        return recovery[name] != nil || retiredRecovery.contains(name)
+        return recoveryRulesByName[name] != nil || obsoleteRecoverySettingNames.contains(name)
     }
 
     /// Validates an ordinary setting before it is written. For a setting without a rule, `isKnownToServer` reports
@@ -23,11 +23,11 @@ enum ParameterRules {
     static func check(
         _ name: String, _ value: String, version: Int, isKnownToServer: (String) -> Bool
     ) -> CheckedParameter {
-        if let rules = ordinary[name.lowercased()] {
-            return check(name, value, rules, version, isKnownToServer)
+        if let rules = nonRecoveryRulesByName[name.lowercased()] {
+            return check(name: name, value: value, against: rules, version: version, isKnownToServer: isKnownToServer)
         }
         if isCustomName(name) { return .accepted(value) }
-        return check(name, value, [], version, isKnownToServer)
+        return check(name: name, value: value, against: [], version: version, isKnownToServer: isKnownToServer)
     }
 
     /// Returns whether `name` is a valid dotted name for a custom setting. Names are written without quotes, so any
@@ -44,12 +44,12 @@ enum ParameterRules {
     }
 
     /// Validates a recovery setting before it is written.
-    static func checkRecovery(_ name: String, _ value: String, version: Int) -> CheckedParameter {
-        check(name, value, recovery[name.lowercased()] ?? [], version) { _ in false }
+    static func checkRecoverySetting(name: String, value: String, version: Int) -> CheckedParameter {
+        check(name: name, value: value, against: recoveryRulesByName[name.lowercased()] ?? [], version: version) { _ in false }
     }
 
     private static func check(
-        _ name: String, _ value: String, _ rules: [ParameterRule], _ version: Int, _ isKnownToServer: (String) -> Bool
+        name: String, value: String, against rules: [ParameterRule], version: Int, isKnownToServer: (String) -> Bool
     ) -> CheckedParameter {
         if let rule = rules.first(where: { $0.applies(to: version) }) { return rule.check(value) }
         if isKnownToServer(name) { return .accepted(value) }

@@ -55,7 +55,7 @@ struct ParameterDifference: Sendable, Hashable {
     var messages: [String] = []
 
     /// Returns the setting names to query in pg_settings.
-    static func names(desired: Parameters, previous: Parameters) -> [String] {
+    static func namesToQuery(desired: Parameters, previous: Parameters) -> [String] {
         var names = Set((desired.names + previous.names).map { $0.lowercased() }.filter(isCompared))
         if names.contains("wal_buffers") { names.formUnion(["shared_buffers", "wal_segment_size", "wal_block_size"]) }
         return names.sorted()
@@ -97,7 +97,7 @@ struct ParameterDifference: Sendable, Hashable {
         guard row.context != "internal" else { return }
         let isEqual =
             row.name == "wal_buffers"
-            ? Self.walBuffers(value, rows) == Self.walBuffers(row.setting, rows)
+            ? Self.effectiveWALBuffers(for: value, runningParameters: rows) == Self.effectiveWALBuffers(for: row.setting, runningParameters: rows)
             : ParameterText.areEqual(row.setting, value, type: row.type, unit: row.unit)
         if !isEqual {
             needsReload = true
@@ -126,12 +126,12 @@ struct ParameterDifference: Sendable, Hashable {
     /// Formats a configured value in the same units as a running value.
     private static func formatted(_ value: String, _ row: RunningParameter) -> String {
         guard let number = ParameterNumber.real(value, unit: row.unit) else { return value }
-        return ParameterNumber.formatted(ParameterNumber.plain(number), type: row.type, unit: row.unit)
+        return ParameterNumber.formatted(ParameterNumber.formattedWithoutUnit(number), type: row.type, unit: row.unit)
     }
 
     /// Resolves `wal_buffers`. The value -1 means 1/32 of `shared_buffers`, but at least 8 pages and at most one
     /// segment (CFG-281).
-    private static func walBuffers(_ value: String, _ rows: [String: RunningParameter]) -> Double? {
+    private static func effectiveWALBuffers(for value: String, runningParameters rows: [String: RunningParameter]) -> Double? {
         let number = ParameterNumber.real(value, unit: rows["wal_buffers"]?.unit)
         guard number == -1 else { return number }
         let pageSize = rows["wal_block_size"].flatMap { Double($0.setting) } ?? 8192

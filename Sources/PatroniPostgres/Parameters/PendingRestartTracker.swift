@@ -24,9 +24,9 @@ final class PendingRestartTracker {
     /// The number of reloads by this agent. A query result is discarded if this number changed while the query ran.
     private var reloadCount = 0
     /// The `pg_conf_load_time()` of the status connection at the last reload that was evaluated.
-    private var statusLoadTime: WallTime?
+    private var statusConnectionConfLoadTime: WallTime?
     /// The same value for the maintenance connection, which the postmaster can signal slightly later.
-    private var maintenanceLoadTime: String?
+    private var maintenanceConnectionConfLoadTime: String?
     private var isCheckingExternalReload = false
 
     init(_ base: BaseComponents) {
@@ -34,7 +34,7 @@ final class PendingRestartTracker {
         tracker = base.tracker
         connections = base.connections
         writer = base.writer
-        changes = base.changes
+        changes = base.cycleTrigger
         time = base.time
         log = base.log
     }
@@ -49,11 +49,11 @@ final class PendingRestartTracker {
         Task {
             await time.sleep(until: time.now + .seconds(1))
             let deadline = time.now + .seconds(10)
-            let values = ConfiguredValues(files: server.files, binaries: instance.binaries)
+            let values = OfflineSettingsReader(files: server.files, binaries: instance.binaries)
             do throws(SQLError) {
                 let found = try await RunningSettings.pendingRestart(
                     values, try await connections.maintenanceConnection(by: deadline), by: deadline)
-                guard isCurrent(reloadCount: count, postmaster), found != pending else { return }
+                guard isQueryResultStillValid(reloadCount: count, postmaster), found != pending else { return }
                 let others = found.changes.keys.filter { pending[$0] == nil }.sorted()
                 if !others.isEmpty {
                     log.info(
@@ -68,8 +68,8 @@ final class PendingRestartTracker {
     /// Queries the pending changes if `loadTime`, from the status query, shows a new reload. The query runs in the background,
     /// because the maintenance connection might be busy.
     func refreshIfReloaded(at loadTime: WallTime?) {
-        if loadTime == statusLoadTime || isCheckingExternalReload || writer.isBootstrapping { return }
-        guard let postmaster = tracker.running else { return }
+        if loadTime == statusConnectionConfLoadTime || isCheckingExternalReload || writer.isBootstrapping { return }
+        guard let postmaster = tracker.runningPostmaster else { return }
         isCheckingExternalReload = true
         Task {
             await checkExternalReload(at: loadTime, postmaster, by: time.now + .seconds(10))
@@ -82,15 +82,15 @@ final class PendingRestartTracker {
         do throws(SQLError) {
             let connection = try await connections.maintenanceConnection(by: deadline)
             let sessionLoadTime = try await connection.query(Self.loadTimeQuery, by: deadline).first?[0]
-            guard sessionLoadTime != maintenanceLoadTime, let server = try? await instance.server() else { return }
+            guard sessionLoadTime != maintenanceConnectionConfLoadTime, let server = try? await instance.server() else { return }
             var found = try await RunningSettings.pendingRestart(
-                ConfiguredValues(files: server.files, binaries: instance.binaries), connection, by: deadline)
-            guard isCurrent(reloadCount: count, postmaster) else { return }
-            (statusLoadTime, maintenanceLoadTime) = (loadTime, sessionLoadTime)
+                OfflineSettingsReader(files: server.files, binaries: instance.binaries), connection, by: deadline)
+            guard isQueryResultStillValid(reloadCount: count, postmaster) else { return }
+            (statusConnectionConfLoadTime, maintenanceConnectionConfLoadTime) = (loadTime, sessionLoadTime)
             // The server cannot report a parameter that the agent raised above its configured value, because the files contain
             // the raised value.
             let desired = writer.desiredParameters(server)
-            for (name, change) in pending.changes where found[name] == nil && writer.written[name] != desired[name] {
+            for (name, change) in pending.changes where found[name] == nil && writer.writtenParameters[name] != desired[name] {
                 found[name] = change
             }
             guard found != pending else { return }
@@ -102,7 +102,7 @@ final class PendingRestartTracker {
     }
 
     /// Returns false if the agent has reloaded or restarted the server since a query began.
-    private func isCurrent(reloadCount count: Int, _ postmaster: Postmaster) -> Bool {
+    private func isQueryResultStillValid(reloadCount count: Int, _ postmaster: Postmaster) -> Bool {
         count == reloadCount && tracker.postmaster?.pid == postmaster.pid
     }
 }

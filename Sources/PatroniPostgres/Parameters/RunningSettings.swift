@@ -22,21 +22,21 @@ enum RunningSettings {
     }
 
     /// Returns the recovery settings from the configuration files and from the running WAL receiver.
-    static func recovery(
+    static func readRecoverySettings(
         _ configuration: ServerConfiguration, _ connection: SQLConnection, by deadline: Moment
-    ) async throws(SQLError) -> RunningRecovery {
+    ) async throws(SQLError) -> RunningRecoverySettings {
         let parameters = try await read(RecoveryConfiguration.comparedSettings, connection, by: deadline)
         let rows = try await connection.query(
             "SELECT conninfo, slot_name FROM pg_catalog.pg_stat_wal_receiver WHERE conninfo IS NOT NULL", by: deadline)
         let receiver = rows.first.flatMap { row in
-            row[0].map { RunningRecovery.Receiver(conninfo: $0, slotName: row[1]) }
+            row[0].map { RunningRecoverySettings.Receiver(conninfo: $0, slotName: row[1]) }
         }
         let conninfo = receiver?.conninfo ?? parameters.first { $0.name == "primary_conninfo" }?.setting
         var passfile: String?
         if let path = conninfo.flatMap({ ConnectionString(parsing: $0) })?["passfile"] {
             passfile = await configuration.readPassfile(FilePath(path))
         }
-        return RunningRecovery(
+        return RunningRecoverySettings(
             parameters: parameters, receiver: receiver,
             hasStandbySignal: await configuration.hasStandbySignal(), passfileContents: passfile)
     }
@@ -44,7 +44,7 @@ enum RunningSettings {
     /// Returns the settings that the running server took from its configuration files and command line, without the
     /// recovery settings (HA-018). If the agent finds PostgreSQL already running, these values are the baseline for
     /// detecting configuration changes.
-    static func current(
+    static func readConfiguredParameters(
         _ server: LocalServer, _ connection: SQLConnection, by deadline: Moment
     ) async throws(SQLError) -> Parameters {
         let rows = try await connection.queryWithConfiguredSettings(
@@ -52,7 +52,7 @@ enum RunningSettings {
             SELECT name, pg_catalog.current_setting(name) FROM pg_catalog.pg_settings
             WHERE source IN ('command line', 'environment variable') OR sourcefile IN ($1, pg_catalog.current_setting('config_file'))
             OR pg_catalog.lower(name) = ANY($2::text[])
-            """, [server.files.configuration.string, arrayLiteral(ServerParameters.commandLineNames)], by: deadline)
+            """, [server.files.mainConfigurationFile.string, arrayLiteral(ServerParameters.commandLineParameterNames)], by: deadline)
         return Parameters(rows.compactMap { row in row[0].map { ($0, row[1] ?? "") } })
             .filter { !ParameterRules.isRecoverySetting($0) }
     }
@@ -60,7 +60,7 @@ enum RunningSettings {
     /// Returns the settings that the server reports as pending a restart. Call this about a second after a reload,
     /// because the server needs time to process it (CFG-278).
     static func pendingRestart(
-        _ values: ConfiguredValues, _ connection: SQLConnection, by deadline: Moment
+        _ values: OfflineSettingsReader, _ connection: SQLConnection, by deadline: Moment
     ) async throws(SQLError) -> PendingRestart {
         let rows = try await connection.query(
             """

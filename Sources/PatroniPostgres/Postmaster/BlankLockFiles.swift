@@ -10,7 +10,7 @@ struct BlankLockFiles: Sendable {
 
     /// How long a lock file must stay blank before it is removed. The wait protects a starting server, which fills its
     /// lock file immediately after creating it.
-    private static let settlingTime: Duration = .seconds(1)
+    private static let delayBeforeRemoval: Duration = .seconds(1)
 
     /// Returns the socket lock files in `directories`, which is a value of `unix_socket_directories`.
     static func socketLocks(in directories: String, port: Int) -> [FilePath] {
@@ -24,12 +24,12 @@ struct BlankLockFiles: Sendable {
         let paths = [dataDirectory.appending("postmaster.pid")] + socketLocks
         let blank = await offPool { paths.filter(Self.isBlank).map { (path: $0, stamp: FileStamp($0)) } }
         if blank.isEmpty { return [] }
-        let settled = time.now + Self.settlingTime
+        let settled = time.now + Self.delayBeforeRemoval
         await time.sleep(until: settled)
         // Remove nothing if the task was cancelled, which ends the sleep early.
         guard time.now >= settled else { return [] }
         return await offPool { () -> [FilePath] in
-            guard PidOwner.search(dataDirectory) == .noProcess else { return [] }
+            guard PidOwner.searchProcessTable(dataDirectory) == .noProcess else { return [] }
             return blank.filter { FileStamp($0.path) == $0.stamp && Self.isBlank($0.path) }.map(\.path)
                 .filter { (try? DurableFile.remove($0)) != nil }
         }

@@ -83,7 +83,7 @@ extension Postmaster {
 
     /// Removes a `promote` file that is left over because the previous agent process was killed before it signalled the
     /// postmaster. While the file exists, any signal from a child process could make the postmaster promote the server.
-    func withdrawPromotion() async {
+    func removeLeftoverPromoteFile() async {
         let path = promoteFile
         _ = await offPool(by: time.now + .seconds(1), time: time) { unlink(path.string) }
     }

@@ -12,10 +12,10 @@ extension Postmaster {
     var isSuspended: Bool { process.areFileWritesBlocked }
 
     /// Returns whether any process of the server is not suspended.
-    func hasRunningProcesses() async -> Bool {
+    func hasUnsuspendedProcesses() async -> Bool {
         let pid = pid
         return await offPool { () -> Bool in
-            ProcessTable.all().contains { ($0.pid == pid || $0.parent == pid) && $0.isAlive && !$0.isSuspended }
+            ProcessTable.all().contains { ($0.pid == pid || $0.parentPID == pid) && $0.isAlive && !$0.isSuspended }
         }
     }
 

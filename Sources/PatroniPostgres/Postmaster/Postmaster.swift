@@ -49,7 +49,7 @@ package struct PostmasterLaunch: Sendable {
     /// The environment without the variables that PostgreSQL must not inherit (HA-313). These are the agent's settings,
     /// an inherited `PG_GRANDPARENT_PID`, and systemd's socket, through which PostgreSQL would send notifications on
     /// behalf of the agent (CFG-514 to CFG-517).
-    var cleanEnvironment: [String: String] {
+    var environmentWithoutAgentVariables: [String: String] {
         var clean = environment.filter { name, _ in
             !name.hasPrefix("PATRONI_") && !name.hasPrefix("KUBERNETES_") && name != "NOTIFY_SOCKET"
                 && name != "PG_GRANDPARENT_PID"
@@ -82,12 +82,12 @@ package struct Postmaster: Sendable {
                 throw PostmasterError("there is no program \(words[0]); is postgresql.bin_dir right?")
             }
             let (directory, name) = (launch.dataDirectory, binaries.serverBinaryName)
-            switch PostmasterFile.read(directory)?.owner(in: directory, programName: name) {
+            switch PostmasterFile.read(directory)?.identifyPIDOwner(in: directory, programName: name) {
             case .postmaster(let pid): throw PostmasterError("PostgreSQL is running already (pid \(pid))")
             case .inconclusive(let reason): throw PostmasterError("PostgreSQL was not started: \(reason)")
-            case .noProcess, .unrelated, nil: break
+            case .noProcess, .reusedByUnrelatedProcess, nil: break
             }
-            let environment = launch.cleanEnvironment.merging(stalePIDEnvironment(in: directory, programName: name)) {
+            let environment = launch.environmentWithoutAgentVariables.merging(environmentToIgnoreStalePID(in: directory, programName: name)) {
                 $1
             }
             if let refusal = permission.reasonToAbort(at: time.now, asPrimary: asPrimary) {
@@ -109,13 +109,13 @@ package struct Postmaster: Sendable {
     /// Removing the file would race with concurrent starts, so `PG_GRANDPARENT_PID` makes PostgreSQL ignore the PID
     /// instead. The variable is never set to a process that is or might be running in the data directory, so
     /// PostgreSQL's lock file still prevents a second server there.
-    static func stalePIDEnvironment(in dataDirectory: FilePath, programName: String) -> [String: String] {
+    static func environmentToIgnoreStalePID(in dataDirectory: FilePath, programName: String) -> [String: String] {
         guard let file = PostmasterFile.read(dataDirectory), let entry = ProcessTable.entry(abs(file.pid)) else {
             return [:]
         }
-        switch file.owner(in: dataDirectory, programName: programName) {
-        case .noProcess, .unrelated(isElsewhere: true): return ["PG_GRANDPARENT_PID": String(entry.pid)]
-        case .postmaster, .unrelated(isElsewhere: false), .inconclusive: return [:]
+        switch file.identifyPIDOwner(in: dataDirectory, programName: programName) {
+        case .noProcess, .reusedByUnrelatedProcess(isElsewhere: true): return ["PG_GRANDPARENT_PID": String(entry.pid)]
+        case .postmaster, .reusedByUnrelatedProcess(isElsewhere: false), .inconclusive: return [:]
         }
     }
 
@@ -128,7 +128,7 @@ package struct Postmaster: Sendable {
         while true {
             if hasExited { return .exited(status: process.exitStatus) }
             switch await status(by: deadline) {
-            case .ready, .standby: return .ready
+            case .ready, .recoveringWithoutHotStandby: return .ready
             case .starting, .stopping, nil: break
             }
             let isRevoked = JobToken.current.reasonToAbort(at: time.now, asPrimary: asPrimary) != nil
@@ -141,7 +141,7 @@ package struct Postmaster: Sendable {
     /// Returns whether postmaster.pid reports that startup is complete. No connection is opened.
     package func isReady(by deadline: Moment) async -> Bool {
         let status = await status(by: deadline)
-        return status == .ready || status == .standby
+        return status == .ready || status == .recoveringWithoutHotStandby
     }
 
     func status(by deadline: Moment) async -> PostmasterFile.Status? { await pidFile(by: deadline)?.status }

@@ -10,7 +10,7 @@ import SystemPackage
 /// postmaster writes directly to the agent's standard error instead. Errors about settings, files and libraries are
 /// therefore reproduced with `postgres -C`, which starts no server. Later errors are read from the logging collector's
 /// file.
-struct PostmasterFailure: Sendable {
+struct FailedStartDiagnoser: Sendable {
     let launch: PostmasterLaunch
     let binaries: PostgresBinaries
     /// The major version.
@@ -18,17 +18,17 @@ struct PostmasterFailure: Sendable {
     /// The file stamp of `current_logfiles` from before the start, which shows whether a new logging collector has
     /// started since then. It is nil if the server is known to have started its logging collector. See
     /// ``logListStamp(in:)``.
-    let previousLogList: FileStamp?
+    let currentLogfilesStampBeforeStart: FileStamp?
     /// The path of the agent's standard error, to which the postmaster writes if there is no logging collector. It can
     /// be read back only if it is a regular file.
     var standardErrorPath: FilePath = "/proc/self/fd/2"
 
     /// Returns the stamp of `current_logfiles`, which changes when a logging collector starts.
-    static func logListStamp(in dataDirectory: FilePath) async -> FileStamp? {
-        await offPool { () -> FileStamp? in FileStamp(dataDirectory.appending(listName)) }
+    static func currentLogfilesStamp(in dataDirectory: FilePath) async -> FileStamp? {
+        await offPool { () -> FileStamp? in FileStamp(dataDirectory.appending(currentLogfilesName)) }
     }
 
-    private static let listName = "current_logfiles"
+    private static let currentLogfilesName = "current_logfiles"
 
     /// Returns PostgreSQL's error message, or a description of where to find it. `status` is the postmaster's wait
     /// status, if known.
@@ -57,7 +57,7 @@ struct PostmasterFailure: Sendable {
         // libraries.
         let setting = version < 15 ? "data_directory" : "shared_memory_size"
         let environment = await offPool {
-            Postmaster.stalePIDEnvironment(in: launch.dataDirectory, programName: binaries.serverBinaryName)
+            Postmaster.environmentToIgnoreStalePID(in: launch.dataDirectory, programName: binaries.serverBinaryName)
         }
         let plain = ["--log_destination=stderr", "--log_line_prefix=", "--lc_messages=C"]
         let result = try? await binaries.run(
@@ -69,8 +69,8 @@ struct PostmasterFailure: Sendable {
 
     /// Returns the file that the logging collector of this start writes to. This call blocks.
     private func collectorLogFile() -> LogFile? {
-        let list = launch.dataDirectory.appending(Self.listName)
-        guard FileStamp(list) != previousLogList, let text = try? FileReading.text(list, limit: 8192) else {
+        let list = launch.dataDirectory.appending(Self.currentLogfilesName)
+        guard FileStamp(list) != currentLogfilesStampBeforeStart, let text = try? FileReading.text(list, limit: 8192) else {
             return nil
         }
         // A line has the form `stderr log/postgresql.log`. If there are several formats, the first is used.

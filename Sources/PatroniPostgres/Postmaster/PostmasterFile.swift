@@ -10,7 +10,7 @@ package struct PostmasterFile: Sendable, Hashable {
         /// The server accepts connections.
         case ready
         /// The server is in recovery without hot standby and does not accept connections.
-        case standby
+        case recoveringWithoutHotStandby = "standby"
     }
 
     /// The postmaster's PID, which is negative in single-user mode.

@@ -29,16 +29,16 @@ extension Postmaster {
         let fileDeadline = time.now + (deadline - time.now) / 2
         var owner = await offPool(by: fileDeadline, time: time) { () -> PidOwner in
             do throws(FileError) {
-                return try PostmasterFile.readIfPresent(dataDirectory)?.owner(in: dataDirectory, programName: name)
+                return try PostmasterFile.readIfPresent(dataDirectory)?.identifyPIDOwner(in: dataDirectory, programName: name)
                     ?? .noProcess
-            } catch { return .search(dataDirectory) }
+            } catch { return .searchProcessTable(dataDirectory) }
         }
-        if owner == nil { owner = await offPool(by: deadline, time: time) { PidOwner.search(dataDirectory) } }
+        if owner == nil { owner = await offPool(by: deadline, time: time) { PidOwner.searchProcessTable(dataDirectory) } }
         switch owner {
         case .postmaster(let pid):
             let process = await offPool { ProcessHandle(pid: pid) }
             return process.map { .found(Postmaster(dataDirectory: dataDirectory, process: $0, time: time)) } ?? .stopped
-        case .noProcess, .unrelated: return .stopped
+        case .noProcess, .reusedByUnrelatedProcess: return .stopped
         case .inconclusive(let reason): return .inconclusive(reason)
         case nil: return .inconclusive(timeoutMessage)
         }
@@ -52,24 +52,24 @@ package enum PidOwner: Sendable, Hashable {
     case noProcess
     /// An unrelated process has reused the PID. `isElsewhere` is true if that process has a different working
     /// directory, which proves that it is not a server of this data directory.
-    case unrelated(isElsewhere: Bool)
+    case reusedByUnrelatedProcess(isElsewhere: Bool)
     case inconclusive(String)
 
     /// Searches the process table for a postmaster without reading postmaster.pid. This call blocks, but never on the
     /// data volume.
-    static func search(_ dataDirectory: FilePath) -> PidOwner {
+    static func searchProcessTable(_ dataDirectory: FilePath) -> PidOwner {
         var hidden: Int32?
-        let parents = Set(ProcessTable.all().filter { isServerChild($0.pid) }.map(\.parent))
+        let parents = Set(ProcessTable.all().filter { hasPostmasterChildTitle($0.pid) }.map(\.parentPID))
         // PID 1 and this agent are skipped, because they might have adopted the orphans of a dead server.
         for pid in parents.sorted() where pid > 1 && pid != SystemInfo.processID {
             let words = ProcessTable.commandLine(of: pid)
             let workingDirectory = ProcessTable.workingDirectory(of: pid)
-            if workingDirectory == dataDirectory || directoryArgument(words) == dataDirectory.string {
+            if workingDirectory == dataDirectory || dataDirectoryArgument(words) == dataDirectory.string {
                 return .postmaster(pid)
             }
             // A process whose directory is hidden can be this server's postmaster only if the agent is allowed to
             // signal it, because the postmaster runs as the owner of the data directory.
-            if workingDirectory == nil, directoryArgument(words) == nil, Glibc.kill(pid, 0) == 0 { hidden = pid }
+            if workingDirectory == nil, dataDirectoryArgument(words) == nil, Glibc.kill(pid, 0) == 0 { hidden = pid }
         }
         return hidden.map { .inconclusive("a PostgreSQL server (pid \($0)) hides in which directory it works") }
             ?? .noProcess
@@ -77,7 +77,7 @@ package enum PidOwner: Sendable, Hashable {
 
     /// Returns whether the process has the title that a postmaster gives all its children, regardless of the binary's
     /// name.
-    static func isServerChild(_ pid: Int32) -> Bool {
+    static func hasPostmasterChildTitle(_ pid: Int32) -> Bool {
         ProcessTable.commandLine(of: pid).first?.hasPrefix("postgres: ") == true
     }
 
@@ -87,7 +87,7 @@ package enum PidOwner: Sendable, Hashable {
     }
 
     /// Returns the value of `-D` in a postmaster's command line.
-    fileprivate static func directoryArgument(_ words: [String]) -> String? {
+    fileprivate static func dataDirectoryArgument(_ words: [String]) -> String? {
         for (index, word) in words.enumerated().dropFirst() where word.hasPrefix("-D") {
             return word == "-D" ? words.dropFirst(index + 1).first : String(word.dropFirst(2))
         }
@@ -97,10 +97,10 @@ package enum PidOwner: Sendable, Hashable {
 
 extension PostmasterFile {
     /// Identifies the process that has this file's PID. This call blocks.
-    package func owner(in dataDirectory: FilePath, programName: String) -> PidOwner {
+    package func identifyPIDOwner(in dataDirectory: FilePath, programName: String) -> PidOwner {
         let number = abs(pid)
         if number == SystemInfo.processID || number == SystemInfo.parentProcessID {
-            return .unrelated(isElsewhere: true)
+            return .reusedByUnrelatedProcess(isElsewhere: true)
         }
         guard let entry = ProcessTable.entry(number) else {
             // The `hidepid` mount option of /proc can hide processes. Signal 0 still detects those of this user.
@@ -109,42 +109,42 @@ extension PostmasterFile {
         }
         guard entry.isAlive else { return .noProcess }
         // A single-user backend cannot be distinguished from an unrelated process, and accepts no connections.
-        if pid < 0 { return .unrelated(isElsewhere: false) }
+        if pid < 0 { return .reusedByUnrelatedProcess(isElsewhere: false) }
         guard let workingDirectory = ProcessTable.workingDirectory(of: pid) else {
             return ownerOfHiddenProcess(entry, dataDirectory)
         }
-        guard workingDirectory == dataDirectory || FileReading.areSame(FilePath("/proc/\(pid)/cwd"), dataDirectory)
+        guard workingDirectory == dataDirectory || FileReading.areSameFile(FilePath("/proc/\(pid)/cwd"), dataDirectory)
         else {
-            return .unrelated(isElsewhere: true)
+            return .reusedByUnrelatedProcess(isElsewhere: true)
         }
         // A process that started before the file was written is the postmaster that wrote it. If the clock has been
         // changed since then, the process is identified by its executable or its children.
         let isPostmaster =
-            startDelay(of: entry).map { $0 <= Self.startTimeToleranceSeconds } == true
+            secondsFromRecordedToActualStart(of: entry).map { $0 <= Self.startTimeToleranceSeconds } == true
             || PidOwner.hasServerExecutable(pid, programName)
             || hasServerChildren
-        return isPostmaster ? .postmaster(pid) : .unrelated(isElsewhere: false)
+        return isPostmaster ? .postmaster(pid) : .reusedByUnrelatedProcess(isElsewhere: false)
     }
 
     /// Identifies a process whose executable and working directory are hidden. This applies to other users' processes,
     /// and to binaries with file capabilities even for their own user.
     private func ownerOfHiddenProcess(_ entry: ProcessEntry, _ dataDirectory: FilePath) -> PidOwner {
-        if let lead = startDelay(of: entry), abs(lead) <= Self.startTimeToleranceSeconds { return .postmaster(pid) }
-        guard hasServerChildren else { return .unrelated(isElsewhere: false) }
-        switch PidOwner.directoryArgument(ProcessTable.commandLine(of: pid)) {
+        if let lead = secondsFromRecordedToActualStart(of: entry), abs(lead) <= Self.startTimeToleranceSeconds { return .postmaster(pid) }
+        guard hasServerChildren else { return .reusedByUnrelatedProcess(isElsewhere: false) }
+        switch PidOwner.dataDirectoryArgument(ProcessTable.commandLine(of: pid)) {
         case dataDirectory.string: return .postmaster(pid)
         case nil: return .inconclusive("a PostgreSQL server (pid \(pid)) hides in which directory it works")
-        case .some: return .unrelated(isElsewhere: false)
+        case .some: return .reusedByUnrelatedProcess(isElsewhere: false)
         }
     }
 
     private var hasServerChildren: Bool {
-        ProcessTable.children(of: pid).contains { PidOwner.isServerChild($0.pid) }
+        ProcessTable.children(of: pid).contains { PidOwner.hasPostmasterChildTitle($0.pid) }
     }
 
     /// Returns the number of seconds between the start time in postmaster.pid and the actual start of the process. If
     /// the process started more than a few seconds later, it is not the postmaster that wrote the file.
-    private func startDelay(of entry: ProcessEntry) -> Int64? {
+    private func secondsFromRecordedToActualStart(of entry: ProcessEntry) -> Int64? {
         guard let startTime, let started = ProcessTable.startTime(of: entry) else { return nil }
         return started.secondsSince1970 - startTime
     }

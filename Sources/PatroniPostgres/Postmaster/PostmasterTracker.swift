@@ -24,7 +24,7 @@ package final class PostmasterTracker {
         didSet { if postmasterLookupError != oldValue { fencer?.setPostmasterLookupError(postmasterLookupError) } }
     }
     /// When a postmaster last exited. A completed stop resets the value to nil.
-    private(set) var lastExit: Moment?
+    private(set) var lastExitTime: Moment?
     private var isDiscoverySuspended = false
 
     init(
@@ -39,8 +39,8 @@ package final class PostmasterTracker {
     }
 
     /// The current postmaster, or nil if there is none or it has exited.
-    var running: Postmaster? { postmaster?.hasExited == false ? postmaster : nil }
-    package var isRunning: Bool { running != nil }
+    var runningPostmaster: Postmaster? { postmaster?.hasExited == false ? postmaster : nil }
+    package var isRunning: Bool { runningPostmaster != nil }
 
     /// Searches for a postmaster that this agent did not start. Returns the postmaster only if this call discovered it.
     func discover(by deadline: Moment) async -> Postmaster? {
@@ -86,7 +86,7 @@ package final class PostmasterTracker {
     /// Forgets the postmaster after the agent has stopped it.
     func recordStop() {
         postmaster = nil
-        lastExit = nil
+        lastExitTime = nil
     }
 
     /// Signals the postmaster, if there is one, to reload its configuration files.
@@ -104,7 +104,7 @@ package final class PostmasterTracker {
     private func watchForExit(of postmaster: Postmaster) {
         Task {
             await postmaster.waitForExit()
-            lastExit = time.now
+            lastExitTime = time.now
             changes.yield()
         }
     }

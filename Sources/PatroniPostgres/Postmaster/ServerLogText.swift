@@ -22,7 +22,7 @@ struct ServerLogText: Sendable, Hashable {
             "could not connect to the primary", "could not receive data from WAL", "could not start WAL streaming",
         ]
 
-        var line: String { details.isEmpty ? text : "\(text) (\(details.joined(separator: " ")))" }
+        var textWithDetails: String { details.isEmpty ? text : "\(text) (\(details.joined(separator: " ")))" }
     }
 
     private(set) var messages: [Message] = []
@@ -97,8 +97,8 @@ struct ServerLogText: Sendable, Hashable {
             default: false
             }
         }
-        var lines = reasons.prefix(3).reversed().map(\.line)
-        if !isSummary || lines.isEmpty { lines.append(messages[last].line) }
+        var lines = reasons.prefix(3).reversed().map(\.textWithDetails)
+        if !isSummary || lines.isEmpty { lines.append(messages[last].textWithDetails) }
         let text = lines.joined(separator: "; ").split(whereSeparator: \.isNewline).joined(separator: " ")
         return Redaction.redactText(text)
     }

@@ -27,7 +27,7 @@ struct ServerProcess: Sendable, Hashable {
     }
 
     /// The WAL file that is being archived, from a title such as `archiver archiving 000000010000000000000003`.
-    var archivedFile: String? {
+    var fileBeingArchived: String? {
         title.firstRange(of: "archiver archiving ").map { String(title[$0.upperBound...].prefix { $0 != " " }) }
     }
 
@@ -38,10 +38,10 @@ struct ServerProcess: Sendable, Hashable {
         let rest = title[colon.upperBound...]
         // If `cluster_name` is set, it precedes the process type.
         let words = rest.firstRange(of: ": ").map { rest[$0.upperBound...] } ?? rest
-        return !Self.serverTitles.contains { rest.hasPrefix($0) || words.hasPrefix($0) }
+        return !Self.backgroundProcessTitles.contains { rest.hasPrefix($0) || words.hasPrefix($0) }
     }
 
-    private static let serverTitles = [
+    private static let backgroundProcessTitles = [
         "archiver", "startup", "autovacuum ", "checkpointer", "logger", "stats collector", "walreceiver", "walsender",
         "walwriter", "background writer", "logical replication ", "slotsync worker", "walsummarizer",
         "wal summarizer", "io worker", "bgworker:", "parallel worker", "syslogger", "REPACK decoding worker",
@@ -69,10 +69,10 @@ extension Postmaster {
         // eventually kills a suspended client session.
         let server = children.filter { !$0.isClientBackend && !$0.isWALSender }
         return StopSupervision.ProcessSnapshot(
-            control: control, clientCount: children.count(where: \.isClientBackend),
-            walSenders: children.filter(\.isWALSender).map { .init(pid: $0.pid, position: $0.sentLSN) },
+            controlFileState: control, clientCount: children.count(where: \.isClientBackend),
+            walSenders: children.filter(\.isWALSender).map { .init(pid: $0.pid, sentLSN: $0.sentLSN) },
             isFrozen: isFrozen || server.contains(where: \.isSuspended),
-            archivingFile: server.lazy.compactMap(\.archivedFile).first)
+            archivingFile: server.lazy.compactMap(\.fileBeingArchived).first)
     }
 
     /// Sends SIGTERM to the WAL receivers and returns how many were still running.
@@ -89,7 +89,7 @@ extension Postmaster {
         await offPool {
             // Only children of this postmaster are signalled, because a PID can be reused after it was observed.
             for child in ProcessTable.children(of: pid) where pids.contains(child.pid) {
-                guard let handle = ProcessHandle(pid: child.pid), handle.startTicks == child.startTicks else {
+                guard let handle = ProcessHandle(pid: child.pid), handle.startTicksSinceBoot == child.startTicksSinceBoot else {
                     continue
                 }
                 _ = try? handle.send(SIGTERM)
@@ -123,17 +123,17 @@ extension Postmaster {
         guard let directory = FileReading.realPath(dataDirectory) else { return [] }
         if let file = PostmasterFile.read(dataDirectory) {
             if file.pid < 0, ProcessTable.entry(-file.pid)?.isAlive == true { return nil }
-            switch file.owner(in: dataDirectory, programName: programName) {
+            switch file.identifyPIDOwner(in: dataDirectory, programName: programName) {
             case .postmaster, .inconclusive: return nil
-            case .noProcess, .unrelated: break
+            case .noProcess, .reusedByUnrelatedProcess: break
             }
         }
         return ProcessTable.all().filter { entry in
             guard let workingDirectory = ProcessTable.workingDirectory(of: entry.pid) else {
-                return PidOwner.isServerChild(entry.pid) && canSignal(entry.pid) && isOrphaned(entry)
+                return PidOwner.hasPostmasterChildTitle(entry.pid) && canSignal(entry.pid) && isOrphaned(entry)
             }
             return workingDirectory == directory
-                && (PidOwner.isServerChild(entry.pid) || PidOwner.hasServerExecutable(entry.pid, programName))
+                && (PidOwner.hasPostmasterChildTitle(entry.pid) || PidOwner.hasServerExecutable(entry.pid, programName))
         }.compactMap { ProcessHandle(pid: $0.pid) }
     }
 
@@ -146,7 +146,7 @@ extension Postmaster {
     /// working directory would also be hidden. An orphan is safe to terminate regardless of which server it belonged
     /// to.
     private static func isOrphaned(_ entry: ProcessEntry) -> Bool {
-        entry.parent == 1 || entry.parent == SystemInfo.processID
-            || ProcessTable.workingDirectory(of: entry.parent) != nil
+        entry.parentPID == 1 || entry.parentPID == SystemInfo.processID
+            || ProcessTable.workingDirectory(of: entry.parentPID) != nil
     }
 }

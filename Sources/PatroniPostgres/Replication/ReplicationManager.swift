@@ -24,7 +24,7 @@ struct ReplicationManager {
         tracker = base.tracker
         connections = base.connections
         writer = base.writer
-        changes = base.changes
+        changes = base.cycleTrigger
         time = base.time
         log = base.log
         self.controller = controller
@@ -32,18 +32,18 @@ struct ReplicationManager {
 
     /// Recovery settings that this agent wrote and reloaded are assumed to be in effect. Only an adopted server is queried (HA-254,
     /// HA-260).
-    func compare(with upstream: Upstream, by deadline: Moment) async -> UpstreamState {
+    func compareRecoverySettings(with upstream: Upstream, by deadline: Moment) async -> RecoverySettingsStatus {
         guard let server = try? await instance.server() else { return .upToDate }
         let desired = writer.recoverySettings(for: upstream, server)
-        if let recovery = writer.recovery {
+        if let recovery = writer.writtenRecoverySettings {
             // Before PostgreSQL 14, a change of restore_command requires a restart (HA-256).
             let isNewArchive = recovery.parameters["restore_command"] != desired.parameters["restore_command"]
             return recovery == desired
                 ? .upToDate : isNewArchive && server.version < 140_000 ? .needsRestart : .needsReload
         }
-        let running: RunningRecovery
+        let running: RunningRecoverySettings
         do throws(SQLError) {
-            running = try await RunningSettings.recovery(
+            running = try await RunningSettings.readRecoverySettings(
                 ServerConfiguration(server), try await connections.maintenanceConnection(by: deadline), by: deadline)
         } catch {
             // If the server rejects the connection, its settings cannot be verified and are rewritten instead.
@@ -52,11 +52,11 @@ struct ReplicationManager {
             return .upToDate
         }
         let change = RecoveryConfiguration.requiredChange(
-            to: desired, from: running, server, isFirstCheck: writer.isAdopted)
+            to: desired, from: running, server, isFirstCheck: writer.wasServerFoundRunning)
         for reason in change.reasons { log.info("recovery settings: \(reason)") }
         switch change {
         case .none:
-            writer.recordRunningRecovery(desired)
+            writer.recordRunningRecoverySettings(desired)
             return .upToDate
         case .reload: return .needsReload
         case .restart: return .needsRestart
@@ -72,13 +72,13 @@ struct ReplicationManager {
     /// PostgreSQL pauses replay by itself only if its settings are lower than the WAL requires, so any other pause is an
     /// operator's and is kept. The running values are queried, because the files might already contain higher ones (HA-137).
     func resumeReplay(by deadline: Moment) async {
-        guard let report = try? await instance.controlData.report(by: deadline) else { return }
+        guard let report = try? await instance.controlDataReader.pgControldataOutput(by: deadline) else { return }
         let lines = Dictionary(report.map { ($0.label, $0.value) }, uniquingKeysWith: { $1 })
         do throws(SQLError) {
             let connection = try await connections.maintenanceConnection(by: deadline)
-            let rows = try await RunningSettings.read(ServerParameters.hotStandbyLimits, connection, by: deadline)
+            let rows = try await RunningSettings.read(ServerParameters.namesOfLimitsThatMustCoverPrimary, connection, by: deadline)
             let running = Parameters(rows.map { ($0.name, $0.setting) })
-            guard ServerParameters.raisedForStandby(running, controlData: lines).parameters != running else { return }
+            guard ServerParameters.raisedToPrimaryValues(running, controlData: lines).parameters != running else { return }
             log.info("Resuming paused WAL replay for PostgreSQL 14+")
             _ = try await connection.query("SELECT pg_catalog.pg_wal_replay_resume()", by: deadline)
         } catch { log.warning("the replay could not be resumed: \(error)") }
@@ -86,11 +86,11 @@ struct ReplicationManager {
 
     // MARK: the WAL receiver
 
-    func wakeReceiver() async { try? tracker.postmaster?.wakeStartupProcess() }
+    func reconnectWALReceiverNow() async { try? tracker.postmaster?.wakeStartupProcess() }
 
     /// The receiver flushes the WAL that it has received before it exits. It is signalled directly, because it might be blocked on
     /// a dead connection. The startup process is signalled repeatedly, because it can overlook the new settings.
-    func stopReceiver(by deadline: Moment) async throws(JobFailure) {
+    func stopWALReceiver(by deadline: Moment) async throws(JobFailure) {
         try await follow(.nobody, restart: false)
         while time.now < deadline {
             guard let postmaster = tracker.postmaster else { throw JobFailure("PostgreSQL is not running") }
@@ -101,10 +101,10 @@ struct ReplicationManager {
         throw JobFailure("it goes on")
     }
 
-    func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamObstacle? {
+    func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamingFailure? {
         if await preferRespondingHost(of: upstream, by: deadline) { return nil }
         guard let server = try? await instance.server(),
-            let running = try? await connections.status.queryRunningServer(by: deadline), let standby = running.standby,
+            let running = try? await connections.statusInspector.queryRunningServer(by: deadline), let standby = running.standby,
             let timeline = running.timeline, let size = await connections.walSegmentSize(by: deadline)
         else { return nil }
         let recovery = writer.recoverySettings(for: upstream, server)
@@ -113,7 +113,7 @@ struct ReplicationManager {
         return await StreamProbe(
             upstream: connection, slot: recovery.parameters["primary_slot_name"], timeline: timeline,
             startLSN: LSN(position - position % size)
-        ).obstacle(by: deadline, time: time)
+        ).findStreamingObstacle(by: deadline, time: time)
     }
 
     /// Moves the first responding host of a standby cluster's upstream to the front of the list. The WAL receiver's connection
@@ -125,7 +125,7 @@ struct ReplicationManager {
         else { return false }
         let host = await connection.serverAddress
         await connection.close()
-        guard let host, address.movingToFront(host) != address.movingToFront(writer.preferredHost) else {
+        guard let host, address.movingToFront(host) != address.movingToFront(writer.preferredUpstreamHost) else {
             return false
         }
         writer.prefer(host: host)

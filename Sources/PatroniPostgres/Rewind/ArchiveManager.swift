@@ -16,7 +16,7 @@ final class ArchiveManager {
     private let log: Logger
 
     /// The run of ``TimelineHistoryArchiver`` for the current primary and timeline.
-    private var historyRun: (pid: Int32, timeline: Timeline, task: Task<Void, Never>)?
+    private var historyArchivingTask: (pid: Int32, timeline: Timeline, task: Task<Void, Never>)?
 
     init(_ base: BaseComponents) {
         instance = base.instance
@@ -31,19 +31,19 @@ final class ArchiveManager {
     func archiveHistoryFilesIfNeeded(for running: RunningServer?) {
         guard let running, let postmaster = tracker.postmaster else { return }
         guard running.isPrimary, let timeline = running.timeline, timeline > Timeline(1) else {
-            historyRun?.task.cancel()
-            historyRun = nil
+            historyArchivingTask?.task.cancel()
+            historyArchivingTask = nil
             return
         }
-        if historyRun?.pid == postmaster.pid, historyRun?.timeline == timeline { return }
-        historyRun?.task.cancel()
+        if historyArchivingTask?.pid == postmaster.pid, historyArchivingTask?.timeline == timeline { return }
+        historyArchivingTask?.task.cancel()
         guard let version = instance.version else { return }
-        let archiver = TimelineHistoryArchiver.Archiver(
+        let archiver = TimelineHistoryArchiver.ArchiverCallbacks(
             postmaster, connections.settings.localConnection(.patroni), time: time)
         let archiving = TimelineHistoryArchiver(
             instance.server(version: version), instance.binaries, archiver, logger: log, time: time)
         // The task is detached, because it must continue if the job or cycle that observed the primary is cancelled.
-        historyRun = (postmaster.pid, timeline, Task.detached { await archiving.run(timeline) })
+        historyArchivingTask = (postmaster.pid, timeline, Task.detached { await archiving.run(timeline) })
     }
 
     func isArchiving(by deadline: Moment) async -> Bool {
@@ -56,21 +56,21 @@ final class ArchiveManager {
             return row[0] == "t"
         }
         guard let server = try? await instance.server() else { return false }
-        let values = ConfiguredValues(files: server.files, binaries: instance.binaries)
+        let values = OfflineSettingsReader(files: server.files, binaries: instance.binaries)
         return await values.archiveCommand(by: deadline) != nil
     }
 
     func archiveShutdownSegment(by deadline: Moment) async throws(JobFailure) {
         let server = try await instance.server()
-        guard let report = try? await instance.controlData.report(by: time.now + .seconds(5)),
+        guard let report = try? await instance.controlDataReader.pgControldataOutput(by: time.now + .seconds(5)),
             let segment = report.first(where: { $0.label == "Latest checkpoint's REDO WAL file" })?.value
         else { throw JobFailure("Cannot extract latest checkpoint's WAL file name") }
-        let values = ConfiguredValues(files: server.files, binaries: instance.binaries)
+        let values = OfflineSettingsReader(files: server.files, binaries: instance.binaries)
         guard let command = await values.archiveCommand(by: deadline) else {
             throw JobFailure("there is no archive_command any more")
         }
         let archiving = OfflineWALArchiver(files: server.files, binaries: instance.binaries, logger: log)
-        if let problem = await archiving.archive(segment, command, by: deadline) { throw JobFailure(problem) }
+        if let problem = await archiving.archive(file: segment, command: command, by: deadline) { throw JobFailure(problem) }
     }
 }
 

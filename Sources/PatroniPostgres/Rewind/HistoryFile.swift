@@ -52,5 +52,5 @@ package enum HistoryFile {
 
 extension BinaryInteger {
     /// The number as eight hexadecimal digits, as in WAL file names: `0000000A`.
-    package var walFileNameComponent: String { padded(8, radix: 16, uppercase: true) }
+    package var walFileNameComponent: String { zeroPadded(8, radix: 16, uppercase: true) }
 }

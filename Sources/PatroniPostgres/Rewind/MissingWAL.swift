@@ -12,7 +12,7 @@ enum MissingWAL {
             let path = FilePath(String(line[start.upperBound...].prefix { $0 != "\"" }))
             let name = path.fileName
             guard path.parent.fileName == "pg_wal",
-                OfflineWALArchiver.isSegment(name), name.count == 24
+                OfflineWALArchiver.isSegmentFileName(name), name.count == 24
             else { continue }
             return name
         }

@@ -21,8 +21,8 @@ struct OfflineWALArchiver: Sendable {
     func archivePending(_ archive: ArchiveMethod, by deadline: Moment) async {
         switch archive {
         case .off: return
-        case .command(let command): await archiveReady(command, by: deadline)
-        case .library: await warnAboutPendingFiles("only a running server can use archive_library")
+        case .command(let command): await archiveReadyFiles(command: command, by: deadline)
+        case .libraryOrUnconfigured: await warnAboutPendingFiles("only a running server can use archive_library")
         case .unknown: await warnAboutPendingFiles("`postgres -C` did not tell the archive_command")
         }
     }
@@ -37,7 +37,7 @@ struct OfflineWALArchiver: Sendable {
     /// can be the only copies, because the new primary might have recycled the segments. Failures are only logged.
     /// After a timeout, the remaining files are skipped, because the server must rejoin the cluster even if the archive
     /// is unavailable.
-    func archiveReady(_ command: String, by deadline: Moment) async {
+    func archiveReadyFiles(command: String, by deadline: Moment) async {
         let pending = await pendingFiles()
         for (index, file) in pending.enumerated() {
             let limit = min(deadline, time.now + (await timeout(for: file)))
@@ -72,7 +72,7 @@ struct OfflineWALArchiver: Sendable {
     }
 
     /// Runs the archive command for one file. Returns an error message, or nil on success.
-    func archive(_ file: String, _ command: String, by deadline: Moment) async -> String? {
+    func archive(file: String, command: String, by deadline: Moment) async -> String? {
         do throws(ProgramError) { return try await run(command, for: file, by: deadline) } catch {
             return error.description
         }
@@ -94,26 +94,26 @@ struct OfflineWALArchiver: Sendable {
     func pendingFiles() async -> [String] {
         let files = files
         return await offPool { () -> [String] in
-            let names = (try? FileReading.names(in: files.archiveStatus)) ?? []
+            let names = (try? FileReading.names(in: files.archiveStatusDirectory)) ?? []
             let pending = names.filter { $0.hasSuffix(".ready") }.map { String($0.dropLast(6)) }.filter { name in
                 Self.isArchivable(name) && FileReading.exists(files.walDirectory.appending(name))
             }
-            return pending.filter(Self.isHistory) + pending.filter { !Self.isHistory($0) }
+            return pending.filter(Self.isHistoryFileName) + pending.filter { !Self.isHistoryFileName($0) }
         }
     }
 
     /// Returns whether the archiver handles a file with this name: a segment, a timeline history file or a backup
     /// history file.
     static func isArchivable(_ name: String) -> Bool {
-        isSegment(name) || isHistory(name)
-            || name.hasSuffix(".backup") && name.utf8.count > 24 && isSegment(String(name.prefix(24)))
+        isSegmentFileName(name) || isHistoryFileName(name)
+            || name.hasSuffix(".backup") && name.utf8.count > 24 && isSegmentFileName(String(name.prefix(24)))
     }
 
-    static func isHistory(_ name: String) -> Bool {
+    static func isHistoryFileName(_ name: String) -> Bool {
         name.hasSuffix(".history") && name.utf8.count == 16 && isUppercaseHex(name.prefix(8))
     }
 
-    static func isSegment(_ name: String) -> Bool {
+    static func isSegmentFileName(_ name: String) -> Bool {
         let base = name.hasSuffix(".partial") ? name.dropLast(8) : name[...]
         return base.utf8.count == 24 && isUppercaseHex(base)
     }
@@ -125,7 +125,7 @@ struct OfflineWALArchiver: Sendable {
     private func markDone(_ file: String) async {
         let (files, logger) = (files, logger)
         await offPool { () -> Void in
-            let mark = files.archiveStatus.appending(file)
+            let mark = files.archiveStatusDirectory.appending(file)
             do throws(FileError) {
                 try DurableFile.move(mark.appendingSuffix(".ready"), to: mark.appendingSuffix(".done"))
             } catch {
@@ -141,8 +141,8 @@ struct OfflineWALArchiver: Sendable {
         let (files, logger) = (files, logger)
         await offPool { () -> Void in
             do throws(FileError) {
-                for name in try FileReading.names(in: files.archiveStatus) where !name.contains(".history.") {
-                    try DurableFile.remove(files.archiveStatus.appending(name))
+                for name in try FileReading.names(in: files.archiveStatusDirectory) where !name.contains(".history.") {
+                    try DurableFile.remove(files.archiveStatusDirectory.appending(name))
                 }
             } catch { logger.error("\(error)") }
         }

@@ -13,26 +13,26 @@ extension Rewind {
     ///
     /// The files must be removed because a starting server follows the newest timeline in `pg_wal`, regardless of its
     /// control data. pg_rewind does not remove them, because that WAL was never replayed.
-    func removeForeignWAL(
-        after local: LocalWALEnd, _ leaderTimeline: Timeline, _ history: TimelineHistory?, _ leader: ServerAddress,
+    func removeWALNotInLeaderHistory(
+        after local: LocalWALEnd, leaderTimeline: Timeline, leaderHistory history: TimelineHistory?, leader: ServerAddress,
         by deadline: Moment
     ) async {
         let wal = server.files.walDirectory
         let found = await offPool { HistoryFile.newest(in: wal) }
         guard let (newest, own) = found, newest > local.timeline else { return }
-        let pieces = DivergenceCheck.unreplayedRanges(
-            after: local, newest: newest, own, leaderTimeline: leaderTimeline, history: history)
+        let pieces = DivergenceCheck.unreplayedTimelineRanges(
+            after: local, newestLocalTimeline: newest, ownHistory: own, leaderTimeline: leaderTimeline, leaderHistory: history)
         for piece in pieces ?? [] {
             let response = await compareWAL(of: piece, ours: [newest], theirs: [leaderTimeline], leader, by: deadline)
             guard case .different = response else { continue }
-            return await remove(after: local.timeline, wal)
+            return await removeWALFiles(after: local.timeline, in: wal)
         }
-        if pieces == nil { await remove(after: local.timeline, wal) }
+        if pieces == nil { await removeWALFiles(after: local.timeline, in: wal) }
     }
 
-    private func remove(after timeline: Timeline, _ wal: FilePath) async {
+    private func removeWALFiles(after timeline: Timeline, in wal: FilePath) async {
         do throws(FileError) {
-            let removed = try await changeOffPool(wal) { () throws(FileError) -> Int in
+            let removed = try await changeFileUnlessJobCancelled(wal) { () throws(FileError) -> Int in
                 try HistoryFile.removeWAL(after: timeline, in: wal)
             }
             logger.warning(

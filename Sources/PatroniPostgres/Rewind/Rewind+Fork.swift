@@ -6,7 +6,7 @@ import PatroniHA
 import PatroniPlatform
 import PatroniSupport
 
-package struct Fork: Sendable, Hashable {
+package struct DivergencePoint: Sendable, Hashable {
     /// The last timeline that both servers share.
     package var timeline: Timeline
     package var lsn: LSN
@@ -14,29 +14,29 @@ package struct Fork: Sendable, Hashable {
     package var localTimelines: [Timeline]
     package var systemIdentifier: SystemIdentifier
     /// A lower bound for the end of this server's WAL, from its control data.
-    package var minimumEnd: LSN
+    package var minimumLocalWALEnd: LSN
 
     package init(
-        timeline: Timeline, lsn: LSN, localTimelines: [Timeline], systemIdentifier: SystemIdentifier, minimumEnd: LSN
+        timeline: Timeline, lsn: LSN, localTimelines: [Timeline], systemIdentifier: SystemIdentifier, minimumLocalWALEnd: LSN
     ) {
         self.timeline = timeline
         self.lsn = lsn
         self.localTimelines = localTimelines
         self.systemIdentifier = systemIdentifier
-        self.minimumEnd = minimumEnd
+        self.minimumLocalWALEnd = minimumLocalWALEnd
     }
 }
 
-package enum ForkSearchResult: Sendable, Hashable {
+package enum DivergencePointSearchResult: Sendable, Hashable {
     /// The server has not diverged. All of its WAL is part of the leader's history.
-    case none
-    case at(Fork)
+    case notDiverged
+    case diverged(DivergencePoint)
     case unknown(String)
 }
 
 extension Rewind {
     /// Finds the point at which this server diverged from the leader. The server must be stopped.
-    package func findFork(from leader: ServerAddress, by deadline: Moment) async -> ForkSearchResult {
+    package func findDivergencePoint(from leader: ServerAddress, by deadline: Moment) async -> DivergencePointSearchResult {
         let control: ControlData
         do throws(ControlDataError) { control = try await controlDataReader.read(by: deadline) } catch {
             return .unknown("\(error)")
@@ -48,7 +48,7 @@ extension Rewind {
         do throws(SQLError) {
             let connection = try await SQLConnection.open(
                 server.settings.replicationConnection(to: leader), by: deadline, time: time)
-            identity = try await ReplicationCommands.identify(connection, by: deadline)
+            identity = try await ReplicationCommands.identifySystem(connection, by: deadline)
             if identity.timeline > Timeline(1) {
                 history = TimelineHistory(
                     historyFile: try await ReplicationCommands.timelineHistory(
@@ -61,12 +61,12 @@ extension Rewind {
         }
         let reached = [control.checkpoint, control.minimumRecoveryEnd].compactMap { $0 }.max() ?? .zero
         let timelines = [own] + (ownHistory?.rows.map(\.timeline).filter { $0 < own }.reversed() ?? [])
-        func at(_ timeline: Timeline, _ position: LSN) -> ForkSearchResult {
-            .at(
-                Fork(
+        func at(_ timeline: Timeline, _ position: LSN) -> DivergencePointSearchResult {
+            .diverged(
+                DivergencePoint(
                     timeline: timeline, lsn: position, localTimelines: timelines,
                     systemIdentifier: control.systemIdentifier,
-                    minimumEnd: reached)
+                    minimumLocalWALEnd: reached)
             )
         }
         // Treat the WAL of both servers as endless, because the point of divergence does not depend on how much WAL
@@ -82,9 +82,9 @@ extension Rewind {
         // might have chosen the same timeline ID.
         let part = TimelineRange(
             timeline: common.timeline, begin: common.begin, end: min(max(reached, common.begin), identity.lsn))
-        guard part.begin > .zero, part.begin < part.end else { return .none }
+        guard part.begin > .zero, part.begin < part.end else { return .notDiverged }
         let bytes = await compareWAL(of: part, ours: [own], theirs: [identity.timeline], leader, by: deadline)
-        guard case .different = bytes else { return .none }
+        guard case .different = bytes else { return .notDiverged }
         return at(timelines.dropFirst().first ?? own, common.begin)
     }
 }

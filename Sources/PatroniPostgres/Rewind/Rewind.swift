@@ -22,8 +22,8 @@ package struct Rewind: Sendable {
         self.time = time
     }
 
-    private var values: ConfiguredValues { ConfiguredValues(files: server.files, binaries: binaries) }
-    private var archiving: OfflineWALArchiver {
+    private var settingsReader: OfflineSettingsReader { OfflineSettingsReader(files: server.files, binaries: binaries) }
+    private var offlineArchiver: OfflineWALArchiver {
         OfflineWALArchiver(files: server.files, binaries: binaries, logger: logger, time: time)
     }
     var controlDataReader: ControlDataReader {
@@ -32,8 +32,8 @@ package struct Rewind: Sendable {
 
     /// Archives pending WAL first, because a rewind or crash recovery can destroy it.
     private func archivePendingWAL(by deadline: Moment) async {
-        await archiving.archivePending(
-            await values.archiveMethod(by: min(deadline, time.now + .seconds(60))), by: deadline)
+        await offlineArchiver.archivePending(
+            await settingsReader.archiveMethod(by: min(deadline, time.now + .seconds(60))), by: deadline)
     }
 
     // MARK: Divergence detection
@@ -44,13 +44,13 @@ package struct Rewind: Sendable {
         _ local: LocalWALEnd, isStopped: Bool = false, against leader: ServerAddress, by deadline: Moment
     ) async -> DivergenceVerdict {
         logger.info("Local \(local)")
-        if let problem = await sourceProblem(with: leader, mayRefuse: true, by: deadline) { return .unknown(problem) }
+        if let problem = await rewindSourceProblem(with: leader, mayRefuse: true, by: deadline) { return .unknown(problem) }
         let identity: SystemIdentity
         var history: TimelineHistory?
         do throws(SQLError) {
             let connection = try await SQLConnection.open(
                 server.settings.replicationConnection(to: leader), by: deadline, time: time)
-            identity = try await ReplicationCommands.identify(connection, by: deadline)
+            identity = try await ReplicationCommands.identifySystem(connection, by: deadline)
             logger.info("primary_timeline=\(identity.timeline)")
             if let problem = await systemIdentifierMismatch(identity, leader, by: deadline) {
                 await connection.close()
@@ -74,7 +74,7 @@ package struct Rewind: Sendable {
         let own = local.timeline
         let ownHistory = await offPool { [wal = server.files.walDirectory] in HistoryFile.read(own, in: wal)?.history }
         var verdict = DivergenceCheck.evaluate(
-            local, leaderTimeline: identity.timeline, history: history, ownHistory: ownHistory,
+            local, leaderTimeline: identity.timeline, leaderHistory: history, ownHistory: ownHistory,
             leaderEnd: identity.lsn)
         if let part = DivergenceCheck.lastCommonRange(
             local, leaderTimeline: identity.timeline, history: history, ownHistory: ownHistory,
@@ -83,10 +83,10 @@ package struct Rewind: Sendable {
             let bytes = await compareWAL(
                 of: part, ours: (ownHistory?.rows.map(\.timeline) ?? []) + [own],
                 theirs: (history?.rows.map(\.timeline) ?? []) + [identity.timeline], leader, by: deadline)
-            verdict = DivergenceCheck.evaluate(verdict, bytes: bytes, of: part)
+            verdict = DivergenceCheck.refine(verdict, withByteComparison: bytes, of: part)
         }
         if isStopped, verdict == .notDiverged {
-            await removeForeignWAL(after: local, identity.timeline, history, leader, by: deadline)
+            await removeWALNotInLeaderHistory(after: local, leaderTimeline: identity.timeline, leaderHistory: history, leader: leader, by: deadline)
         }
         guard case .dependsOnCheckpointEnd(let switchpoint) = verdict,
             case .formerPrimary(let timeline, let checkpoint) = local
@@ -122,7 +122,7 @@ package struct Rewind: Sendable {
             let connection = try await SQLConnection.open(sourceConnection(leader), by: deadline, time: time)
             let found = await WALComparator(walDirectory: server.files.walDirectory, leader: connection)
                 .compare(
-                    part, ours: ours.filter { $0 > part.timeline }, theirs: theirs.filter { $0 > part.timeline },
+                    part, laterLocalTimelines: ours.filter { $0 > part.timeline }, laterLeaderTimelines: theirs.filter { $0 > part.timeline },
                     by: deadline)
             await connection.close()
             if case .unknown(let reason) = found {
@@ -135,7 +135,7 @@ package struct Rewind: Sendable {
     /// Returns the reason why the leader cannot serve as the source for pg_rewind, or nil if it is a reachable primary.
     /// If `mayRefuse` is true, a rejected login is not a problem, because the caller can get enough information from
     /// the replication connection.
-    private func sourceProblem(
+    private func rewindSourceProblem(
         with leader: ServerAddress, mayRefuse: Bool = false, by deadline: Moment
     ) async -> String? {
         do throws(SQLError) {
@@ -144,7 +144,7 @@ package struct Rewind: Sendable {
             return rows.first?[0] == "f"
                 ? nil : "Leader is still in_recovery and therefore can't be used for rewind"
         } catch {
-            if mayRefuse, case .cannotConnect(.authentication, let message) = error {
+            if mayRefuse, case .cannotConnect(.authenticationFailed, let message) = error {
                 logger.warning("timelines are compared by their numbers only, as the leader refuses: \(message)")
                 return nil
             }
@@ -167,12 +167,12 @@ package struct Rewind: Sendable {
             return "there is a backup_label: only an ordinary recovery can use it"
         }
         await archivePendingWAL(by: deadline)
-        await archiving.clearArchiveStatus()
+        await offlineArchiver.clearArchiveStatus()
         do throws(FileError) { try await ServerConfiguration(server).removeSignalFiles() } catch {
             return error.description
         }
         var options = await previousStartOptions()
-        options["config_file"] = server.files.configuration.string
+        options["config_file"] = server.files.mainConfigurationFile.string
         options["archive_mode"] = "on"
         options["archive_command"] = "false"
         // Keep all WAL. Otherwise the end-of-recovery checkpoint would recycle segments that pg_rewind and the analysis
@@ -182,7 +182,7 @@ package struct Rewind: Sendable {
         for (name, value) in options.sorted(by: { $0.key < $1.key }) { arguments += ["-c", "\(name)=\(value)"] }
         logger.info("running crash recovery in single user mode")
         let environment = await offPool {
-            Postmaster.stalePIDEnvironment(in: data, programName: binaries.serverBinaryName)
+            Postmaster.environmentToIgnoreStalePID(in: data, programName: binaries.serverBinaryName)
         }
         do throws(ProgramError) {
             let result = try await binaries.run(
@@ -226,12 +226,12 @@ package struct Rewind: Sendable {
                 _ = try await connection.query("CHECKPOINT", by: time.now + .seconds(600))
                 return nil
             }
-            let rows = try await connection.query(Self.hasCheckpointQuery, by: queryDeadline)
+            let rows = try await connection.query(Self.hasCheckpointSincePromotionQuery, by: queryDeadline)
             return rows.first?[0] == "t" ? nil : "leader has not run a checkpoint yet"
         } catch { return "not accessible or not healthy: \(error)" }
     }
 
-    private static let hasCheckpointQuery = """
+    private static let hasCheckpointSincePromotionQuery = """
         SELECT NOT pg_catalog.pg_is_in_recovery() AND timeline_id = ('x' || pg_catalog.substr(
          pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()), 1, 8))::bit(32)::int
          FROM pg_catalog.pg_control_checkpoint()
@@ -244,7 +244,7 @@ package struct Rewind: Sendable {
         from leader: ServerAddress, by deadline: Moment = .distantFuture, keep: () async -> Void = {}
     ) async -> RewindOutcome {
         await archivePendingWAL(by: deadline)
-        if let problem = await sourceProblem(with: leader, by: queryDeadline) { return .postponed(problem) }
+        if let problem = await rewindSourceProblem(with: leader, by: queryDeadline) { return .postponed(problem) }
         // Run crash recovery first if the server was not shut down cleanly. pg_rewind would do that itself, but it
         // fails on a crashed replica, because single-user mode does not support standby mode (HA-243).
         if (try? await controlDataReader.read(by: queryDeadline))?.state.isUnclean == true,
@@ -255,22 +255,22 @@ package struct Rewind: Sendable {
         }
         await keep()
         let connection = sourceConnection(leader)
-        var environment = await ServerConfiguration(server).passfileEnvironment(for: connection)
-        environment["PGOPTIONS"] = SessionParameters(version: server.version).options
+        var environment = await ServerConfiguration(server).writePassfileAndReturnEnvironment(for: connection)
+        environment["PGOPTIONS"] = SessionParameters(version: server.version).pgOptionsValue
         let text = connection.withoutPassword().text(version: server.version)
         logger.info("running pg_rewind from \(Redaction.redactText(text))")
         // Allow a long timeout for reading `restore_command`, which can be slow on a busy host. Without that setting,
         // pg_rewind might fail permanently.
-        let restore = await values.value("restore_command", by: time.now + .seconds(60)) ?? ""
+        let restore = await settingsReader.value("restore_command", by: time.now + .seconds(60)) ?? ""
         let failure: String
         var wasKilled = false
         do throws(ProgramError) {
-            let result = try await runPgRewind(arguments(text, restore: restore), environment, restore, by: deadline)
+            let result = try await runPgRewind(arguments: pgRewindArguments(source: text, restoreCommand: restore), environment: environment, restoreCommand: restore, by: deadline)
             if result.isSuccess {
                 if Self.reportsSameTimeline(result.output + result.errorOutput) {
                     return await sameTimelineOutcome(for: leader)
                 }
-                await advanceSourceWAL(connection)
+                await writeWALRecordOnSource(connection)
                 return .rewound
             }
             failure = "pg_rewind: \(result.errorSummary)"
@@ -284,7 +284,7 @@ package struct Rewind: Sendable {
         // rewound directory.
         if wasKilled {
             logger.warning("pg_rewind was killed")
-        } else if await sourceProblem(with: leader, by: queryDeadline) == nil {
+        } else if await rewindSourceProblem(with: leader, by: queryDeadline) == nil {
             logger.error("Failed to rewind from healthy primary: \(leader)")
             return .failed(failure, isFinal: true)
         } else {
@@ -299,9 +299,9 @@ package struct Rewind: Sendable {
     /// data to be discarded.
     private func configurationError() async -> String? {
         let launch = PostmasterLaunch(
-            dataDirectory: server.files.dataDirectory, configurationFile: server.files.configuration)
-        return await PostmasterFailure(
-            launch: launch, binaries: binaries, version: server.version / 10000, previousLogList: nil
+            dataDirectory: server.files.dataDirectory, configurationFile: server.files.mainConfigurationFile)
+        return await FailedStartDiagnoser(
+            launch: launch, binaries: binaries, version: server.version / 10000, currentLogfilesStampBeforeStart: nil
         )
         .configurationError(by: queryDeadline)
     }
@@ -317,7 +317,7 @@ package struct Rewind: Sendable {
     private func sameTimelineOutcome(for leader: ServerAddress) async -> RewindOutcome {
         do throws(SQLError) {
             let connection = try await SQLConnection.open(sourceConnection(leader), by: queryDeadline, time: time)
-            let rows = try await connection.query(Self.hasCheckpointQuery, by: queryDeadline)
+            let rows = try await connection.query(Self.hasCheckpointSincePromotionQuery, by: queryDeadline)
             await connection.close()
             guard rows.first?[0] == "t" else { return .postponed("leader has not run a checkpoint yet") }
         } catch { return .postponed("the leader is not accessible: \(error)") }
@@ -327,7 +327,7 @@ package struct Rewind: Sendable {
     /// Writes a WAL record on the source server, so that the rewound server can finish recovery. A rewound server must
     /// recover up to the source's insert LSN. After a segment switch, that LSN lies past a page header that is not
     /// written until the next record. Without a new record, the rewound server would never accept connections.
-    private func advanceSourceWAL(_ source: ConnectionString) async {
+    private func writeWALRecordOnSource(_ source: ConnectionString) async {
         var source = source
         source["options"] = "-c synchronous_commit=off"
         guard let connection = try? await SQLConnection.open(source, by: queryDeadline, time: time) else { return }
@@ -340,7 +340,7 @@ package struct Rewind: Sendable {
 
     /// Runs pg_rewind, and retries for as long as it fails only on a WAL segment that can be fetched from the archive.
     private func runPgRewind(
-        _ arguments: [String], _ environment: [String: String], _ restore: String, by deadline: Moment
+        arguments: [String], environment: [String: String], restoreCommand restore: String, by deadline: Moment
     ) async throws(ProgramError) -> ProgramResult {
         var fetched: Set<String> = []
         while true {
@@ -350,7 +350,7 @@ package struct Rewind: Sendable {
                 "pg_rewind exit code=\(result.termination)\n stdout=\(result.output)\n stderr=\(result.errorOutput)")
             guard !result.isSuccess, !restore.isEmpty, !arguments.contains("--restore-target-wal"),
                 let segment = MissingWAL.segment(inOutput: result.errorOutput + result.output),
-                fetched.insert(segment).inserted, try await fetch(segment, restore, by: deadline)
+                fetched.insert(segment).inserted, try await fetchSegment(segment, restoreCommand: restore, by: deadline)
             else { return result }
         }
     }
@@ -358,7 +358,7 @@ package struct Rewind: Sendable {
     /// The timeout for fetching one segment, which might come from a slow remote archive.
     private static let restoreTimeout: Duration = .seconds(600)
 
-    private func fetch(_ segment: String, _ restore: String, by deadline: Moment) async throws(ProgramError) -> Bool {
+    private func fetchSegment(_ segment: String, restoreCommand restore: String, by deadline: Moment) async throws(ProgramError) -> Bool {
         let line = ArchiveCommand.expand(
             restore, path: server.files.walDirectory.appending(segment).string, file: segment)
         guard let words = ParsedCommand(line) else { return false }
@@ -375,13 +375,13 @@ package struct Rewind: Sendable {
         }
     }
 
-    private func arguments(_ source: String, restore: String) -> [String] {
+    private func pgRewindArguments(source: String, restoreCommand: String) -> [String] {
         var arguments: [String] = []
         let isConfigurationInside = server.files.configurationDirectory == server.files.dataDirectory
         // Before version 15, pg_rewind reads postgresql.conf only from the data directory.
-        if !restore.isEmpty, isConfigurationInside || server.version >= 150_000 {
+        if !restoreCommand.isEmpty, isConfigurationInside || server.version >= 150_000 {
             arguments.append("--restore-target-wal")
-            if !isConfigurationInside { arguments.append("--config-file=\(server.files.configuration)") }
+            if !isConfigurationInside { arguments.append("--config-file=\(server.files.mainConfigurationFile)") }
         }
         return arguments + ["-D", server.files.dataDirectory.string, "--source-server", source]
     }

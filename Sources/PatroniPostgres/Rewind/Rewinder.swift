@@ -21,8 +21,8 @@ final class Rewinder {
     private let preparer: DataDirectoryPreparer
 
     /// Why the last run of `pg_rewind` was postponed or has to be repeated.
-    private(set) var obstacle: String?
-    private var lastErasedRecord: TornRecord?
+    private(set) var rewindRetryReason: String?
+    private var lastErasedTornRecord: TornRecord?
 
     init(_ base: BaseComponents, controller: PostmasterController, lostWAL: any LostWALRecording) {
         instance = base.instance
@@ -39,22 +39,22 @@ final class Rewinder {
     // MARK: detecting divergence
 
     func divergence(from leader: Member) async -> Divergence {
-        guard let endpoint = leader.endpoint else { return .unknown("\(leader.name) has not said where it is") }
+        guard let endpoint = leader.endpoint else { return .comparisonFailed("\(leader.name) has not said where it is") }
         return await divergence(from: ServerAddress(endpoint), called: leader.name.text)
     }
 
     func divergence(from remote: StandbyClusterSource) async -> Divergence {
-        guard let address = ServerAddress(remote) else { return .unknown("standby_cluster names no server") }
+        guard let address = ServerAddress(remote) else { return .comparisonFailed("standby_cluster names no server") }
         return await divergence(from: address, called: "the remote primary")
     }
 
     private func divergence(from leader: ServerAddress, called name: String) async -> Divergence {
         guard let server = try? await instance.server() else {
-            return .unknown("the version of the data directory is not known")
+            return .comparisonFailed("the version of the data directory is not known")
         }
         let rewind = Rewind(server: server, binaries: instance.binaries, logger: log, time: time)
         guard let (position, isStopped) = await findEndOfWAL(rewind) else {
-            return .unknown("PostgreSQL has crashed, and where its WAL ends can't be found out")
+            return .comparisonFailed("PostgreSQL has crashed, and where its WAL ends can't be found out")
         }
         switch await rewind.checkDivergence(
             position, isStopped: isStopped, against: leader, by: time.now + .seconds(10))
@@ -72,48 +72,48 @@ final class Rewinder {
         case .conflictingTimeline(let reason):
             log.error("this server has another timeline of the same number as \(name): \(reason)")
             return .needsReinit(reason)
-        case .dependsOnCheckpointEnd: return .unknown("the end of our last checkpoint is not known")
-        case .unknown(let reason): return .unknown(reason)
+        case .dependsOnCheckpointEnd: return .comparisonFailed("the end of our last checkpoint is not known")
+        case .unknown(let reason): return .comparisonFailed(reason)
         }
     }
 
     /// Runs crash recovery first if the server has crashed, because only recovery finds the end of its WAL (HA-077, HA-235).
     private func findEndOfWAL(_ rewind: Rewind) async -> (LocalWALEnd, isStopped: Bool)? {
-        if let running = try? await connections.status.queryRunningServer(by: time.now + .seconds(2)) {
+        if let running = try? await connections.statusInspector.queryRunningServer(by: time.now + .seconds(2)) {
             return LocalWALEnd(running).map { ($0, isStopped: false) }
         }
-        guard let control = try? await instance.controlData.read(by: time.now + .seconds(2)) else { return nil }
+        guard let control = try? await instance.controlDataReader.read(by: time.now + .seconds(2)) else { return nil }
         if let position = LocalWALEnd(control) { return (position, isStopped: !tracker.isRunning) }
         guard await tracker.terminateOrphans(), control.allowsRewind, !tracker.isRunning else { return nil }
         do throws(JobFailure) { try await preparer.correctPermissions() } catch { log.error("\(error)") }
         await preparer.removeEmptyLockFiles()
         log.info("doing crash recovery in a single user mode")
         if let problem = await rewind.recoverInSingleUserMode() { log.error("\(problem)") }
-        let recovered = try? await instance.controlData.read(by: time.now + .seconds(2))
+        let recovered = try? await instance.controlDataReader.read(by: time.now + .seconds(2))
         return recovered.flatMap { LocalWALEnd($0) }.map { ($0, isStopped: true) }
     }
 
     /// Stops a replica that waits for the rest of a ``TornRecord``, and erases the record. The HA loop starts the replica again.
     private func eraseTornRecord(_ server: LocalServer, leader: ServerAddress) async {
         let deadline = time.now + .seconds(5)
-        guard let running = try? await connections.status.queryRunningServer(by: deadline),
+        guard let running = try? await connections.statusInspector.queryRunningServer(by: deadline),
             let standby = running.standby,
             standby.position > standby.replayed, let size = await connections.walSegmentSize(by: deadline),
             let record = await TornRecord.find(
                 on: running, segmentSize: size, leader: instance.settings.replicationConnection(to: leader),
                 by: deadline, time: time),
             // restore_command can bring the record back, and that must not cause a restart loop.
-            record != lastErasedRecord
+            record != lastErasedTornRecord
         else { return }
         log.warning("restarting PostgreSQL to discard the incomplete WAL record at \(record.lsn)")
         do throws(JobFailure) { try await controller.stop(.fast, by: time.now + .seconds(60)) } catch {
             return log.error("\(error)")
         }
         // Replay must not have passed the record between the query and the shutdown.
-        guard let control = try? await instance.controlData.read(by: time.now + .seconds(2)),
+        guard let control = try? await instance.controlDataReader.read(by: time.now + .seconds(2)),
             control.state == .shutDownInRecovery, (control.minimumRecoveryEnd ?? .zero) <= record.lsn
         else { return }
-        lastErasedRecord = record
+        lastErasedTornRecord = record
         do throws(FileError) {
             try await offPool { () throws(FileError) in try record.erase(in: server.files.walDirectory) }
         } catch { log.error("\(error)") }
@@ -141,20 +141,20 @@ final class Rewinder {
         var outcome: RewindOutcome
         if needsCheckpoint, let problem = await rewind.ensureCheckpoint(on: source) {
             outcome = .postponed("Can not use remote_member for rewind: \(problem)")
-        } else if waitsForDiskSpace, let path = await offPool({ FullVolume.find(server.files) }) {
+        } else if waitsForDiskSpace, let path = await offPool({ FullVolume.directoryOnFullVolume(among: server.files) }) {
             outcome = .postponed("the volume of \"\(path)\" is full")
         } else {
             await preparer.removeEmptyLockFiles()
             outcome = await rewind.run(from: source) {
                 await self.lostWAL.preserveLostWAL(comparedWith: source, called: "\(source)")
             }
-            writer.invalidateFiles()
+            writer.forgetWrittenConfiguration()
         }
         // Only another run can finish a partial rewind. If that run lacks WAL, its failure is final.
-        if waitsForDiskSpace, case .failed(let reason, _) = outcome, FullVolume.isReported(in: reason) {
+        if waitsForDiskSpace, case .failed(let reason, _) = outcome, FullVolume.isOutOfSpaceError(in: reason) {
             outcome = .failed(reason, isFinal: false)
         }
-        obstacle =
+        rewindRetryReason =
             switch outcome {
             case .postponed(let reason), .failed(let reason, isFinal: false): reason
             case .rewound, .cancelled, .failed: nil

@@ -12,24 +12,24 @@ import SystemPackage
 /// primary's timeline, and a restore fetches the files in order. ``TimelineHistoryArchiver`` archives the placeholder
 /// after the history file of the new timeline.
 enum SkippedTimelines {
-    private static let reason = "given to another promotion"
+    private static let placeholderReason = "given to another promotion"
 
-    static func isPlaceholder(_ history: TimelineHistory) -> Bool { history.rows.last?.reason == reason }
+    static func isPlaceholder(_ history: TimelineHistory) -> Bool { history.rows.last?.reason == placeholderReason }
 
     /// Writes a placeholder history file for each of `timelines`. Call this only immediately before the promotion,
     /// because a replica that starts with these files would try to follow a placeholder's timeline. This call blocks.
-    static func write(
-        _ timelines: [Timeline], leaving own: Timeline, in wal: FilePath
+    static func writePlaceholders(
+        for timelines: [Timeline], parentTimeline own: Timeline, in wal: FilePath
     ) throws(FileError) {
         for timeline in timelines {
             let path = HistoryFile.path(of: timeline, in: wal)
             if FileReading.exists(path) { continue }
-            try AtomicFile.write(path, "\(own)\t0/1\t\(reason)\n", mode: GroupAccess.fileMode(in: wal))
+            try AtomicFile.write(path, "\(own)\t0/1\t\(placeholderReason)\n", mode: GroupAccess.fileMode(in: wal))
         }
     }
 
     /// Removes the placeholders of a promotion that did not take place, and returns their timelines. This call blocks.
-    static func removeUnused(in wal: FilePath) throws(FileError) -> [Timeline] {
+    static func removeUnusedPlaceholders(in wal: FilePath) throws(FileError) -> [Timeline] {
         var removed: [Timeline] = []
         for timeline in HistoryFile.timelines(in: wal).sorted(by: >) {
             guard let found = HistoryFile.read(timeline, in: wal), isPlaceholder(found.history) else { break }

@@ -39,7 +39,7 @@ package enum HistoryArchiveStatus: String, Sendable {
 /// indefinitely.
 struct TimelineHistoryArchiver: Sendable {
     /// Callbacks for interacting with the archiver process of the running primary.
-    struct Archiver: Sendable {
+    struct ArchiverCallbacks: Sendable {
         /// Wakes the archiver, which otherwise checks for work only once a minute.
         var wake: @Sendable () async -> Void
         /// Returns the file on which the archiver's last attempt failed, or nil if it succeeded.
@@ -52,12 +52,12 @@ struct TimelineHistoryArchiver: Sendable {
     private let files: ServerFiles
     private let binaries: PostgresBinaries
     private let restoreCommand: String?
-    private let archiver: Archiver
+    private let archiver: ArchiverCallbacks
     private let logger: Logger
     private let time: any TimeSource
 
     init(
-        _ server: LocalServer, _ binaries: PostgresBinaries, _ archiver: Archiver, logger: Logger,
+        _ server: LocalServer, _ binaries: PostgresBinaries, _ archiver: ArchiverCallbacks, logger: Logger,
         time: any TimeSource = SystemTime()
     ) {
         files = server.files
@@ -94,7 +94,7 @@ struct TimelineHistoryArchiver: Sendable {
         let older = await offPool { () -> [(timeline: Timeline, isLeftOut: Bool, mark: HistoryArchiveStatus?)] in
             HistoryFile.timelines(in: files.walDirectory).filter { $0 < own }.sorted(by: >).compactMap { timeline in
                 guard let found = HistoryFile.read(timeline, in: files.walDirectory) else { return nil }
-                let mark = HistoryArchiveStatus.read(timeline, in: files.archiveStatus)
+                let mark = HistoryArchiveStatus.read(timeline, in: files.archiveStatusDirectory)
                 return (timeline, SkippedTimelines.isPlaceholder(found.history), mark)
             }
         }
@@ -114,7 +114,7 @@ struct TimelineHistoryArchiver: Sendable {
             case nil where mark == .done || !isLeftOut: continue
             case false?, nil: break
             }
-            switch await submit(timeline) {
+            switch await submitToArchiver(timeline) {
             case .archived:
                 logger.info("archived \(fileName(timeline)), which a restore to the latest timeline looks for")
             case .refused:
@@ -136,12 +136,12 @@ struct TimelineHistoryArchiver: Sendable {
 
     private enum Outcome { case archived, refused, stopped }
 
-    private func submit(_ timeline: Timeline) async -> Outcome {
+    private func submitToArchiver(_ timeline: Timeline) async -> Outcome {
         let files = files
         do throws(FileError) {
-            try await changeOffPool(files.archiveStatus) { () throws(FileError) in
-                _ = try ServerFileWriter(files: files).create(
-                    HistoryArchiveStatus.ready.path(timeline, in: files.archiveStatus))
+            try await changeFileUnlessJobCancelled(files.archiveStatusDirectory) { () throws(FileError) in
+                _ = try ServerFileWriter(files: files).createEmptyFileIfMissing(
+                    HistoryArchiveStatus.ready.path(timeline, in: files.archiveStatusDirectory))
             }
         } catch {
             logger.warning("\(fileName(timeline)) could not be given to the archiver: \(error)")
@@ -150,8 +150,8 @@ struct TimelineHistoryArchiver: Sendable {
         await archiver.wake()
         let outcome = await waitUntilArchived(timeline, mayRefuse: true)
         if outcome == .refused {
-            _ = try? await changeOffPool(files.archiveStatus) { () throws(FileError) in
-                try HistoryArchiveStatus.ready.remove(timeline, in: files.archiveStatus)
+            _ = try? await changeFileUnlessJobCancelled(files.archiveStatusDirectory) { () throws(FileError) in
+                try HistoryArchiveStatus.ready.remove(timeline, in: files.archiveStatusDirectory)
             }
             await archiver.wake()
         }
@@ -161,7 +161,7 @@ struct TimelineHistoryArchiver: Sendable {
     /// Waits until the archiver has archived the timeline's history file. The outcome is `stopped` if the task was
     /// cancelled or the server has exited, and also if the file has no archive status because archiving is off.
     private func waitUntilArchived(_ timeline: Timeline, mayRefuse: Bool = false) async -> Outcome {
-        let status = files.archiveStatus
+        let status = files.archiveStatusDirectory
         var pause = Duration.milliseconds(100)
         var failingSince: Moment?
         while !shouldStop {
@@ -205,7 +205,7 @@ struct TimelineHistoryArchiver: Sendable {
     }
 }
 
-extension TimelineHistoryArchiver.Archiver {
+extension TimelineHistoryArchiver.ArchiverCallbacks {
     /// Creates the callbacks for a running server. `local` is the connection string for that server.
     init(_ postmaster: Postmaster, _ local: ConnectionString, time: any TimeSource = SystemTime()) {
         let lastFailure = """

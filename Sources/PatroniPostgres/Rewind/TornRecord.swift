@@ -34,7 +34,7 @@ struct TornRecord: Sendable, Hashable {
         let requested = LSN(progress.position.rawValue / segmentSize * segmentSize)
         guard requested > progress.replayed,
             let connection = try? await SQLConnection.open(leader, by: deadline, time: time),
-            let identity = try? await ReplicationCommands.identify(connection, by: deadline),
+            let identity = try? await ReplicationCommands.identifySystem(connection, by: deadline),
             identity.timeline > timeline, identity.lsn < requested,
             let text = try? await ReplicationCommands.timelineHistory(identity.timeline, on: connection, by: deadline)
         else { return nil }
@@ -49,8 +49,8 @@ struct TornRecord: Sendable, Hashable {
     /// stopped. This call blocks.
     func erase(in walDirectory: FilePath) throws(FileError) {
         let piece = WALRange(start: lsn, count: 4)
-        let path = walDirectory.appending(piece.fileName(timeline, segment: segmentSize))
-        var offset = piece.offset(segment: segmentSize)
+        let path = walDirectory.appending(piece.segmentFileName(on: timeline, segmentSize: segmentSize))
+        var offset = piece.offsetInSegment(segmentSize: segmentSize)
         // A record that starts a page follows the page header, which is longer on the first page of a segment.
         if lsn.rawValue % Self.pageSize == 0 { offset += offset == 0 ? WALFileHeader.size : 24 }
         let file = open(path.string, O_WRONLY | O_CLOEXEC)

@@ -13,28 +13,28 @@ struct WALRange: Sendable, Hashable {
     var count: Int
 
     /// Returns the ranges to compare between two LSNs: the first record and the last page.
-    static func samples(from begin: LSN, to end: LSN, segment: UInt64) -> [WALRange] {
-        guard begin < end, segment > 0 else { return [] }
+    static func samples(from begin: LSN, to end: LSN, segmentSize: UInt64) -> [WALRange] {
+        guard begin < end, segmentSize > 0 else { return [] }
         var pieces: [WALRange] = []
         if begin > .zero {
-            let reach = min(begin.rawValue + 1024, end.rawValue, (begin.rawValue / segment + 1) * segment)
+            let reach = min(begin.rawValue + 1024, end.rawValue, (begin.rawValue / segmentSize + 1) * segmentSize)
             pieces.append(WALRange(start: begin, count: Int(reach - begin.rawValue)))
         }
-        let last = (end.rawValue - 1) / segment * segment
+        let last = (end.rawValue - 1) / segmentSize * segmentSize
         let start = max(begin.rawValue, last, end.rawValue > 8192 ? end.rawValue - 8192 : 0)
         pieces.append(WALRange(start: LSN(start), count: Int(end.rawValue - start)))
         return pieces
     }
 
     /// Returns the name of the segment file that contains the range on `timeline`.
-    func fileName(_ timeline: Timeline, segment: UInt64) -> String {
-        let number = start.rawValue / segment
-        let perName = 0x1_0000_0000 / segment
+    func segmentFileName(on timeline: Timeline, segmentSize: UInt64) -> String {
+        let number = start.rawValue / segmentSize
+        let perName = 0x1_0000_0000 / segmentSize
         return timeline.rawValue.walFileNameComponent + (number / perName).walFileNameComponent
             + (number % perName).walFileNameComponent
     }
 
-    func offset(segment: UInt64) -> Int { Int(start.rawValue % segment) }
+    func offsetInSegment(segmentSize: UInt64) -> Int { Int(start.rawValue % segmentSize) }
 }
 
 /// Compares WAL through a connection to the leader. The user needs the same file-reading privileges as pg_rewind.
@@ -53,7 +53,7 @@ struct WALComparator {
     /// timelines of the local server and the leader. A segment is also looked up under those timeline IDs, because a
     /// new timeline starts with a copy of its parent's last segment.
     func compare(
-        _ part: TimelineRange, ours: [Timeline], theirs: [Timeline], by deadline: Moment
+        _ part: TimelineRange, laterLocalTimelines: [Timeline], laterLeaderTimelines: [Timeline], by deadline: Moment
     ) async -> WALComparison {
         do throws(SQLError) {
             guard let size = try await leader.query(Self.segmentSizeQuery, by: deadline).first?.int("size"), size > 0
@@ -61,10 +61,10 @@ struct WALComparator {
                 return .unknown("the leader does not tell the size of its WAL files")
             }
             var result = WALComparison.unknown("the WAL of timeline \(part.timeline) is gone")
-            for range in WALRange.samples(from: part.begin, to: part.end, segment: UInt64(size)) {
-                guard let own = await readLocal(range, [part.timeline] + ours, UInt64(size), by: deadline),
+            for range in WALRange.samples(from: part.begin, to: part.end, segmentSize: UInt64(size)) {
+                guard let own = await readLocal(range, [part.timeline] + laterLocalTimelines, UInt64(size), by: deadline),
                     own.contains(where: { $0 != 0 }),
-                    let other = try await readRemote(range, [part.timeline] + theirs, UInt64(size), by: deadline)
+                    let other = try await readRemote(range, [part.timeline] + laterLeaderTimelines, UInt64(size), by: deadline)
                 else { continue }
                 if own != other { return .different(at: range.start) }
                 result = .equal
@@ -77,9 +77,9 @@ struct WALComparator {
         _ range: WALRange, _ timelines: [Timeline], _ segment: UInt64, by deadline: Moment
     ) async -> [UInt8]? {
         for timeline in timelines {
-            let path = walDirectory.appending(range.fileName(timeline, segment: segment))
+            let path = walDirectory.appending(range.segmentFileName(on: timeline, segmentSize: segment))
             let read = await offPool(by: deadline) {
-                try? FileReading.part(of: path, from: range.offset(segment: segment), count: range.count)
+                try? FileReading.part(of: path, from: range.offsetInSegment(segmentSize: segment), count: range.count)
             }
             if let bytes = read ?? nil, bytes.count == range.count { return bytes }
         }
@@ -94,10 +94,10 @@ struct WALComparator {
             let rows = try await leader.query(
                 Self.readFileQuery,
                 [
-                    "pg_wal/" + range.fileName(timeline, segment: segment), "\(range.offset(segment: segment))",
+                    "pg_wal/" + range.segmentFileName(on: timeline, segmentSize: segment), "\(range.offsetInSegment(segmentSize: segment))",
                     "\(range.count)",
                 ], by: deadline)
-            if let found = rows.first?.bytes("bytes"), found.count == range.count { return found }
+            if let found = rows.first?.hexDecodedBytes("bytes"), found.count == range.count { return found }
         }
         return nil
     }

@@ -71,7 +71,7 @@ actor ScriptRunner: RoleCallbacks {
 
     /// Runs the `pre_promote` script. Returns an error message if it fails, which cancels the promotion (HA-309).
     func runPrePromote() async -> String? {
-        guard let command = settings.prePromote, !command.isEmpty else { return nil }
+        guard let command = settings.prePromoteCommand, !command.isEmpty else { return nil }
         guard let words = ParsedCommand(command) else { return "malformed: \(command)" }
         do throws(ProgramError) {
             let result = try await binaries.run(
@@ -83,7 +83,7 @@ actor ScriptRunner: RoleCallbacks {
     /// Runs the `before_stop` script and ignores its result (HA-310). A hung script must not keep a primary running, so
     /// it gets half of the remaining time and at most one minute.
     func runBeforeStop(stopDeadline: Moment?) async {
-        guard let command = settings.beforeStop, let words = ParsedCommand(command) else { return }
+        guard let command = settings.beforeStopCommand, let words = ParsedCommand(command) else { return }
         let limit = time.now + .seconds(60)
         let half = stopDeadline.map { time.now + ($0 - time.now) / 2 } ?? limit
         _ = try? await binaries.run(

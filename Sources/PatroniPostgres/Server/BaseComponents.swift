@@ -18,8 +18,8 @@ package struct BaseComponents {
     /// Kills the server if the agent cannot stop it in time.
     let fencer: FencerGuard?
     /// A component yields to this continuation to start an HA cycle immediately.
-    let changes: AsyncStream<Void>.Continuation
-    let changeStream: AsyncStream<Void>
+    let cycleTrigger: AsyncStream<Void>.Continuation
+    let cycleTriggerStream: AsyncStream<Void>
 
     /// - Parameter programs: Replaces the binaries that `configuration` specifies, for example to run them as another user.
     package init(
@@ -29,12 +29,12 @@ package struct BaseComponents {
         self.time = time
         log = logger
         fencer = guards?.fencer
-        (changeStream, changes) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
+        (cycleTriggerStream, cycleTrigger) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
         scripts = ScriptRunner(
             scope: configuration.scope, configuration.postgres, time: time,
             logger: Logger(label: "\(logger.label).callback_executor"))
         instance = LocalInstance(configuration, cluster: cluster, binaries: binaries, time: time)
-        tracker = PostmasterTracker(instance: instance, fencer: fencer, changes: changes, time: time, log: logger)
+        tracker = PostmasterTracker(instance: instance, fencer: fencer, changes: cycleTrigger, time: time, log: logger)
         connections = ServerConnections(instance: instance, time: time)
         writer = ConfigurationWriter(instance: instance, tracker: tracker, time: time, log: logger)
     }

@@ -17,9 +17,9 @@ package protocol LostWALRecording: Sendable {
 @PostgresActor
 package protocol UpgradeStateReporting: Sendable {
     /// The identifier of a complete new cluster that has not replaced the data directory yet.
-    var convertedCluster: SystemIdentifier? { get }
+    var stagedClusterIdentifier: SystemIdentifier? { get }
     /// Why neither the old nor the new data directory can be used, or nil if the data directory is usable.
     var dataDirectoryObstacle: String? { get }
     /// Whether a copy of the old cluster has yet to be deleted.
-    var hasRetiredCopy: Bool { get }
+    var hasOldClusterCopyToDelete: Bool { get }
 }

@@ -19,7 +19,7 @@ package final class LocalInstance {
     /// The version in the format of `server_version_num`, or nil if it has yet to be determined.
     private(set) var version: Int?
     /// Increases whenever the settings are replaced.
-    private(set) var revision = 0
+    private(set) var settingsRevision = 0
 
     init(
         _ configuration: AgentConfiguration, cluster: ClusterSettings, binaries: PostgresBinaries?,
@@ -36,7 +36,7 @@ package final class LocalInstance {
         self.time = time
     }
 
-    package var controlData: ControlDataReader {
+    package var controlDataReader: ControlDataReader {
         ControlDataReader(dataDirectory: settings.dataDirectory, binaries: binaries, time: time)
     }
 
@@ -63,7 +63,7 @@ package final class LocalInstance {
         self.settings = settings
         self.cluster = cluster
         (binaries.binDirectory, binaries.programNames) = (settings.binDirectory, settings.binaryNames)
-        revision += 1
+        settingsRevision += 1
     }
 
     /// Takes the version from a running server, which also reports the minor version.
@@ -82,7 +82,7 @@ package final class LocalInstance {
                 "\(binaries.path(.postgres)) does not tell its version: \(result.errorSummary); is postgresql.bin_dir right?"
             )
         }
-        if let obstacle = OldestVersion.unsupportedReason(major) { throw JobFailure(obstacle) }
+        if let obstacle = OldestSupportedVersion.unsupportedReason(major) { throw JobFailure(obstacle) }
         version = major * 10000
     }
 

@@ -43,8 +43,8 @@ struct PostmasterController {
     /// Takes over a running server that this agent did not start, if there is one.
     func adoptRunningServer(by deadline: Moment) async {
         guard let postmaster = await tracker.discover(by: deadline) else { return }
-        configuration.recordAdoption()
-        await postmaster.withdrawPromotion()
+        configuration.recordServerFoundRunning()
+        await postmaster.removeLeftoverPromoteFile()
         let address = await postmaster.listenSettings(differingFrom: instance.settings.listenSettings, by: deadline)
         if let address {
             log.warning("PostgreSQL listens on port \(address.port) until it is restarted: its settings have changed")
@@ -69,18 +69,18 @@ struct PostmasterController {
         await connections.closeAll()
         try await shutdown.shutDown(postmaster, mode, by: deadline)
         tracker.recordStop()
-        writer.invalidateRecovery()
+        writer.forgetWrittenRecoverySettings()
     }
 
     func promote(
-        _ claim: TimelineClaim, by deadline: Moment, onSignalled: @Sendable () async -> Void
+        _ claim: TimelineIDReservation, by deadline: Moment, onSignalled: @Sendable () async -> Void
     ) async throws(JobFailure) {
         try await promotion.promote(claim, by: deadline, onSignalled: onSignalled)
     }
 
     func checkpoint(by deadline: Moment) async throws(JobFailure) {
         do throws(SQLError) {
-            try await SQLConnection.queryOnce(connections.maintenanceParameters, "CHECKPOINT", by: deadline, time: time)
+            try await SQLConnection.queryOnce(connections.maintenanceConnectionString, "CHECKPOINT", by: deadline, time: time)
         } catch { throw JobFailure(error.description) }
     }
 
@@ -88,7 +88,7 @@ struct PostmasterController {
 
     func resume(before end: Moment?) async -> Bool { await tracker.postmaster?.resume(before: end, time: time) ?? true }
 
-    func hasRunningProcesses() async -> Bool { await tracker.postmaster?.hasRunningProcesses() ?? false }
+    func hasRunningProcesses() async -> Bool { await tracker.postmaster?.hasUnsuspendedProcesses() ?? false }
 }
 
 extension PostmasterController: PostmasterControl {}

@@ -26,7 +26,7 @@ final class PromotionManager {
 
     private var hasExitedDuringPromotion = false
     /// Whether the ``PromotionMarker`` exists, or nil until the data directory has been checked.
-    private var hasMarker: Bool?
+    private var hasPromotionMarker: Bool?
 
     init(_ base: BaseComponents, slotVerifier: LogicalSlotVerifier, lostWAL: any LostWALRecording) {
         instance = base.instance
@@ -43,12 +43,12 @@ final class PromotionManager {
 
     /// Implements ``PostmasterControl/promote(_:by:onSignalled:)``.
     func promote(
-        _ claim: TimelineClaim, by deadline: Moment, onSignalled: @Sendable () async -> Void
+        _ claim: TimelineIDReservation, by deadline: Moment, onSignalled: @Sendable () async -> Void
     ) async throws(JobFailure) {
         guard let postmaster = tracker.postmaster else { throw JobFailure("PostgreSQL is not running") }
         let parametersToRestore = hasExitedDuringPromotion ? try await writer.disableRestoreCommand() : nil
         try await skipTimelines(of: claim)
-        let wasRequested = hasMarker == true
+        let wasRequested = hasPromotionMarker == true
         try await createMarker()
         do throws(PostmasterError) { try await postmaster.promote(time: time) } catch {
             if !wasRequested { await removeMarker(by: time.now + .seconds(1)) }
@@ -63,7 +63,7 @@ final class PromotionManager {
         }
         // The wait runs in a separate task, because cancelling the job does not revoke the request and its result is needed.
         let isPrimary = await Task { await waitForPromotion(of: postmaster, by: deadline) }.value
-        try await shutdown.stopIfLate(postmaster, isOpen: isPrimary)
+        try await shutdown.stopPrimaryIfLeaseExpiredOrCancelled(postmaster, acceptsWrites: isPrimary)
         hasExitedDuringPromotion = !isPrimary && postmaster.hasExited
         if isPrimary {
             await removeMarker(by: time.now + .seconds(1))
@@ -77,7 +77,7 @@ final class PromotionManager {
         // This case occurs when the agent exits in maintenance mode. The server completes the promotion by itself.
         if JobToken.current.isCancelled { throw JobFailure("called off during the promotion") }
         // The server must be stopped, because the promotion could complete after another member has become the leader.
-        try await shutdown.shutDown(postmaster, .immediate, by: time.now + ShutdownSupervisor.latePrimaryTimeout)
+        try await shutdown.shutDown(postmaster, .immediate, by: time.now + ShutdownSupervisor.latePrimaryShutdownTimeout)
         throw JobFailure("PostgreSQL was not promoted in time, and was stopped")
     }
 
@@ -85,14 +85,14 @@ final class PromotionManager {
     func updatePendingRequest(for status: ServerStatus, by deadline: Moment) async -> Bool {
         // Always remove the marker file if the server is stopped, because a base backup can contain the marker file of
         // its source server.
-        if status == .stopped || status.isPrimary && hasMarker != false {
+        if status == .stopped || status.isPrimary && hasPromotionMarker != false {
             await removeMarker(by: deadline)
-        } else if hasMarker == nil {
+        } else if hasPromotionMarker == nil {
             let path = PromotionMarker.path(in: instance.settings.dataDirectory)
             let exists = await offPool(by: deadline, time: time) { FileReading.exists(path) }
-            hasMarker = hasMarker ?? exists
+            hasPromotionMarker = hasPromotionMarker ?? exists
         }
-        return hasMarker == true
+        return hasPromotionMarker == true
     }
 
     /// Returns whether the server accepts writes by `deadline`. The startup process can overlook the request for five seconds, so
@@ -101,7 +101,7 @@ final class PromotionManager {
         var nextSignal = time.now + .milliseconds(100)
         while time.now < deadline, !postmaster.hasExited {
             if await acceptsWrites() {
-                writer.invalidateRecovery()
+                writer.forgetWrittenRecoverySettings()
                 return true
             }
             if JobToken.current.isCancelled { return false }
@@ -117,10 +117,10 @@ final class PromotionManager {
     /// If the server rejects the agent's connection, the result comes from `pg_control`, which changes at the same moment.
     private func acceptsWrites() async -> Bool {
         do throws(SQLError) {
-            return try await connections.status.queryRunningServer(by: time.now + .seconds(2)).isPrimary
+            return try await connections.statusInspector.queryRunningServer(by: time.now + .seconds(2)).isPrimary
         } catch {
             guard LoginRefusal(error) != nil else { return false }
-            if (try? await instance.controlData.read(by: time.now + .seconds(1)))?.state == .inProduction {
+            if (try? await instance.controlDataReader.read(by: time.now + .seconds(1)))?.state == .inProduction {
                 return true
             }
             // The pause limits the number of rejections in the server log.
@@ -130,12 +130,12 @@ final class PromotionManager {
     }
 
     /// Writes history files for the timelines that other promotions have claimed, so that PostgreSQL does not reuse their IDs.
-    private func skipTimelines(of claim: TimelineClaim) async throws(JobFailure) {
+    private func skipTimelines(of claim: TimelineIDReservation) async throws(JobFailure) {
         guard let last = claim.skippedTimelines.last else { return }
         let wal = try await instance.server().files.walDirectory
         do throws(FileError) {
-            try await changeOffPool(wal) { () throws(FileError) in
-                try SkippedTimelines.write(claim.skippedTimelines, leaving: claim.currentTimeline, in: wal)
+            try await changeFileUnlessJobCancelled(wal) { () throws(FileError) in
+                try SkippedTimelines.writePlaceholders(for: claim.skippedTimelines, parentTimeline: claim.currentTimeline, in: wal)
             }
         } catch { throw JobFailure("the numbers of other timelines could not be left out: \(error)") }
         log.info("Promoting to timeline \(claim.newTimeline): up to \(last) they were given to other promotions")
@@ -144,15 +144,15 @@ final class PromotionManager {
     private func createMarker() async throws(JobFailure) {
         let path = PromotionMarker.path(in: instance.settings.dataDirectory)
         do throws(FileError) {
-            try await changeOffPool(path) { () throws(FileError) in try GroupAccess.createFile(path) }
+            try await changeFileUnlessJobCancelled(path) { () throws(FileError) in try GroupAccess.createFile(path) }
         } catch { throw JobFailure(error.description) }
-        hasMarker = true
+        hasPromotionMarker = true
         fencer?.setPromotionPending(true)
     }
 
     private func removeMarker(by deadline: Moment) async {
         let path = PromotionMarker.path(in: instance.settings.dataDirectory)
-        hasMarker = false
+        hasPromotionMarker = false
         fencer?.setPromotionPending(false)
         _ = await offPool(by: deadline, time: time) { unlink(path.string) }
     }

@@ -41,7 +41,7 @@ struct ServerLauncher {
 
     /// Determines the configuration for `role` and launches the server with it.
     func start(as role: StartupRole, timeout: Duration) async throws(JobFailure) {
-        await waitForExternalStop()
+        await waitForOperatorPgCtlStopToReturn()
         guard await tracker.terminateOrphans() else { throw JobFailure("processes of the last server are still there") }
         let server = try await instance.server()
         try await completePointInTimeRecovery(server, before: role)
@@ -52,15 +52,15 @@ struct ServerLauncher {
         if recovery != nil { writer.resetSynchronousNames() }
         var parameters = writer.desiredParameters(server)
         var pending = PendingRestart()
-        let report = (try? await instance.controlData.report(by: time.now + .seconds(5))) ?? []
+        let report = (try? await instance.controlDataReader.pgControldataOutput(by: time.now + .seconds(5))) ?? []
         // The control data are logged before the start, because a running server changes them (HA-082).
         log.debug("pg_controldata:\n\(report.map { "  \($0.label): \($0.value)" }.joined(separator: "\n"))")
         if recovery != nil, !report.isEmpty {
             let lines = Dictionary(report.map { ($0.label, $0.value) }, uniquingKeysWith: { $1 })
-            (parameters, pending) = ServerParameters.raisedForStandby(parameters, controlData: lines)
+            (parameters, pending) = ServerParameters.raisedToPrimaryValues(parameters, controlData: lines)
         }
         await lostWAL.serverWillStart(server, asReplica: recovery != nil)
-        parameters = await raiseForExistingSlots(parameters, &pending)
+        parameters = await raiseParametersForExistingSlots(parameters, pendingRestart: &pending)
         try await launch(server, DesiredConfiguration(parameters: parameters, recovery: recovery), timeout: timeout)
         restarts.replace(with: pending)
     }
@@ -75,15 +75,15 @@ struct ServerLauncher {
         if desired.recovery != nil { await removeUnusedHistoryFiles(server) }
         try await writer.write(desired, server)
         let launch = PostmasterLaunch(
-            dataDirectory: instance.settings.dataDirectory, configurationFile: server.files.configuration,
-            options: ServerParameters.options(parameters), reparentsToInit: true)
+            dataDirectory: instance.settings.dataDirectory, configurationFile: server.files.mainConfigurationFile,
+            options: ServerParameters.commandLineOptions(parameters), reparentsToInit: true)
         let asPrimary = desired.recovery == nil
-        let previousLogList = await PostmasterFailure.logListStamp(in: launch.dataDirectory)
+        let previousLogList = await FailedStartDiagnoser.currentLogfilesStamp(in: launch.dataDirectory)
         let started = try await tracker.spawn(launch, asPrimary: asPrimary)
         configuration.recordLaunch()
         log.info("postmaster pid=\(started.pid)")
         let outcome = await started.waitUntilReady(by: time.now + timeout, asPrimary: asPrimary)
-        if asPrimary { try await shutdown.stopIfLate(started, isOpen: outcome == .ready) }
+        if asPrimary { try await shutdown.stopPrimaryIfLeaseExpiredOrCancelled(started, acceptsWrites: outcome == .ready) }
         switch outcome {
         case .ready: await backUpConfigurationFiles(parameters, server)
         case .stillStarting:
@@ -106,9 +106,9 @@ struct ServerLauncher {
     ) async -> JobFailure {
         // PostgreSQL's configuration check briefly creates postmaster.pid, which must not be mistaken for a running server.
         await tracker.withDiscoverySuspended {
-            let failure = PostmasterFailure(
+            let failure = FailedStartDiagnoser(
                 launch: launch, binaries: instance.binaries, version: server.version / 10000,
-                previousLogList: previousLogList)
+                currentLogfilesStampBeforeStart: previousLogList)
             // The deadline is short, because a leader that cannot start releases the leader lock only afterwards.
             return JobFailure(await failure.message(status: status, by: time.now + .seconds(3)))
         }
@@ -118,11 +118,11 @@ struct ServerLauncher {
     ///
     /// PostgreSQL does not start if its parameters are too low for its slots, so a single change of the dynamic configuration could
     /// otherwise prevent every member from starting.
-    func raiseForExistingSlots(_ parameters: Parameters, _ pending: inout PendingRestart) async -> Parameters {
+    func raiseParametersForExistingSlots(_ parameters: Parameters, pendingRestart pending: inout PendingRestart) async -> Parameters {
         let directory = instance.settings.dataDirectory
         let version = instance.version ?? 0
         let slots = await offPool { SlotsOnDisk(directory) }
-        let raised = ServerParameters.raised(parameters, for: slots, version: version)
+        let raised = ServerParameters.raisedForSlots(parameters, for: slots, version: version)
         for (name, change) in raised.pendingRestart.changes.sorted(by: { $0.key < $1.key }) {
             pending[name] = change
             let reason =
@@ -138,9 +138,9 @@ struct ServerLauncher {
 
     /// Gives an operator's `pg_ctl stop` time to notice that the pid file is gone. If a new server recreated the file first,
     /// `pg_ctl` would wait for a minute. A crash leaves the pid file in place, so a restart after a crash is not delayed.
-    private func waitForExternalStop() async {
+    private func waitForOperatorPgCtlStopToReturn() async {
         let file = instance.settings.dataDirectory.appending("postmaster.pid")
-        guard let exit = tracker.lastExit,
+        guard let exit = tracker.lastExitTime,
             await offPool(by: time.now + .seconds(1), { FileReading.exists(file) }) == false
         else { return }
         await time.sleep(until: exit + .milliseconds(300))
@@ -155,7 +155,7 @@ struct ServerLauncher {
             throw JobFailure(
                 "cannot start as a replica: the restored data directory has a recovery target (\(target)). To recover the "
                     + "cluster to that point, stop all other members and restart this agent. To replicate instead, remove "
-                    + "the target from \"\(server.files.automaticConfiguration)\"")
+                    + "the target from \"\(server.files.autoConfFile)\"")
         }
         try await preparer.correctPermissions()
         log.warning("starting point-in-time recovery of the restored data directory (\(target))")
@@ -173,8 +173,8 @@ struct ServerLauncher {
     private func removeUnusedHistoryFiles(_ server: LocalServer) async {
         let wal = server.files.walDirectory
         do throws(FileError) {
-            let removed = try await changeOffPool(wal) { () throws(FileError) -> [Timeline] in
-                try SkippedTimelines.removeUnused(in: wal)
+            let removed = try await changeFileUnlessJobCancelled(wal) { () throws(FileError) -> [Timeline] in
+                try SkippedTimelines.removeUnusedPlaceholders(in: wal)
             }
             if !removed.isEmpty { log.info("forgot timelines that a promotion was to leave out: \(removed)") }
         } catch { log.warning("history files of a promotion that did not take place may be left: \(error)") }
@@ -182,7 +182,7 @@ struct ServerLauncher {
 
     private func backUpConfigurationFiles(_ parameters: Parameters, _ server: LocalServer) async {
         do throws(FileError) {
-            try await ServerConfiguration(server).saveBackups(parameters)
+            try await ServerConfiguration(server).saveBackupCopies(parameters)
         } catch { log.warning("the configuration files could not be copied into the data directory: \(error)") }
     }
 }

@@ -12,7 +12,7 @@ import PatroniSupport
 @PostgresActor
 struct ShutdownSupervisor {
     /// How long a primary that opened too late has to obey an immediate shutdown before it is killed.
-    static let latePrimaryTimeout: Duration = .seconds(1)
+    static let latePrimaryShutdownTimeout: Duration = .seconds(1)
     private static let pollInterval: Duration = .milliseconds(250)
 
     private let instance: LocalInstance
@@ -40,13 +40,13 @@ struct ShutdownSupervisor {
     /// Stops a primary and throws if the job's permission has expired, because another member might be the leader.
     ///
     /// A cancelled job also stops a primary that is not open yet, because the HA loop can only manage a primary that it observes.
-    func stopIfLate(_ primary: Postmaster, isOpen: Bool) async throws(JobFailure) {
+    func stopPrimaryIfLeaseExpiredOrCancelled(_ primary: Postmaster, acceptsWrites: Bool) async throws(JobFailure) {
         let permission = JobToken.current
-        let isLate = permission.isLeaseExpired(at: time.now) || permission.isCancelled && !isOpen
-        guard permission.isPrimaryLimited, isLate, !primary.hasExited else { return }
+        let isLate = permission.isLeaseExpired(at: time.now) || permission.isCancelled && !acceptsWrites
+        guard permission.hasLeaseDeadline, isLate, !primary.hasExited else { return }
         let reason = permission.reasonToAbort(at: time.now, asPrimary: true) ?? ""
         log.error("PostgreSQL became a primary too late (\(reason)): stopping it")
-        var timeout = Self.latePrimaryTimeout
+        var timeout = Self.latePrimaryShutdownTimeout
         // If the job was cancelled while this member still holds the leader lock, there is time for a clean shutdown.
         if !permission.isLeaseExpired(at: time.now) {
             let deadline = time.now + .seconds(2)
@@ -60,15 +60,15 @@ struct ShutdownSupervisor {
 
     private func waitForExit(of server: Postmaster, _ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {
         // The role comes from pg_control, because the recovery settings of an adopted server might be unknown.
-        let isPrimary = (try? await instance.controlData.read(by: time.now + .seconds(1)))?.state == .inProduction
+        let isPrimary = (try? await instance.controlDataReader.read(by: time.now + .seconds(1)))?.state == .inProduction
         var supervision = StopSupervision(mode, requestedAt: time.now, settings: instance.cluster, isPrimary: isPrimary)
         while !Task.isCancelled, deadline.map({ time.now < $0 }) ?? true {
             let next = time.now + Self.pollInterval
             if await server.process.waitForExit(by: min(deadline ?? next, next), time: time) { return }
-            let control = try? await instance.controlData.read(by: time.now + .seconds(1))
-            switch supervision.step(await server.observeShutdown(control?.state), at: time.now) {
+            let control = try? await instance.controlDataReader.read(by: time.now + .seconds(1))
+            switch supervision.nextStep(for: await server.observeShutdown(control?.state), at: time.now) {
             case .wait: break
-            case .terminateSenders(let senders):
+            case .terminateWALSenders(let senders):
                 log.warning(
                     "PostgreSQL can't stop while it waits for standbys that it can't reach: ending their senders \(senders)"
                 )

@@ -16,7 +16,7 @@ struct LogicalSlotCopy: Sendable, Hashable {
         var database: String
         var plugin: String
         /// The contents of the slot's state file.
-        var state: [UInt8]
+        var stateFileContents: [UInt8]
     }
 
     var slots: [Slot]
@@ -36,9 +36,9 @@ struct LogicalSlotCopy: Sendable, Hashable {
         let rows = try await queryLeader(leader, query, about: names, server, by: deadline, time)
         return LogicalSlotCopy(
             slots: rows.compactMap { row in
-                guard let name = row[0], let database = row[1], let plugin = row[2], let state = row.bytes("state")
+                guard let name = row[0], let database = row[1], let plugin = row[2], let state = row.hexDecodedBytes("state")
                 else { return nil }
-                return Slot(name: name, database: database, plugin: plugin, state: state)
+                return Slot(name: name, database: database, plugin: plugin, stateFileContents: state)
             })
     }
 
@@ -88,7 +88,7 @@ struct LogicalSlotCopy: Sendable, Hashable {
             let temporary = slotDirectory.appendingSuffix(".tmp")
             try FileTree.remove(temporary)
             try GroupAccess.createDirectory(temporary)
-            try AtomicFile.write(temporary.appending("state"), slot.state, mode: GroupAccess.fileMode(in: temporary))
+            try AtomicFile.write(temporary.appending("state"), slot.stateFileContents, mode: GroupAccess.fileMode(in: temporary))
             try FileTree.remove(slotDirectory)
             try DurableFile.move(temporary, to: slotDirectory)
         }

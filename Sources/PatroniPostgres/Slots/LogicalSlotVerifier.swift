@@ -14,7 +14,7 @@ final class LogicalSlotVerifier {
     private let time: any TimeSource
     private let log: Logger
 
-    private var readiness = SlotReadiness()
+    private var readiness = LogicalSlotFailoverSafety()
     /// The logical slots that might lack changes after a promotion.
     private(set) var unverifiedSlots: [String] = []
 
@@ -32,24 +32,24 @@ final class LogicalSlotVerifier {
     }
 
     /// Requires a new verification of slots that have been copied again.
-    func reset(_ names: [String]) { readiness.forget(names) }
+    func markUnverified(_ names: [String]) { readiness.resetRecopiedSlots(names) }
 
     private func compareWithLeader(_ local: [String: TransactionID], _ desired: SlotRequirements, by deadline: Moment)
         async
     {
-        unverifiedSlots = readiness.unverified(local.keys)
+        unverifiedSlots = readiness.slotsNotYetSafe(among: local.keys)
         guard !unverifiedSlots.isEmpty, let leader = desired.cluster.leaderMember?.endpoint,
             let server = try? await instance.server()
         else { return }
-        let physicalSlot = desired.cluster.cascadeRoot(from: desired.me, tags: desired.tags).slotName
+        let physicalSlot = desired.cluster.topmostReplicaInCascade(of: desired.me, tags: desired.tags).slotName
         do throws(SQLError) {
             var onLeader = try await LogicalSlotCopy.catalogXmins(
                 of: unverifiedSlots + [physicalSlot], on: leader, server, by: deadline, time: time)
             let physicalHorizon = onLeader.removeValue(forKey: physicalSlot)
-            for name in readiness.verify(ownHorizon: physicalHorizon, primary: onLeader, local: local) {
+            for name in readiness.markNewlySafeSlots(physicalSlotCatalogXmin: physicalHorizon, primary: onLeader, local: local) {
                 log.info("Logical slot \(name) is safe to be used after a failover")
             }
-            unverifiedSlots = readiness.unverified(local.keys)
+            unverifiedSlots = readiness.slotsNotYetSafe(among: local.keys)
         } catch { log.debug("whether logical slots are safe after a failover is not known yet: \(error)") }
     }
 }

@@ -21,11 +21,11 @@ final class SlotManager {
     private let verifier: LogicalSlotVerifier
 
     /// The LSN of each slot at the last reconciliation.
-    private(set) var positions: [String: LSN] = [:]
+    private(set) var slotLSNs: [String: LSN] = [:]
     /// The logical slots that this replica has to copy from the primary.
-    private(set) var missingSlots: [String] = []
+    private(set) var logicalSlotsToCopy: [String] = []
     /// The reason why each desired slot is missing or unusable, keyed by slot name.
-    private(set) var problems: [String: String] = [:]
+    private(set) var problemsBySlotName: [String: String] = [:]
     /// The permanent logical slots of this member. A slot is copied only if it matches its definition here (HA-274).
     private var configuredLogicalSlots: [String: LogicalSlot] = [:]
     private var unmanagedSlots = UnmanagedSlots()
@@ -39,7 +39,7 @@ final class SlotManager {
         tracker = base.tracker
         connections = base.connections
         writer = base.writer
-        changes = base.changes
+        changes = base.cycleTrigger
         time = base.time
         log = base.log
         self.controller = controller
@@ -62,17 +62,17 @@ final class SlotManager {
                     isPaused: desired.settings.isPaused || desired.cluster.configuration == nil,
                     mayCleanHorizons: desired.mayDropSlotsHoldingBackVacuum, connection, by: deadline,
                     open: { database throws(SQLError) in
-                        try await self.connections.open(database: database, by: deadline)
+                        try await self.connections.openSuperuserConnection(database: database, by: deadline)
                     },
                     spare: { await self.reviewUnmanagedSlots($0, plan, desired) })
             }
-            positions = round.slotLSNs
+            slotLSNs = round.slotLSNs
             report(round)
-            let missing = (round.slotsToCopy + (await repairableSlots(round, desired, by: deadline))).sorted()
+            let missing = (round.slotsToCopy + (await slotsRepairableByCopying(round, desired, by: deadline))).sorted()
             // A new cycle starts at once, because other members wait for a created slot and this member has to copy a missing
             // one. Advancing a slot starts no cycle: slots advance constantly, and on a replica never beyond the replayed LSN.
-            if round.hasCreatedSlot || missing != missingSlots { changes.yield() }
-            missingSlots = missing
+            if round.hasCreatedSlot || missing != logicalSlotsToCopy { changes.yield() }
+            logicalSlotsToCopy = missing
             configuredLogicalSlots = plan.logical
             await verifier.verify(round, desired, by: deadline)
             if desired.mayDropSlotsHoldingBackVacuum {
@@ -91,8 +91,8 @@ final class SlotManager {
         guard !desired.settings.isPaused, desired.cluster.configuration != nil, let postmaster = tracker.postmaster
         else { return names }
         let server = UnmanagedSlots.Server(
-            postmaster: postmaster.pid, version: instance.version ?? 0,
-            isFollower: !desired.isLeader && !desired.cluster.isUnlocked)
+            postmasterPID: postmaster.pid, version: instance.version ?? 0,
+            isFollower: !desired.isLeader && !desired.cluster.isLeaderLockFree)
         let review = unmanagedSlots.review(slots, desired: plan, on: server, grace: desired.settings.ttl, at: time.now)
         for warning in review.warnings { log.warning("\(warning)") }
         // A drop that a warning announces can be due in the next cycle.
@@ -111,13 +111,13 @@ final class SlotManager {
             log.warning("replication slots: \(failure)")
         }
         loggedFailures = Set(failures)
-        problems = round.problems.mapValues(Redaction.redactText)
-        for slot in round.slotsToCopy { problems[slot] = "has not been copied from the primary yet" }
-        for slot in round.slotsMissingWAL { problems[slot] = stale }
+        problemsBySlotName = round.problemsBySlotName.mapValues(Redaction.redactText)
+        for slot in round.slotsToCopy { problemsBySlotName[slot] = "has not been copied from the primary yet" }
+        for slot in round.slotsMissingWAL { problemsBySlotName[slot] = stale }
     }
 
     /// Returns the stale slots that a new copy would repair. A copy restarts PostgreSQL, so it is made only if it helps.
-    private func repairableSlots(_ round: SlotReconciliationResult, _ desired: SlotRequirements, by deadline: Moment)
+    private func slotsRepairableByCopying(_ round: SlotReconciliationResult, _ desired: SlotRequirements, by deadline: Moment)
         async -> [String]
     {
         guard !round.slotsMissingWAL.isEmpty, let leader = desired.cluster.leaderMember?.endpoint,
@@ -160,7 +160,7 @@ final class SlotManager {
             copy = try await LogicalSlotCopy.read(
                 names, from: endpoint, server, by: time.now + .seconds(10), time: time)
         } catch { throw JobFailure("logical slots could not be read from \(leader.name): \(error)") }
-        missingSlots = []
+        logicalSlotsToCopy = []
         copy.slots.removeAll { slot in
             let configured = configuredLogicalSlots[slot.name]
             let matches = configured?.database == slot.database && configured?.plugin == slot.plugin
@@ -175,7 +175,7 @@ final class SlotManager {
         do throws(FileError) {
             try await offPool { () throws(FileError) in try slots.write(dataDirectory: directory) }
         } catch { log.error("logical slots could not be put in place: \(error)") }
-        verifier.reset(names)
+        verifier.markUnverified(names)
         do throws(JobFailure) {
             try await controller.start(.standby(upstream), timeout: instance.settings.startTimeout)
         } catch {

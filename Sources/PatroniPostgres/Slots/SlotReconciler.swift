@@ -10,7 +10,7 @@ struct SlotReconciliationResult: Sendable, Hashable {
     /// Error messages for the agent's log. The next pass retries the failed actions.
     var failures: [String] = []
     /// The reason why each desired slot is missing or unusable, keyed by slot name.
-    var problems: [String: String] = [:]
+    var problemsBySlotName: [String: String] = [:]
     /// A replica's logical slots that need WAL which it no longer has. They can be repaired only by copying them again.
     var slotsMissingWAL: [String] = []
     /// The oldest LSN in `pg_wal` on a replica that has logical slots.
@@ -29,8 +29,8 @@ struct SlotReconciliationResult: Sendable, Hashable {
     var hasCreatedSlot: Bool {
         performedActions.contains { action in
             switch action {
-            case .create, .createLogical: true
-            case .drop, .advance, .advanceLogical: false
+            case .createPhysical, .createLogical: true
+            case .drop, .advancePhysical, .advanceLogical: false
             }
         }
     }
@@ -40,11 +40,11 @@ extension SlotReconciliationResult {
     fileprivate mutating func record(_ error: SQLError, of action: SlotAction) {
         failures.append("\(SlotReconciler.failureMessage(action)): \(error)")
         switch action {
-        case .create, .createLogical: problems[action.slot] = "could not be created: \(error)"
+        case .createPhysical, .createLogical: problemsBySlotName[action.slotName] = "could not be created: \(error)"
         // SQLSTATE 58P01 is undefined_file, which means that a WAL segment is missing.
-        case .advanceLogical where error.sqlState == "58P01": slotsMissingWAL.append(action.slot)
-        case .advanceLogical: problems[action.slot] = "could not be advanced: \(error)"
-        case .drop, .advance: break
+        case .advanceLogical where error.sqlState == "58P01": slotsMissingWAL.append(action.slotName)
+        case .advanceLogical: problemsBySlotName[action.slotName] = "could not be advanced: \(error)"
+        case .drop, .advancePhysical: break
         }
     }
 }
@@ -111,9 +111,9 @@ enum SlotReconciler {
         }
         let spared = await spare?(slots.filter { !ignored.matches($0, isPrimary: isPrimary) }) ?? []
         let actions = SlotPlan.actions(
-            desired: desired, existing: slots, ignored: ignored, isPaused: isPaused, mayCleanHorizons: mayCleanHorizons,
+            desired: desired, existing: slots, ignored: ignored, isPaused: isPaused, mayDropSlotsHoldingBackVacuum: mayCleanHorizons,
             isPrimary: isPrimary, spared: spared)
-        for action in actions where !result.slotsMissingWAL.contains(action.slot) {
+        for action in actions where !result.slotsMissingWAL.contains(action.slotName) {
             do throws(SQLError) {
                 if try await perform(action, connection, by: deadline, open: open) {
                     result.performedActions.append(action)
@@ -154,7 +154,7 @@ enum SlotReconciler {
         _ action: SlotAction, _ connection: SQLConnection, by deadline: Moment, open: ConnectionFactory?
     ) async throws(SQLError) -> Bool {
         switch action {
-        case .create(let name):
+        case .createPhysical(let name):
             // The slot reserves WAL immediately, so that it is retained for a member that connects later.
             _ = try await connection.query(
                 """
@@ -183,7 +183,7 @@ enum SlotReconciler {
                 """
             try await runInDatabase(database, sql, [name, position.description], open, by: deadline)
             return true
-        case .advance(let name, let position):
+        case .advancePhysical(let name, let position):
             _ = try await connection.query(
                 "SELECT pg_catalog.pg_replication_slot_advance($1, $2::pg_lsn)", [name, position.description],
                 by: deadline)
@@ -204,11 +204,11 @@ enum SlotReconciler {
 
     fileprivate static func failureMessage(_ action: SlotAction) -> String {
         switch action {
-        case .create(let name): "Failed to create physical replication slot '\(name)'"
+        case .createPhysical(let name): "Failed to create physical replication slot '\(name)'"
         case .createLogical(let name, let slot):
             "Failed to create logical replication slot '\(name)' plugin='\(slot.plugin)' in database \(slot.database)"
         case .drop(let name, _): "Failed to drop replication slot '\(name)'"
-        case .advance(let name, let position), .advanceLogical(let name, _, let position):
+        case .advancePhysical(let name, let position), .advanceLogical(let name, _, let position):
             "Failed to advance replication slot '\(name)' to \(position)"
         }
     }

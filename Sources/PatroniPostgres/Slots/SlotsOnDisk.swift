@@ -34,7 +34,7 @@ extension ServerParameters {
     /// Raises `wal_level` and `max_replication_slots` to the values that the existing slots require, so that the server
     /// can always start. The configured values are reported as pending a restart. For example, a lowered `wal_level`
     /// takes effect only after the last logical slot is dropped.
-    static func raised(
+    static func raisedForSlots(
         _ parameters: Parameters, for slots: SlotsOnDisk, version: Int
     ) -> (parameters: Parameters, pendingRestart: PendingRestart) {
         var result = parameters

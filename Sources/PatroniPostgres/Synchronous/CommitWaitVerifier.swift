@@ -14,7 +14,7 @@ import Synchronization
 struct CommitWaitVerifier {
     /// How long one attempt watches a primary for a waiting commit. The HA loop retries a failed attempt.
     private static let attemptTimeout: Duration = .milliseconds(400)
-    private static let checkpointerIsBusy = JobFailure(
+    private static let checkpointerBusyFailure = JobFailure(
         "PostgreSQL's checkpointer is busy and has not read it, so commits don't wait")
 
     private let tracker: PostmasterTracker
@@ -31,13 +31,13 @@ struct CommitWaitVerifier {
     func verifyCommitsWait(by deadline: Moment) async throws(JobFailure) {
         let attemptDeadline = min(deadline, time.now + Self.attemptTimeout)
         let sql = "SELECT pg_catalog.pg_is_in_recovery() AS is_standby"
-        guard let row = try? await connections.status.query(sql, by: deadline).first else {
+        guard let row = try? await connections.statusInspector.query(sql, by: deadline).first else {
             throw JobFailure("could not query PostgreSQL to verify the setting")
         }
         if row.bool("is_standby") { return try await verifyCheckpointerHasReloaded(by: deadline) }
-        guard let session = try? await connections.open(by: attemptDeadline),
+        guard let session = try? await connections.openSuperuserConnection(by: attemptDeadline),
             await detectWaitingCommit(on: session, by: attemptDeadline)
-        else { throw Self.checkpointerIsBusy }
+        else { throw Self.checkpointerBusyFailure }
     }
 
     /// Waits until a new session shows `names`, which proves that every server process has been signalled.
@@ -48,7 +48,7 @@ struct CommitWaitVerifier {
         let start = time.now
         let waitDeadline = min(deadline, start + .milliseconds(500))
         while time.now < waitDeadline {
-            guard let shown = await namesInNewSession(by: waitDeadline) else {
+            guard let shown = await synchronousStandbyNamesInNewSession(by: waitDeadline) else {
                 // If no session can be opened, a fixed pause is sufficient on all but a heavily loaded host.
                 return await time.sleep(until: start + .milliseconds(100))
             }
@@ -64,7 +64,7 @@ struct CommitWaitVerifier {
         while time.now < deadline {
             let commit = TestCommit(on: session, by: deadline)
             while commit.isInProgress {
-                guard let rows = try? await connections.status.query(sql, by: deadline) else { return false }
+                guard let rows = try? await connections.statusInspector.query(sql, by: deadline) else { return false }
                 if !rows.isEmpty { return true }
             }
             await time.sleep(until: time.now + .milliseconds(5))
@@ -77,10 +77,10 @@ struct CommitWaitVerifier {
     /// Between checkpoints a reload wakes the checkpointer, and during a spread checkpoint it rereads the configuration before each
     /// 100 ms pause. An earlier reload is not sufficient, because PostgreSQL 15 to 17 can lose a wake-up at the end of a checkpoint.
     private func verifyCheckpointerHasReloaded(by deadline: Moment) async throws(JobFailure) {
-        guard let before = await checkpointerIdleEvent(by: deadline) else { throw Self.checkpointerIsBusy }
+        guard let before = await checkpointerIdleEvent(by: deadline) else { throw Self.checkpointerBusyFailure }
         try tracker.reload()
         // The postmaster accepts no connection before it has signalled all of its processes.
-        guard let shown = await namesInNewSession(by: deadline) else {
+        guard let shown = await synchronousStandbyNamesInNewSession(by: deadline) else {
             throw JobFailure("could not connect to PostgreSQL to verify the setting")
         }
         guard !shown.isEmpty else {
@@ -88,12 +88,12 @@ struct CommitWaitVerifier {
                 "it is still empty after a reload; check for ALTER SYSTEM and errors in the configuration files")
         }
         await time.sleep(until: time.now + .milliseconds(200))
-        guard await checkpointerIdleEvent(by: deadline) == before else { throw Self.checkpointerIsBusy }
+        guard await checkpointerIdleEvent(by: deadline) == before else { throw Self.checkpointerBusyFailure }
     }
 
     /// Returns `synchronous_standby_names` as a new session sees it, or nil if PostgreSQL does not respond.
-    private func namesInNewSession(by deadline: Moment) async -> String? {
-        guard let session = try? await connections.open(by: deadline) else { return nil }
+    private func synchronousStandbyNamesInNewSession(by deadline: Moment) async -> String? {
+        guard let session = try? await connections.openSuperuserConnection(by: deadline) else { return nil }
         let sql = "SELECT pg_catalog.current_setting('synchronous_standby_names')"
         let shown = (try? await session.query(sql, by: deadline))?.first?[0]
         await session.close()
@@ -106,14 +106,14 @@ struct CommitWaitVerifier {
             SELECT wait_event FROM pg_catalog.pg_stat_get_activity(NULL)
             WHERE backend_type = 'checkpointer' AND wait_event IN ('CheckpointerMain', 'CheckpointWriteDelay')
             """
-        return (try? await connections.status.query(sql, by: deadline))?.first?[0]
+        return (try? await connections.statusInspector.query(sql, by: deadline))?.first?[0]
     }
 }
 
 /// A background commit that waits for a synchronous standby if any commit does, regardless of the configured `synchronous_commit`.
 private final class TestCommit: Sendable {
-    private let state = Mutex(true)
-    var isInProgress: Bool { state.withLock { $0 } }
+    private let inProgressFlag = Mutex(true)
+    var isInProgress: Bool { inProgressFlag.withLock { $0 } }
 
     /// The commit can outlast `deadline` by five seconds, because PostgreSQL logs a warning when a waiting commit is cancelled.
     init(on session: SQLConnection, by deadline: Moment) {
@@ -123,7 +123,7 @@ private final class TestCommit: Sendable {
             """
         Task {
             _ = try? await session.execute(script, by: deadline + .seconds(5))
-            state.withLock { $0 = false }
+            inProgressFlag.withLock { $0 = false }
         }
     }
 }

@@ -17,9 +17,9 @@ final class SynchronousCommitManager {
     private let verifier: CommitWaitVerifier
 
     /// The names that were last applied, and the writer's revision at that time. A cycle without changes can skip all work.
-    private var applied: (names: SynchronousStandbyNames, revision: Int)?
+    private var lastAppliedNames: (names: SynchronousStandbyNamesSource, revision: Int)?
     /// The PID of the postmaster whose commits were verified to wait. Setting empty names resets the value to nil.
-    private(set) var verifiedPostmaster: Int32?
+    private(set) var commitWaitVerifiedPID: Int32?
 
     init(_ base: BaseComponents) {
         instance = base.instance
@@ -31,13 +31,13 @@ final class SynchronousCommitManager {
     }
 
     func synchronousStatus(by deadline: Moment) async -> SynchronousStatus? {
-        try? await connections.status.synchronousStatus(by: deadline)
+        try? await connections.statusInspector.synchronousStatus(by: deadline)
     }
 
-    func setSynchronousNames(_ names: SynchronousStandbyNames, by deadline: Moment) async throws(JobFailure) {
-        writer.useSynchronousNames(names)
-        if let applied, applied == (names, writer.revision) { return }
-        guard let postmaster = tracker.running else { return }
+    func setSynchronousNames(_ names: SynchronousStandbyNamesSource, by deadline: Moment) async throws(JobFailure) {
+        writer.setSynchronousNamesForNextWrite(names)
+        if let lastAppliedNames, lastAppliedNames == (names, writer.revision) { return }
+        guard let postmaster = tracker.runningPostmaster else { return }
         let server = try await instance.server()
         let key = ConfigurationWriter.synchronousNamesParameter
         var parameters = await writer.effectiveParameters(server)
@@ -46,17 +46,17 @@ final class SynchronousCommitManager {
         if isChanged {
             parameters[key] = desired
             await writer.writeAndReload(parameters, server)
-            guard writer.written[key] == desired else { throw JobFailure("the settings have not been written yet") }
+            guard writer.writtenParameters[key] == desired else { throw JobFailure("the settings have not been written yet") }
             log.info("synchronous_standby_names = '\(desired ?? "")'")
             await verifier.waitForReload(names: desired, by: deadline)
         }
         if !names.requiresStandby {
-            verifiedPostmaster = nil
-        } else if verifiedPostmaster != postmaster.pid {
+            commitWaitVerifiedPID = nil
+        } else if commitWaitVerifiedPID != postmaster.pid {
             try await verifier.verifyCommitsWait(by: deadline)
-            verifiedPostmaster = postmaster.pid
+            commitWaitVerifiedPID = postmaster.pid
         }
-        applied = (names, writer.revision)
+        lastAppliedNames = (names, writer.revision)
         if isChanged { await emitWALRecord(by: deadline) }
     }
 

@@ -9,7 +9,7 @@ import PatroniSupport
 actor DatabaseSizeCache {
     private static let lifetime: Duration = .seconds(600)
     /// How long a REST API request waits for a new measurement of the size.
-    private static let clientTimeout: Duration = .milliseconds(500)
+    private static let restRequestWaitTimeout: Duration = .milliseconds(500)
     /// The timeout for measuring the size in the background. On a server with millions of files, the measurement takes
     /// longer than a REST API request waits, so the result is cached for the next request.
     private static let backgroundTimeout: Duration = .seconds(60)
@@ -25,7 +25,7 @@ actor DatabaseSizeCache {
     func currentSize(_ settings: PostgresSettings) async -> ByteCount? {
         if let nextRefresh, time.now < nextRefresh { return size }
         nextRefresh = time.now + Self.lifetime
-        if await !measure(settings, within: Self.clientTimeout) {
+        if await !measure(settings, within: Self.restRequestWaitTimeout) {
             Task { await self.measure(settings, within: Self.backgroundTimeout) }
         }
         return size

@@ -28,19 +28,19 @@ struct WriteProbe: Sendable {
                 return nil
             }
             var report = WriteReport(
-                .written, at: at, standbyNames: row["names"] ?? "", commitLevel: row["level"] ?? "on")
+                .written, at: at, synchronousStandbyNames: row["names"] ?? "", synchronousCommit: row["level"] ?? "on")
             if row.bool("read_only") {
                 report.outcome = .readOnly("default_transaction_read_only")
             } else if row.bool("is_full") {
-                report.outcome = .refused("all connections are taken (max_connections is \(row["most"] ?? "unknown"))")
+                report.outcome = .connectionRefused("all connections are taken (max_connections is \(row["most"] ?? "unknown"))")
                 report.refusalCause = .connectionLimit
             } else if kind == .commit {
                 report.outcome = await write(connection, by: deadline)
             } else {
-                report.outcome = try await watchCommits(connection, by: deadline)
+                report.outcome = try await checkForBlockedCommits(connection, by: deadline)
             }
             if report.outcome == .written, await isDiskFull(by: deadline) {
-                report.outcome = .refused("no table can grow: No space left on device")
+                report.outcome = .connectionRefused("no table can grow: No space left on device")
                 report.refusalCause = .diskFull
             }
             await connection.close()
@@ -82,7 +82,7 @@ struct WriteProbe: Sendable {
             _ = try await second.query("SET synchronous_commit = local", by: stepDeadline(deadline))
             _ = try await second.query(Self.writeStatement, by: stepDeadline(deadline))
             await second.close()
-            return .unconfirmed
+            return .unconfirmedByStandbys
         } catch {
             return .timedOut("nothing that it writes reaches the disk")
         }
@@ -94,23 +94,23 @@ struct WriteProbe: Sendable {
         let directory = settings.dataDirectory
         let space = await offPool(by: stepDeadline(deadline)) { try? FileSystemSpace.at(directory) }
         guard let space, let space else { return false }
-        return space.available < Self.pageSize
+        return space.availableBytes < Self.pageSize
     }
 
     private static let pageSize = 8192
 
-    private func watchCommits(
+    private func checkForBlockedCommits(
         _ connection: SQLConnection, by deadline: Moment
     ) async throws(SQLError) -> WriteReport.Outcome {
         let first = try await connection.query(Self.commitsQuery, by: stepDeadline(deadline)).first
-        if first?.bool("is_alone") == true { return .unconfirmed }
+        if first?.bool("is_alone") == true { return .unconfirmedByStandbys }
         let waiting = Self.waitingTransactions(first)
         if waiting.isEmpty { return .written }
         // Sample again after a pause, and report a problem only if the same transaction is still waiting. A long
         // transaction that had only just started to commit has finished by then.
         await time.sleep(until: time.now + .milliseconds(500))
         let second = try await connection.query(Self.commitsQuery, by: stepDeadline(deadline)).first
-        return waiting.isDisjoint(with: Self.waitingTransactions(second)) ? .written : .unconfirmed
+        return waiting.isDisjoint(with: Self.waitingTransactions(second)) ? .written : .unconfirmedByStandbys
     }
 
     private static func waitingTransactions(_ row: SQLRow?) -> Set<Substring> {
@@ -131,11 +131,11 @@ struct WriteProbe: Sendable {
         switch error {
         case .cannotConnect(.timedOut, _), .timedOut, .connectionLost, .cancelled: .timedOut("")
         // Insufficient resources, system errors and internal errors are not specific to the agent's role or database.
-        case .cannotConnect(.denied(let state), let message) where ["53", "58", "XX"].contains(where: state.hasPrefix):
-            .refused(message)
-        case .cannotConnect(.authentication, let message), .cannotConnect(.denied, let message): .loginRefused(message)
-        case .cannotConnect(_, let message): .refused(message)
-        case .server(let response): .refused(response.message)
+        case .cannotConnect(.rejectedByServer(let state), let message) where ["53", "58", "XX"].contains(where: state.hasPrefix):
+            .connectionRefused(message)
+        case .cannotConnect(.authenticationFailed, let message), .cannotConnect(.rejectedByServer, let message): .loginRefused(message)
+        case .cannotConnect(_, let message): .connectionRefused(message)
+        case .server(let response): .connectionRefused(response.message)
         }
     }
 }

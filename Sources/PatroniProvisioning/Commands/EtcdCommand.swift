@@ -15,10 +15,10 @@ struct EtcdCommand: NodeCommand {
         throw NodeError("no command specified\nHINT: Run \"patroni etcd --help\".")
     }
 
-    fileprivate static func requireMember(_ host: Host) throws(NodeError) -> NodeRecord {
+    fileprivate static func requireEtcdMember(on host: Host) throws(NodeError) -> NodeRecord {
         let node = try NodeRecord.require(host.layout)
         guard node.runsEtcd else { throw NodeError("cluster \"\(node.scope)\" uses an external DCS") }
-        guard node.stage == .member else {
+        guard node.stage == .fullMember else {
             throw NodeError(
                 "this node is not a full member\nHINT: Complete \"patroni init\", \"join\" or \"leave\" first.")
         }
@@ -32,7 +32,7 @@ struct EtcdSnapshotCommand: NodeCommand {
 
     func execute() async throws(NodeError) {
         try await Host.withExclusiveAccess { host throws(NodeError) in
-            let admin = try EtcdAdmin(host, try EtcdCommand.requireMember(host))
+            let admin = try EtcdAdmin(host, try EtcdCommand.requireEtcdMember(on: host))
             let url = try admin.healthyVoterURL(in: try await admin.clusterStatus())
             host.printLine(try await EtcdSnapshots(host: host).take(from: url, label: "manual").string)
         }
@@ -78,24 +78,24 @@ struct EtcdRestoreCommand: NodeCommand {
 
     func execute() async throws(NodeError) {
         try await Host.withExclusiveAccess { host throws(NodeError) in
-            let node = try EtcdCommand.requireMember(host)
+            let node = try EtcdCommand.requireEtcdMember(on: host)
             let snapshot = SnapshotFile(host: host, path: file, skipsHashCheck: skipHashCheck)
             let restore = try await EtcdRestore(snapshot, on: node, attempt: attempt)
             if try restore.isComplete() {
                 host.printLine("This snapshot is already restored on \(node.name). To restore it again, use --attempt.")
             } else {
-                try await host.withScratch { scratch throws(NodeError) in
+                try await host.withScratchDirectory { scratch throws(NodeError) in
                     try await restore.rehearse(in: scratch, force: force)
                 }
                 host.printLine(
                     "This stops etcd on \(node.name) and replaces its data with the snapshot. All changes since the "
                         + "snapshot are reverted, including those to the dynamic configuration.\n"
-                        + "The etcd voters are \(restore.voters.joinedAsList("and")).")
+                        + "The etcd voters are \(restore.voterAddresses.joinedAsList("and")).")
                 try await host.confirm(unless: yes)
-                try await replaceData(restore, host)
+                try await stopEtcdAndReplaceData(using: restore, on: host)
             }
             try await host.services.enableAndStart(Services.etcd)
-            let others = restore.voters.filter { $0 != node.address }
+            let others = restore.voterAddresses.filter { $0 != node.address }
             host.printLine(
                 "Restore \(restore.id) is complete on \(node.name). "
                     + (await restore.waitForQuorum()
@@ -109,7 +109,7 @@ struct EtcdRestoreCommand: NodeCommand {
         }
     }
 
-    private func replaceData(_ restore: EtcdRestore, _ host: Host) async throws(NodeError) {
+    private func stopEtcdAndReplaceData(using restore: EtcdRestore, on host: Host) async throws(NodeError) {
         try await host.services.stop(Services.etcd)
         do throws(NodeError) {
             if let kept = try await restore.replaceData() { host.printLine("The previous data is kept in \(kept).") }
@@ -128,28 +128,28 @@ struct EtcdStartCheckCommand: NodeCommand {
         shouldDisplay: false)
 
     func execute() async throws(NodeError) {
-        try Self.check(NodeLayout(), installed: await EtcdUpgradePath.installedVersion(ToolRunner()))
+        try Self.requireSafeToStart(NodeLayout(), installedVersion: await EtcdUpgradePath.installedVersion(ToolRunner()))
     }
 
-    static func check(_ layout: NodeLayout, installed: String?) throws(NodeError) {
+    static func requireSafeToStart(_ layout: NodeLayout, installedVersion: String?) throws(NodeError) {
         if try RestoreJournal.read(layout).isReplacingData {
             throw NodeError("a snapshot restore was interrupted\nHINT: Run \"patroni etcd restore\" again.")
         }
         // Refuse to start if the etcd data has been lost. The member would otherwise bootstrap a second etcd cluster,
         // or join a restored cluster under a member ID that the restore reuses.
-        if EtcdUpgradePath.recorded(layout) != nil, EtcdSettings(layout: layout).usesDefaultDirectories,
-            OwnedFile.isEmpty(layout.etcdData.appending("member/wal"))
+        if EtcdUpgradePath.readSaved(in: layout) != nil, EtcdSettings(layout: layout).usesDefaultDirectories,
+            OwnedFile.isEmptyOrMissing(layout.etcdDataDirectory.appending("member/wal"))
         {
             throw NodeError(
-                "cannot start etcd: its data in \"\(layout.etcdData)\" has been lost\nHINT: If etcd has quorum, remove "
+                "cannot start etcd: its data in \"\(layout.etcdDataDirectory)\" has been lost\nHINT: If etcd has quorum, remove "
                     + "this node and join it again. Otherwise run \"patroni etcd restore\" on every node.")
         }
         // Downgrades are not checked here, because etcd itself determines whether its data allows one.
-        guard let installed, let path = EtcdUpgradePath.recorded(layout), !path.isDowngrade(to: installed),
-            let obstacle = path.blocker(to: installed)
+        guard let installedVersion, let path = EtcdUpgradePath.readSaved(in: layout), !path.isDowngrade(to: installedVersion),
+            let obstacle = path.blocker(toStarting: installedVersion)
         else { return }
         throw NodeError(
-            "cannot start etcd \(installed) on the data of etcd \(path.localVersion)\nHINT: \(obstacle) If the versions in "
-                + "\"\(EtcdUpgradePath.file(layout))\" are out of date, delete that file.")
+            "cannot start etcd \(installedVersion) on the data of etcd \(path.localVersion)\nHINT: \(obstacle) If the versions in "
+                + "\"\(EtcdUpgradePath.versionsFile(layout))\" are out of date, delete that file.")
     }
 }

@@ -70,29 +70,29 @@ struct InitCommand: NodeCommand {
     }
 
     func execute() async throws(NodeError) {
-        try NodeRecord.check(cluster, as: "the cluster's name")
+        try NodeRecord.validateName(cluster, describedAs: "the cluster's name")
         let dcs = try externalDCSSettings(variables: ProcessEnvironment.read())
         try await Host.withExclusiveAccess { host throws(NodeError) in
-            try await host.services.requireUnits()
-            var setup: Setup
+            try await host.services.requireSystemdUnitsInstalled()
+            var setup: SetupProcedure
             let existing = try NodeRecord.read(host.layout)
             if let existing {
-                try await NodeMembership(host: host, node: existing).requireMember()
-                let isSame = existing.role == .founder && existing.scope == cluster && existing.runsEtcd == (dcs == nil)
-                try options.check(
-                    against: existing, isSameCommand: isSame && existing.plan?.adoptsExistingServer ?? adopt == adopt)
-                setup = Setup(host: host, node: existing)
+                try await NodeMembership(host: host, node: existing).requireNotRemoved()
+                let isSame = existing.role == .initialDatabaseNode && existing.scope == cluster && existing.runsEtcd == (dcs == nil)
+                try options.requireSameAsFirstRun(
+                    recordedIn: existing, isSameCommand: isSame && existing.unfinishedSetupPlan?.adoptsExistingServer ?? adopt == adopt)
+                setup = SetupProcedure(host: host, node: existing)
             } else {
-                let (node, changes) = try await plan(host, dcs)
-                host.printLine(Setup.planDescription(node, host.layout) + changes.map { "\n  - \($0)" }.joined())
+                let (node, changes) = try await planSetup(on: host, externalDCS: dcs)
+                host.printLine(SetupProcedure.planDescription(node, host.layout) + changes.map { "\n  - \($0)" }.joined())
                 try await host.confirm(unless: yes)
-                setup = Setup(host: host, node: node)
+                setup = SetupProcedure(host: host, node: node)
             }
             let node = try await setup.run()
             host.printLine("To add a node, run this command on it:\n")
-            let entry = try await TokenCommand.issue(host, reusing: TokenFile(host: host).validTokens.last)
+            let entry = try await TokenCommand.issueTokenAndStartJoinService(on: host, reusing: TokenFile(host: host).validTokens.last)
             host.printLine(
-                "    \(TokenCommand.joinCommand(node, entry.token))\n\nThe token is valid until \(TokenCommand.formatted(entry.ends))."
+                "    \(TokenCommand.joinCommandLine(node, entry.token))\n\nThe token is valid until \(TokenCommand.formatted(entry.ends))."
             )
             host.printLine(Self.connectionHelp(try LocalMember(host).settings, host.layout))
         }
@@ -101,10 +101,10 @@ struct InitCommand: NodeCommand {
     static func connectionHelp(_ settings: JSONObject, _ layout: NodeLayout) -> String {
         let postgres = settings["postgresql"]
         let (address, port) =
-            Endpoint.split(postgres?["connect_address"]?.string ?? "", defaultPort: 5432) ?? ("", 5432)
+            Endpoint.splitHostAndPort(postgres?["connect_address"]?.string ?? "", defaultPort: 5432) ?? ("", 5432)
         let user = postgres?["authentication"]?["superuser"]?["username"]?.string ?? "postgres"
         // An adopted server can have a certificate from another CA.
-        let usesClusterCA = postgres?["parameters"]?["ssl_cert_file"] == .string(layout.memberIdentity.string)
+        let usesClusterCA = postgres?["parameters"]?["ssl_cert_file"] == .string(layout.memberCertificateAndKeyFile.string)
         let tls = usesClusterCA ? "sslmode=verify-ca sslrootcert=\(layout.caCertificate)" : "sslmode=require"
         return """
 
@@ -132,7 +132,7 @@ struct InitCommand: NodeCommand {
         let isTLS = servers.contains { $0.hasPrefix("https://") }
         let hosts = servers.map { String($0.trimmingPrefix("https://").trimmingPrefix("http://").prefix { $0 != "/" }) }
         guard let first = hosts.first, name != "consul" || hosts.count == 1,
-            hosts.allSatisfy({ Endpoint.split($0, defaultPort: 1) != nil })
+            hosts.allSatisfy({ Endpoint.splitHostAndPort($0, defaultPort: 1) != nil })
         else { throw NodeError("\(text) names no server of the store: write HOST:PORT, as --help shows") }
         var section: JSONObject = name == "consul" ? ["host": .string(first)] : ["hosts": JSON(strings: hosts)]
         if isTLS {
@@ -148,32 +148,32 @@ struct InitCommand: NodeCommand {
         return tree
     }
 
-    private func plan(_ host: Host, _ dcs: JSONObject?) async throws(NodeError) -> (
+    private func planSetup(on host: Host, externalDCS dcs: JSONObject?) async throws(NodeError) -> (
         NodeRecord, changes: [String]
     ) {
-        try SetupPreflight.require(["openssl"], from: .openssl)
+        try SetupPreflight.requireBinaries(["openssl"], from: .openssl)
         var node = NodeRecord(
             scope: cluster, name: try options.memberName(),
-            address: try LocalAddresses.current.choose(given: options.address),
-            role: .founder, runsEtcd: dcs == nil, stage: .member)
+            address: try LocalAddresses.current.chooseAddress(specified: options.address),
+            role: .initialDatabaseNode, runsEtcd: dcs == nil, stage: .fullMember)
         let (preflight, port) = (SetupPreflight(host: host), options.port ?? 5432)
         var plan = SetupPlan()
-        var database = MemberSettings.Database(
+        var database = MemberConfigurationBuilder.PostgresInstallation(
             dataDirectory: options.dataDirectory(scope: cluster), binDirectory: "", port: port)
-        var adoption: Adoption?
+        var adoption: ServerAdoption?
         if adopt {
-            let found = try await Adoption(LocalSQL(host: host, port: port))
+            let found = try await ServerAdoption(LocalSQLRunner(host: host, port: port))
             (adoption, plan.adoptsExistingServer) = (found, true)
             database.dataDirectory = found.dataDirectory
             let debian = try await ExistingServer.debian(on: port, host)
             plan.existingServer = debian?.isRunning == true ? debian : .unmanaged(in: found.dataDirectory)
-            try plan.existingServer?.requireEmptyEnvironment()
-            if !acceptDataLoss, try await found.hasUnloggedRelations(host.asPostgres) {
+            try plan.existingServer?.requireNoDebianEnvironmentVariables()
+            if !acceptDataLoss, try await found.hasUnloggedRelations(host.toolsAsPostgresUser) {
                 throw NodeError(
                     "cannot adopt the server: its unlogged tables and sequences would be reset, as in every failover\n"
                         + "HINT: Convert them with ALTER ... SET LOGGED, or add --accept-data-loss.")
             }
-            plan.supersededFiles = found.supersededFiles
+            plan.supersededConfigurationFiles = found.supersededConfigurationFiles
         }
         database.binDirectory = try await preflight.findBinDirectory(
             version: nil, given: adoption?.binDirectory.string ?? options.binDir)
@@ -182,30 +182,30 @@ struct InitCommand: NodeCommand {
         {
             throw NodeError("this machine has no locale \(locale): locale -a lists those that it has")
         }
-        let passwords = MemberSettings.Passwords(
+        let passwords = MemberConfigurationBuilder.Passwords(
             superuser: try await host.tools.randomSecret(), replication: try await host.tools.randomSecret(),
             restAPI: try await host.tools.randomSecret())
-        plan.settings = MemberSettings(layout: host.layout, name: node.name, address: node.address)
-            .firstMember(scope: cluster, database, passwords, dcs: dcs, locale: locale ?? "C.UTF-8")
+        plan.settings = MemberConfigurationBuilder(layout: host.layout, name: node.name, address: node.address)
+            .firstMemberConfiguration(scope: cluster, database, passwords, dcs: dcs, locale: locale ?? "C.UTF-8")
         adoption?.apply(to: &plan.settings)
         PostgresTLSPolicy(layout: host.layout).apply(to: &plan.settings, isAdopted: adopt)
         plan.settings.set(.bool(synchronous), at: ["bootstrap", "dcs", "synchronous_mode"])
-        var changes = try adoption?.settings.verify(against: plan.settings) ?? []
-        for cluster in await DebianRegistry(host: host).clusters(owning: database.dataDirectory) {
+        var changes = try adoption?.settings.verifyPreserved(in: plan.settings) ?? []
+        for cluster in await DebianClusterRegistry(host: host).clusters(owning: database.dataDirectory) {
             changes.append(
                 "unregister Debian's cluster \(cluster.version)/\(cluster.name), so that apt cannot delete the data")
         }
         try await preflight.check(node, &plan)
-        if let dcs { try await check(dcs, host) }
+        if let dcs { try await requireUnusedClusterName(inDCS: dcs, from: host) }
         node.stage = .settingUp(plan)
         return (node, changes)
     }
 
     /// Checks that the external DCS is reachable and has no cluster with this name.
-    private func check(_ dcs: JSONObject, _ host: Host) async throws(NodeError) {
-        for (path, _) in MemberSettings.dcsCertificateFiles(in: dcs) {
+    private func requireUnusedClusterName(inDCS dcs: JSONObject, from host: Host) async throws(NodeError) {
+        for (path, _) in MemberConfigurationBuilder.dcsCertificateFiles(in: dcs) {
             let file = dcs.value(at: path[...])?.string ?? ""
-            guard FilePath(file).isAbsolute, try await host.asPostgres.succeeds(["test", "-r", file]) else {
+            guard FilePath(file).isAbsolute, try await host.toolsAsPostgresUser.succeeds(["test", "-r", file]) else {
                 throw NodeError(
                     "\(path.joined(separator: ".")): \(file) has to be an absolute path that postgres can read")
             }

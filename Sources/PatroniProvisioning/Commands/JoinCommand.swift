@@ -40,31 +40,31 @@ struct JoinCommand: NodeCommand {
 
     func execute() async throws(NodeError) {
         let token = try JoinToken(token ?? tokenFile ?? "")
-        guard let (name, port) = Endpoint.split(machine, defaultPort: NodeLayout.Ports().joinService),
+        guard let (name, port) = Endpoint.splitHostAndPort(machine, defaultPort: NodeLayout.Ports().joinService),
             !name.contains("/")
         else {
             throw NodeError(
                 "\(machine) is no address: give the IP address or host name that stands before --token")
         }
         try await Host.withExclusiveAccess { host throws(NodeError) in
-            try await host.services.requireUnits()
-            try SetupPreflight.require(["openssl"], from: .openssl)
-            var setup: Setup
+            try await host.services.requireSystemdUnitsInstalled()
+            try SetupPreflight.requireBinaries(["openssl"], from: .openssl)
+            var setup: SetupProcedure
             if let existing = try NodeRecord.read(host.layout) {
                 let text =
-                    existing.plan?.pemFiles[SetupPlan.caCertificateName]
+                    existing.unfinishedSetupPlan?.pemFiles[SetupPlan.caCertificateFileName]
                     ?? (try? OwnedFile.read(host.layout.caCertificate)) ?? ""
                 let hash = try? await CertificateAuthority.firstCertificate(in: text, host.tools).hash
-                let isSame = existing.role == (witness ? .witness : .server) && hash == token.caHash
-                try await NodeMembership(host: host, node: existing).requireMember()
-                try options.check(against: existing, isSameCommand: isSame)
-                setup = Setup(host: host, node: existing)
+                let isSame = existing.role == (witness ? .witness : .joinedDatabaseNode) && hash == token.caHash
+                try await NodeMembership(host: host, node: existing).requireNotRemoved()
+                try options.requireSameAsFirstRun(recordedIn: existing, isSameCommand: isSame)
+                setup = SetupProcedure(host: host, node: existing)
             } else {
                 let client = JoinClient(endpoint: Endpoint(host: name, port: port), token: token, host: host)
-                var new = try await plan(host, try await client.fetchBundle(asWitness: witness))
+                var new = try await planSetup(on: host, from: try await client.fetchBundle(asWitness: witness))
                 if witness { new = try await client.addingCertificate(to: new) }
-                host.printLine(Setup.planDescription(new, host.layout))
-                setup = Setup(host: host, node: new)
+                host.printLine(SetupProcedure.planDescription(new, host.layout))
+                setup = SetupProcedure(host: host, node: new)
             }
             let joined = try await setup.run()
             host.printLine("\(joined.name) is a \(witness ? "witness" : "member") of \(joined.scope).")
@@ -73,12 +73,12 @@ struct JoinCommand: NodeCommand {
         }
     }
 
-    private func plan(_ host: Host, _ bundle: JoinBundle) async throws(NodeError) -> NodeRecord {
-        try NodeRecord.check(bundle.scope, as: "the cluster's name")
-        let address = try LocalAddresses.current.choose(given: options.address, seen: bundle.clientAddress)
+    private func planSetup(on host: Host, from bundle: JoinBundle) async throws(NodeError) -> NodeRecord {
+        try NodeRecord.validateName(bundle.scope, describedAs: "the cluster's name")
+        let address = try LocalAddresses.current.chooseAddress(specified: options.address, seenByJoinService: bundle.clientAddress)
         var new = NodeRecord(
             scope: bundle.scope, name: try options.memberName(), address: address,
-            role: witness ? .witness : .server, runsEtcd: !bundle.etcdMembers.isEmpty, stage: .member)
+            role: witness ? .witness : .joinedDatabaseNode, runsEtcd: !bundle.etcdMembers.isEmpty, stage: .fullMember)
         if witness, !new.runsEtcd {
             throw NodeError("\(new.scope) uses a store that is not its own, and needs no witness")
         }
@@ -96,24 +96,24 @@ struct JoinCommand: NodeCommand {
         }
         let preflight = SetupPreflight(host: host)
         var plan = SetupPlan()
-        (plan.pemFiles, plan.etcdURLs) = (bundle.files, etcdStatus.clientURLs)
+        (plan.pemFiles, plan.etcdURLs) = (bundle.pemFiles, etcdStatus.clientURLs)
         if !witness {
-            let peerSettings = bundle.settings["postgresql"]
+            let peerSettings = bundle.peerConfiguration["postgresql"]
             let binaries = try await preflight.findBinDirectory(
                 version: bundle.postgresVersion, given: options.binDir,
                 hint: peerSettings?["bin_dir"]?.string.map { FilePath($0) })
-            let port = peerSettings?["connect_address"]?.string.flatMap { Endpoint.split($0, defaultPort: 5432)?.port }
-            let database = MemberSettings.Database(
+            let port = peerSettings?["connect_address"]?.string.flatMap { Endpoint.splitHostAndPort($0, defaultPort: 5432)?.port }
+            let database = MemberConfigurationBuilder.PostgresInstallation(
                 dataDirectory: options.dataDirectory(scope: new.scope), binDirectory: binaries,
                 port: options.port ?? port ?? 5432)
-            plan.settings = MemberSettings(layout: host.layout, name: new.name, address: address)
-                .joiningMember(bundle, database)
+            plan.settings = MemberConfigurationBuilder(layout: host.layout, name: new.name, address: address)
+                .joiningMemberConfiguration(bundle, database)
         }
         try await preflight.check(new, &plan)
         if new.runsEtcd { try await EtcdJoinCheck(host: host).run(etcdStatus, address: address) }
         for section in ["postgresql", "restapi"] {
-            guard let text = bundle.settings[section]?["connect_address"]?.string,
-                let (peer, port) = Endpoint.split(text, defaultPort: 0),
+            guard let text = bundle.peerConfiguration[section]?["connect_address"]?.string,
+                let (peer, port) = Endpoint.splitHostAndPort(text, defaultPort: 0),
                 await !SetupPreflight.isListening(port, at: peer)
             else { continue }
             host.printLine(

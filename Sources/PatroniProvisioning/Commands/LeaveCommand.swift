@@ -29,13 +29,13 @@ struct LeaveCommand: NodeCommand {
             // A replacement might already use this node's name and address, so a removed node must not contact the
             // cluster.
             let isRemoved = await NodeMembership(host: host, node: node).isRemoved()
-            if !force, !isRemoved { try await departure.check() }
+            if !force, !isRemoved { try await departure.requireClusterCanContinue() }
             host.printLine(
                 "\(node.name) leaves \(node.scope): its services stop, and its certificates and its copy of etcd "
                     + "are deleted."
                     + (force && !isRemoved ? " Other machines count on it until patroni remove is run there." : ""))
             try await host.confirm(unless: yes)
-            try await departure.run(alone: force || isRemoved)
+            try await departure.run(withoutContactingCluster: force || isRemoved)
         }
     }
 }
@@ -77,9 +77,9 @@ struct RemoveCommand: NodeCommand {
             if machines.contains(node.name) || machines.contains(node.address) {
                 throw NodeError("\(node.name) is this machine: patroni leave takes it out")
             }
-            try await NodeMembership(host: host, node: node).requireMember()
+            try await NodeMembership(host: host, node: node).requireNotRemoved()
             let admin = try EtcdAdmin(host, node)
-            let removal = RemoveProcedure(host: host, localNode: node, admin: admin, names: machines)
+            let removal = RemoveProcedure(host: host, localNode: node, admin: admin, nodesToRemove: machines)
             let etcdStatus: EtcdClusterStatus?
             do throws(NodeError) { etcdStatus = try await admin.clusterStatus() } catch {
                 guard force else {
@@ -95,12 +95,12 @@ struct RemoveCommand: NodeCommand {
                 isUnfinished = (try? await LocalMember(host).cluster())?.leaderName?.text != node.name
             }
             guard let etcdStatus, etcdStatus.hasQuorum || !force, !isUnfinished else {
-                return try await removal.continueAlone(etcdStatus, acceptsDataLoss: acceptDataLoss, skipsPrompt: yes)
+                return try await removal.continueAsSingleNodeCluster(etcdStatus, acceptsDataLoss: acceptDataLoss, skipsPrompt: yes)
             }
             let members = try await removal.membersToRemove(in: etcdStatus)
             if members.isEmpty { return host.printLine("Nothing to do: etcd has no such member any more.") }
             host.printLine(
-                "\(members.map(\.label).joinedAsList("and")) will be removed from etcd, and can only come back by a new join."
+                "\(members.map(\.displayName).joinedAsList("and")) will be removed from etcd, and can only come back by a new join."
             )
             await removal.warnOfEarlierReleases(
                 members.filter { !$0.isLearner }.map(\.name), etcd: try admin.healthyVoterURL(in: etcdStatus))

@@ -16,7 +16,7 @@ package struct NodeCommandLine: Sendable {
         case initialize = "init"
         case join, leave, remove, token, unregister, etcd, care, door
 
-        var command: any NodeCommand.Type {
+        var commandType: any NodeCommand.Type {
             switch self {
             case .initialize: InitCommand.self
             case .join: JoinCommand.self
@@ -25,8 +25,8 @@ package struct NodeCommandLine: Sendable {
             case .token: TokenCommand.self
             case .unregister: UnregisterCommand.self
             case .etcd: EtcdCommand.self
-            case .care: CareCommand.self
-            case .door: DoorCommand.self
+            case .care: MaintenanceServiceCommand.self
+            case .door: JoinServiceCommand.self
             }
         }
     }
@@ -44,17 +44,17 @@ package struct NodeCommandLine: Sendable {
         }) {
             return nil
         }
-        if rest.isEmpty, Self.isConfiguration(directory.appending(word.rawValue)) { return nil }
+        if rest.isEmpty, Self.isConfigurationFile(directory.appending(word.rawValue)) { return nil }
         (self.subcommand, self.arguments) = (word, rest)
     }
 
     /// Returns whether the file is a Patroni configuration. A file with a subcommand's name is not necessarily one. For
     /// example, `patroni token > token` also creates such a file.
-    private static func isConfiguration(_ path: FilePath) -> Bool {
+    private static func isConfigurationFile(_ path: FilePath) -> Bool {
         guard let tree = try? ConfigurationLoader(path: path.string, environment: [:]).load().values else {
             return false
         }
-        return Schema.local.contains { setting in setting.pathComponents.first.flatMap { tree[$0] } != nil }
+        return Schema.localSettings.contains { setting in setting.pathComponents.first.flatMap { tree[$0] } != nil }
     }
 
     /// Runs the command and exits with status 0 on success, 1 on failure and 2 for invalid arguments.
@@ -73,7 +73,7 @@ package struct NodeCommandLine: Sendable {
     }
 
     private func execute() async -> Int32 {
-        let type = subcommand.command
+        let type = subcommand.commandType
         let command: any NodeCommand
         do {
             var parsed = try type.parseAsRoot(OptionNames.separatingEmptyValues(arguments, helpDump: type._dumpHelp()))

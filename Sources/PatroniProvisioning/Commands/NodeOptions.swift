@@ -47,7 +47,7 @@ struct NodeOptions: ParsableArguments {
 
     func memberName() throws(NodeError) -> String {
         let name = name ?? String(SystemInfo.hostName.prefix { $0 != "." })
-        try NodeRecord.check(name, as: self.name == nil ? "without --name the host name" : "the name")
+        try NodeRecord.validateName(name, describedAs: self.name == nil ? "without --name the host name" : "the name")
         return name
     }
 
@@ -57,24 +57,24 @@ struct NodeOptions: ParsableArguments {
 
     /// Throws if the options differ from those of the first `init` or `join` on this node. They must match, because
     /// repeating the command resumes the saved plan of that first run.
-    func check(against node: NodeRecord, isSameCommand: Bool) throws(NodeError) {
+    func requireSameAsFirstRun(recordedIn node: NodeRecord, isSameCommand: Bool) throws(NodeError) {
         if node.stage == .leaving {
             throw NodeError("this machine is leaving \(node.scope): finish that with patroni leave")
         }
         var isSame = isSameCommand && name ?? node.name == node.name
         isSame = isSame && IPAddress(address ?? node.address) == IPAddress(node.address)
-        if let plan = node.plan, node.role != .witness {
+        if let plan = node.unfinishedSetupPlan, node.role != .witness {
             isSame =
-                isSame && port ?? plan.port == plan.port
+                isSame && port ?? plan.postgresPort == plan.postgresPort
                 && FilePath(binDir ?? plan.postgresSetting("bin_dir")) == FilePath(plan.postgresSetting("bin_dir"))
             isSame =
                 isSame
                 && (dataDir == nil || dataDirectory(scope: node.scope) == FilePath(plan.postgresSetting("data_dir")))
         }
         if isSame { return }
-        let command = node.role == .founder ? "init" : node.role == .witness ? "join --witness" : "join"
+        let command = node.role == .initialDatabaseNode ? "init" : node.role == .witness ? "join --witness" : "join"
         throw NodeError(
-            "patroni \(command) has \(node.plan == nil ? "made" : "begun to make") this machine \(node.name) at "
+            "patroni \(command) has \(node.unfinishedSetupPlan == nil ? "made" : "begun to make") this machine \(node.name) at "
                 + "\(node.address) in \(node.scope). Repeat that command as it was, or run patroni leave first")
     }
 }

@@ -3,7 +3,7 @@
 import ArgumentParser
 import PatroniPlatform
 
-struct CareCommand: NodeCommand {
+struct MaintenanceServiceCommand: NodeCommand {
     static let configuration = CommandConfiguration(
         commandName: "patroni care",
         abstract: "Renew this machine's certificates and look after its etcd; patroni-care.service runs this.")
@@ -18,14 +18,14 @@ struct CareCommand: NodeCommand {
                 var daemon = MaintenanceDaemon(host, node)
                 await daemon.run()
             }
-            if node.runsEtcd { group.addTask { await NodeMembership(host: host, node: node).watch() } }
+            if node.runsEtcd { group.addTask { await NodeMembership(host: host, node: node).watchUntilRemoved() } }
             await group.next()
             group.cancelAll()
         }
     }
 }
 
-struct DoorCommand: NodeCommand {
+struct JoinServiceCommand: NodeCommand {
     static let configuration = CommandConfiguration(
         commandName: "patroni door",
         abstract: "Answer patroni join while a token is valid; patroni-door.service runs this.")
@@ -36,6 +36,6 @@ struct DoorCommand: NodeCommand {
         let server = JoinServer(host) { isWitness, client throws(NodeError) in
             try await JoinBundle(from: host, isWitness: isWitness, client: client)
         }
-        try await server.serve(at: try NodeRecord.require(host.layout).address) { ServiceManager()?.notify("READY=1") }
+        try await server.serve(at: try NodeRecord.require(host.layout).address) { SystemdNotifier()?.notify("READY=1") }
     }
 }

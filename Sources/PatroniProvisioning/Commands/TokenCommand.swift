@@ -35,7 +35,7 @@ struct TokenCommand: NodeCommand {
             guard node.role != .witness else {
                 throw NodeError("a witness has no passwords to pass on: run this on a database server")
             }
-            guard node.stage == .member else {
+            guard node.stage == .fullMember else {
                 throw NodeError("this machine is no full member: finish its patroni init, join or leave first")
             }
             if revoke {
@@ -43,15 +43,15 @@ struct TokenCommand: NodeCommand {
                 try await host.services.disableAndStop(Services.joinService)
                 return host.printLine("No token of \(node.name) is valid any more, and its door is shut.")
             }
-            try await NodeMembership(host: host, node: node).requireMember()
-            let entry = try await Self.issue(host, lifetime: validFor)
-            host.printLine(Self.joinCommand(node, entry.token))
+            try await NodeMembership(host: host, node: node).requireNotRemoved()
+            let entry = try await Self.issueTokenAndStartJoinService(on: host, lifetime: validFor)
+            host.printLine(Self.joinCommandLine(node, entry.token))
             Output.printError("The token is good until \(Self.formatted(entry.ends)).")
         }
     }
 
     /// Creates or reuses a token, and returns when the join service is listening.
-    static func issue(_ host: Host, lifetime: Duration? = nil, reusing known: TokenFile.Entry? = nil)
+    static func issueTokenAndStartJoinService(on host: Host, lifetime: Duration? = nil, reusing known: TokenFile.Entry? = nil)
         async throws(NodeError) -> TokenFile.Entry
     {
         let entry: TokenFile.Entry
@@ -66,7 +66,7 @@ struct TokenCommand: NodeCommand {
         return entry
     }
 
-    static func joinCommand(_ node: NodeRecord, _ token: JoinToken) -> String {
+    static func joinCommandLine(_ node: NodeRecord, _ token: JoinToken) -> String {
         "patroni join \(node.address) --token \(token)"
     }
 

@@ -28,9 +28,9 @@ struct UnregisterCommand: NodeCommand {
         let postgres = try NodeError.catching {
             try LayeredConfiguration(loader: loader, loaded: try loader.load(), at: .current).local.postgres
         }
-        let registry = DebianRegistry(host: host)
+        let registry = DebianClusterRegistry(host: host)
         for cluster in await registry.clusters(owning: postgres.dataDirectory)
-        where FileReading.areSame(cluster.configurationDirectory, postgres.configDirectory) {
+        where FileReading.areSameFile(cluster.configurationDirectory, postgres.configDirectory) {
             throw NodeError(
                 "cannot unregister \(cluster.version)/\(cluster.name): the member uses its configuration directory\n"
                     + "HINT: Copy \"\(cluster.configurationDirectory)\" to a place outside /etc/postgresql, set "

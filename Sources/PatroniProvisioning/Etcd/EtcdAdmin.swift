@@ -17,7 +17,7 @@ struct EtcdAdmin: Sendable {
     init(_ host: Host, seedURLs: [String]) throws(NodeError) {
         var tls = ClientTLSSettings()
         tls.caFile = host.layout.caCertificate
-        tls.identity = TLSIdentity(certificateFile: host.layout.memberIdentity)
+        tls.identity = TLSIdentity(certificateFile: host.layout.memberCertificateAndKeyFile)
         http = try NodeError.catching { try HTTPTransport(tls: tls, time: host.time) }
         self.host = host
         self.seedURLs = seedURLs
@@ -25,13 +25,13 @@ struct EtcdAdmin: Sendable {
 
     /// Creates a client that queries the etcd member on this node first, and then the other known etcd members.
     init(_ host: Host, _ node: NodeRecord) throws(NodeError) {
-        let own = host.layout.clientURL(node.address)
-        let known = EtcdEndpointsFile(layout: host.layout).urls + (node.plan?.etcdURLs ?? [])
+        let own = host.layout.etcdClientURL(at: node.address)
+        let known = EtcdEndpointsFile(layout: host.layout).urls + (node.unfinishedSetupPlan?.etcdURLs ?? [])
         try self.init(host, seedURLs: [own] + known.filter { $0 != own })
     }
 
     @discardableResult
-    func call(_ url: String, _ path: String, _ body: JSONObject = [:], within limit: Duration = .seconds(10))
+    func post(to url: String, path: String, body: JSONObject = [:], within limit: Duration = .seconds(10))
         async throws(NodeError) -> JSON
     {
         let request = HTTPRequest(.post, "\(url)/v3/\(path)", body: Array(body.text().utf8))
@@ -52,8 +52,8 @@ struct EtcdAdmin: Sendable {
         var fallback: EtcdClusterStatus?
         for seed in seedURLs where seed != excluded {
             do throws(NodeError) {
-                let rows = try await call(seed, "cluster/member/list", within: .seconds(3))["members"]?.array ?? []
-                let etcdStatus = EtcdClusterStatus(members: await withStatus(rows.map(EtcdClusterStatus.Member.init)))
+                let rows = try await post(to: seed, path: "cluster/member/list", within: .seconds(3))["members"]?.array ?? []
+                let etcdStatus = EtcdClusterStatus(members: await fetchStatus(of: rows.map(EtcdClusterStatus.Member.init)))
                 // Prefer the response of a member that has quorum, because an etcd member that is isolated by a network
                 // partition might have a stale member list.
                 if etcdStatus.hasQuorum { return etcdStatus }
@@ -69,13 +69,13 @@ struct EtcdAdmin: Sendable {
     }
 
     /// Returns the `cluster/member/list` responses of the servers that have just confirmed their state with a quorum.
-    func currentMemberLists() async -> [JSON] {
+    func quorumConfirmedMemberLists() async -> [JSON] {
         await withTaskGroup(of: JSON?.self) { group in
             for seed in seedURLs {
                 group.addTask {
-                    guard (try? await call(seed, "kv/range", EtcdMembership.readBarrier, within: .seconds(3))) != nil
+                    guard (try? await post(to: seed, path: "kv/range", body: EtcdMembership.linearizableReadRequestBody, within: .seconds(3))) != nil
                     else { return nil }
-                    return try? await call(seed, "cluster/member/list", within: .seconds(3))
+                    return try? await post(to: seed, path: "cluster/member/list", within: .seconds(3))
                 }
             }
             return await group.reduce(into: []) { if let list = $1 { $0.append(list) } }
@@ -89,20 +89,20 @@ struct EtcdAdmin: Sendable {
         return line?.split(separator: " ").last.flatMap { Double($0) } ?? 0 > 0
     }
 
-    private func withStatus(_ members: [EtcdClusterStatus.Member]) async -> [EtcdClusterStatus.Member] {
+    private func fetchStatus(of members: [EtcdClusterStatus.Member]) async -> [EtcdClusterStatus.Member] {
         await withTaskGroup(of: EtcdClusterStatus.Member.self) { group in
             for listed in members {
                 group.addTask {
                     var member = listed
                     guard let url = member.clientURL,
-                        let status = try? await call(url, "maintenance/status", within: .seconds(3)),
+                        let status = try? await post(to: url, path: "maintenance/status", within: .seconds(3)),
                         status["header"]?["member_id"]?.string == member.id
                     else { return member }
                     member.status = EtcdClusterStatus.Status(status)
                     return member
                 }
             }
-            return await group.reduce(into: []) { $0.append($1) }.sorted { $0.label < $1.label }
+            return await group.reduce(into: []) { $0.append($1) }.sorted { $0.displayName < $1.displayName }
         }
     }
 
@@ -120,7 +120,7 @@ struct EtcdAdmin: Sendable {
     /// fails to start does not affect the cluster.
     func addLearner(_ name: String, at address: String, hasData: Bool) async throws(NodeError) -> EtcdClusterStatus {
         var (hasSnapshot, isChecked) = (false, false)
-        let own = host.layout.clientURL(address)
+        let own = host.layout.etcdClientURL(at: address)
         // Retries are needed because etcd requires its voters to have been connected for five seconds, and accepts only
         // one learner at a time.
         return try await retrying(within: .seconds(90)) { () throws(NodeError) in
@@ -129,35 +129,35 @@ struct EtcdAdmin: Sendable {
                 before = try await retrying(within: .seconds(10)) { () throws(NodeError) in
                     let etcdStatus = try await clusterStatus(excluding: own)
                     if let conflict = etcdStatus.conflict(withName: name, at: address, hasData: hasData) {
-                        throw NodeError(conflict, isFinal: true)
+                        throw NodeError(conflict, isPermanent: true)
                     }
                     if let obstacle = etcdStatus.blocker(toAdding: name, at: address, hasData: hasData) {
                         throw NodeError(obstacle)
                     }
                     return etcdStatus
                 }
-            } catch { throw NodeError(error.description, isFinal: true) }
+            } catch { throw NodeError(error.description, isPermanent: true) }
             if !isChecked { try await EtcdJoinCheck(host: host).run(before, address: address) }
             isChecked = true
             if before.member(at: address) != nil { return before }
             if let other = before.members.first(where: \.isLearner) {
                 throw NodeError(
-                    "\(other.label) is joining, and etcd takes one new member at a time. Finish that machine's "
-                        + "patroni join, or run patroni remove \(other.label) on a member")
+                    "\(other.displayName) is joining, and etcd takes one new member at a time. Finish that machine's "
+                        + "patroni join, or run patroni remove \(other.displayName) on a member")
             }
             if !hasSnapshot {
                 try await EtcdSnapshots(host: host).take(from: try healthyVoterURL(in: before), before: "join")
             }
             hasSnapshot = true
-            let body: JSONObject = ["peerURLs": [.string(host.layout.peerURL(address))], "isLearner": true]
+            let body: JSONObject = ["peerURLs": [.string(host.layout.etcdPeerURL(at: address))], "isLearner": true]
             let rows =
-                try await call(try healthyVoterURL(in: before), "cluster/member/add", body)["members"]?.array ?? []
+                try await post(to: try healthyVoterURL(in: before), path: "cluster/member/add", body: body)["members"]?.array ?? []
             return EtcdClusterStatus(members: rows.map(EtcdClusterStatus.Member.init))
         }
     }
 
     /// Promotes a learner, retrying until it has caught up. Returns the membership once the new voter is healthy.
-    func promote(_ address: String) async throws(NodeError) -> EtcdClusterStatus {
+    func promoteLearner(at address: String) async throws(NodeError) -> EtcdClusterStatus {
         try await retrying(within: .seconds(120)) { () throws(NodeError) in
             let current = try await clusterStatus()
             guard let member = current.member(at: address) else {
@@ -165,20 +165,20 @@ struct EtcdAdmin: Sendable {
             }
             guard member.isHealthy else {
                 let state =
-                    member.status == nil ? "is not responding at \(host.layout.clientURL(address))" : "has no leader"
+                    member.status == nil ? "is not responding at \(host.layout.etcdClientURL(at: address))" : "has no leader"
                 throw NodeError(
                     "etcd on this node \(state)\nHINT: See \"journalctl -u patroni-etcd\". The other nodes must be able "
                         + "to connect to port \(host.layout.ports.etcdPeers) on this node.")
             }
             guard member.isLearner else { return current }
-            try await call(try healthyVoterURL(in: current), "cluster/member/promote", ["ID": .string(member.id)])
+            try await post(to: try healthyVoterURL(in: current), path: "cluster/member/promote", body: ["ID": .string(member.id)])
             throw NodeError("etcd has not yet made this machine a voter")
         }
     }
 
     /// Removes a member and returns the remaining membership.
     @discardableResult
-    func remove(_ address: String) async throws(NodeError) -> EtcdClusterStatus {
+    func removeMember(at address: String) async throws(NodeError) -> EtcdClusterStatus {
         var hasSnapshot = false
         return try await retrying(within: .seconds(30)) { () throws(NodeError) in
             let current = try await clusterStatus()
@@ -188,8 +188,8 @@ struct EtcdAdmin: Sendable {
             if !hasSnapshot { try await EtcdSnapshots(host: host).take(from: other, before: "removal") }
             hasSnapshot = true
             try await transferLeadership(from: member, in: current)
-            if !member.name.isEmpty { try await recordDeparture(member.name, hasDeparted: true, other) }
-            try await call(other, "cluster/member/remove", ["ID": .string(member.id)])
+            if !member.name.isEmpty { try await recordDeparture(ofNode: member.name, hasDeparted: true, etcdURL: other) }
+            try await post(to: other, path: "cluster/member/remove", body: ["ID": .string(member.id)])
             return EtcdClusterStatus(members: current.members.filter { $0.id != member.id })
         }
     }
@@ -201,7 +201,7 @@ struct EtcdAdmin: Sendable {
         guard member.isLeader, let url = member.clientURL,
             let next = etcdStatus.voters.first(where: { $0.isHealthy && $0.id != member.id })
         else { return }
-        try await call(url, "maintenance/transfer-leadership", ["targetID": .string(next.id)])
+        try await post(to: url, path: "maintenance/transfer-leadership", body: ["targetID": .string(next.id)])
     }
 
     // MARK: Node keys
@@ -213,34 +213,34 @@ struct EtcdAdmin: Sendable {
     private static func key(_ name: String) -> JSON { .string(Base64.encode(keyPrefix + name)) }
 
     /// Returns the nodes that have left or were removed, so that `patronictl top` does not report them as missing.
-    func departedNodes(_ url: String) async throws(NodeError) -> [String] {
+    func departedNodeNames(etcdURL url: String) async throws(NodeError) -> [String] {
         let range: JSONObject = [
             "key": Self.key("departed/"), "range_end": Self.key("departed0"), "serializable": true,
         ]
-        return (try await call(url, "kv/range", range, within: .seconds(3))["kvs"]?.array ?? []).compactMap { row in
+        return (try await post(to: url, path: "kv/range", body: range, within: .seconds(3))["kvs"]?.array ?? []).compactMap { row in
             let key = String(decoding: row["key"]?.string.flatMap(Base64.decode) ?? [], as: UTF8.self)
             return key.split(separator: "/").last.map(String.init)
         }
     }
 
-    func recordDeparture(_ name: String, hasDeparted: Bool, _ url: String) async throws(NodeError) {
-        try await call(url, hasDeparted ? "kv/put" : "kv/deleterange", ["key": Self.key("departed/\(name)")])
+    func recordDeparture(ofNode name: String, hasDeparted: Bool, etcdURL url: String) async throws(NodeError) {
+        try await post(to: url, path: hasDeparted ? "kv/put" : "kv/deleterange", body: ["key": Self.key("departed/\(name)")])
     }
 
     /// Runs `work` while holding the cluster-wide maintenance lock in etcd. Returns false if another node holds the
     /// lock. If `work` throws, the lock stays held until its etcd lease expires.
-    func withLock(_ name: String, _ url: String, _ work: () async throws(NodeError) -> Void)
+    func withMaintenanceLock(holder name: String, etcdURL url: String, _ work: () async throws(NodeError) -> Void)
         async throws(NodeError) -> Bool
     {
-        let lease = try await call(url, "lease/grant", ["TTL": 300])["ID"] ?? .null
+        let lease = try await post(to: url, path: "lease/grant", body: ["TTL": 300])["ID"] ?? .null
         let key = Self.key("turn")
         let claim: JSONObject = [
             "compare": [["key": key, "target": "CREATE", "create_revision": "0"]],
             "success": [["request_put": ["key": key, "value": .string(Base64.encode(name)), "lease": lease]]],
         ]
-        let isAcquired = try await call(url, "kv/txn", claim)["succeeded"] == true
+        let isAcquired = try await post(to: url, path: "kv/txn", body: claim)["succeeded"] == true
         if isAcquired { try await work() }
-        _ = try? await call(url, "lease/revoke", ["ID": lease])
+        _ = try? await post(to: url, path: "lease/revoke", body: ["ID": lease])
         return isAcquired
     }
 }

@@ -20,7 +20,7 @@ struct EtcdClusterStatus: Sendable, Equatable {
             id = row["ID"]?.string ?? ""
             name = row["name"]?.string ?? ""
             peerURL = row["peerURLs"].stringArray.first ?? ""
-            clientURL = row["clientURLs"].stringArray.first { (try? EtcdSettings.check(url: $0)) != nil }
+            clientURL = row["clientURLs"].stringArray.first { (try? EtcdSettings.validateMemberURL($0)) != nil }
             isLearner = row["isLearner"]?.bool ?? false
             status = row["status"]?.object.map { Status(.object($0)) }
         }
@@ -35,13 +35,13 @@ struct EtcdClusterStatus: Sendable, Equatable {
 
         var address: String { EtcdClusterStatus.host(of: peerURL) ?? "" }
         /// The name to show to the operator. It appears in suggested commands, so it never contains special characters.
-        var label: String {
+        var displayName: String {
             if NodeRecord.isValid(name: name) { return name }
-            return (try? EtcdSettings.check(url: peerURL)) == nil ? "invalid-member" : address
+            return (try? EtcdSettings.validateMemberURL(peerURL)) == nil ? "invalid-member" : address
         }
         /// Whether the member responds and has a leader, so that it counts toward quorum.
-        var isHealthy: Bool { status?.leader != nil }
-        var isLeader: Bool { status?.leader == id }
+        var isHealthy: Bool { status?.leaderID != nil }
+        var isLeader: Bool { status?.leaderID == id }
     }
 
     /// The response to `maintenance/status`, in which numbers are strings and zero values are omitted.
@@ -51,9 +51,9 @@ struct EtcdClusterStatus: Sendable, Equatable {
         init(_ json: JSON) { self.json = json }
 
         var version: String { json["version"]?.string ?? "" }
-        var leader: String? { json["leader"]?.string.flatMap { $0 == "0" ? nil : $0 } }
-        var size: Int64 { Int64(json["dbSize"]?.string ?? "") ?? 0 }
-        var sizeInUse: Int64 { Int64(json["dbSizeInUse"]?.string ?? "") ?? size }
+        var leaderID: String? { json["leader"]?.string.flatMap { $0 == "0" ? nil : $0 } }
+        var databaseSize: Int64 { Int64(json["dbSize"]?.string ?? "") ?? 0 }
+        var databaseSizeInUse: Int64 { Int64(json["dbSizeInUse"]?.string ?? "") ?? databaseSize }
         var revision: String { json["header"]?["revision"]?.string ?? "0" }
         func hasAlarm(_ name: String) -> Bool { json["errors"].stringArray.contains { $0.contains("alarm:\(name)") } }
     }
@@ -62,7 +62,7 @@ struct EtcdClusterStatus: Sendable, Equatable {
 
     var voters: [Member] { members.filter { !$0.isLearner } }
     /// The labels of the unhealthy voters.
-    private var unhealthyVoters: [String] { voters.filter { !$0.isHealthy }.map(\.label) }
+    private var unhealthyVoterNames: [String] { voters.filter { !$0.isHealthy }.map(\.displayName) }
     var hasQuorum: Bool { voters.count(where: \.isHealthy) > voters.count / 2 }
     var isFullyHealthy: Bool { members.allSatisfy { $0.isHealthy && !$0.isLearner } }
     var clientURLs: [String] { voters.compactMap(\.clientURL) }
@@ -71,7 +71,7 @@ struct EtcdClusterStatus: Sendable, Equatable {
     func member(at address: String) -> Member? { members.first { $0.address == address } }
 
     static func host(of url: String) -> String? {
-        Endpoint.split(String(url.trimmingPrefix("https://")), defaultPort: 0)?.host
+        Endpoint.splitHostAndPort(String(url.trimmingPrefix("https://")), defaultPort: 0)?.host
     }
 
     /// Returns an error message if an existing etcd member already has this name or address. `hasData` is true if the
@@ -84,29 +84,29 @@ struct EtcdClusterStatus: Sendable, Equatable {
                 + "\"patroni remove \(name)\" on a remaining node."
         }
         guard let known = member(at: address), !known.name.isEmpty, !hasData else { return nil }
-        return "etcd has a member \"\(known.label)\" at \(address), but its data are not on this node\n"
-            + "HINT: If this node replaces it, run \"patroni remove \(known.label)\" on a remaining node first."
+        return "etcd has a member \"\(known.displayName)\" at \(address), but its data are not on this node\n"
+            + "HINT: If this node replaces it, run \"patroni remove \(known.displayName)\" on a remaining node first."
     }
 
     /// Returns the reason why a node with this name and address cannot be added.
     func blocker(toAdding name: String, at address: String, hasData: Bool) -> String? {
         if let conflict = conflict(withName: name, at: address, hasData: hasData) { return conflict }
-        if unhealthyVoters.isEmpty || member(at: address) != nil { return nil }
+        if unhealthyVoterNames.isEmpty || member(at: address) != nil { return nil }
         return
-            "could not add an etcd member: \(unhealthyVoters.joinedAsList("and")) did not respond\nHINT: Check patroni-etcd there, "
+            "could not add an etcd member: \(unhealthyVoterNames.joinedAsList("and")) did not respond\nHINT: Check patroni-etcd there, "
             + "and that its client port is open. If a node is permanently lost, run "
-            + "\"patroni remove \(unhealthyVoters.joined(separator: " "))\" on a remaining node."
+            + "\"patroni remove \(unhealthyVoterNames.joined(separator: " "))\" on a remaining node."
     }
 
     /// Returns the reason why the remaining members could not continue without this one.
     func blocker(toRemoving member: Member) -> String? {
         let rest = voters.filter { $0.id != member.id }
         if rest.isEmpty {
-            return "\(member.label) is the cluster's only machine. Let another one join first; patroni leave --force "
+            return "\(member.displayName) is the cluster's only machine. Let another one join first; patroni leave --force "
                 + "ends the cluster, and keeps PostgreSQL's data"
         }
         guard hasQuorum else {
-            let unreachable = voters.filter { $0.status == nil }.map(\.label)
+            let unreachable = voters.filter { $0.status == nil }.map(\.displayName)
             return "could not change etcd membership: etcd has no majority"
                 + (unreachable.isEmpty ? "" : " without \(unreachable.joinedAsList("and"))")
                 + "\nHINT: Restore these nodes. If they are permanently lost, run \"patroni remove --force\" with their "
@@ -115,8 +115,8 @@ struct EtcdClusterStatus: Sendable, Equatable {
         let healthyCount = rest.count(where: \.isHealthy)
         if healthyCount > rest.count / 2 { return nil }
         return
-            "without \(member.label) only \(healthyCount) of etcd's \(rest.count) voters would answer, which is no majority. "
-            + "Bring \(unhealthyVoters.joinedAsList("and")) back first, or run patroni remove \(unhealthyVoters.joined(separator: " ")) if "
+            "without \(member.displayName) only \(healthyCount) of etcd's \(rest.count) voters would answer, which is no majority. "
+            + "Bring \(unhealthyVoterNames.joinedAsList("and")) back first, or run patroni remove \(unhealthyVoterNames.joined(separator: " ")) if "
             + "that machine is gone for good"
     }
 

@@ -10,7 +10,7 @@ struct EtcdEndpointsFile: Sendable {
     let layout: NodeLayout
 
     var urls: [String] {
-        let tree = try? YAML.parse(try FileReading.bytes(layout.endpointsFile))
+        let tree = try? YAML.parse(try FileReading.bytes(layout.etcdEndpointsFile))
         return (tree?["etcd3"]?["hosts"]).stringArray.map { "https://" + $0 }
     }
 
@@ -22,7 +22,7 @@ struct EtcdEndpointsFile: Sendable {
         let hosts = JSON(strings: new.map { String($0.trimmingPrefix("https://")) })
         let text = "# etcd's voters, kept up to date by patroni-care. This list counts instead of patroni.yml's.\n"
         try OwnedFile.write(
-            layout.endpointsFile, text + YAML.text(["etcd3": ["hosts": hosts]]), for: .group(of: layout.postgresUser))
+            layout.etcdEndpointsFile, text + YAML.text(["etcd3": ["hosts": hosts]]), for: .group(of: layout.postgresUser))
         return true
     }
 }

@@ -5,34 +5,34 @@ import PatroniSupport
 
 enum EtcdMaintenanceTask: Sendable, Equatable {
     /// etcd has reached its quota and rejects writes.
-    case freeSpace
+    case clearNoSpaceAlarm
     case defragment
     /// The installed etcd binary has been replaced since the running process started.
-    case restart
+    case restartWithNewBinary
 }
 
 struct EtcdHealth: Sendable {
     var clusterStatus: EtcdClusterStatus
-    var address: String
-    var quota = EtcdSettings.defaultQuota
+    var localAddress: String
+    var quota = EtcdSettings.defaultBackendQuotaBytes
     /// The version of the installed etcd binary, or nil if the running etcd process was started from that same file.
-    var installedVersion: String?
+    var newlyInstalledBinaryVersion: String?
     /// The free disk space of each etcd member in bytes, keyed by member name. For other nodes, it is the value that
     /// they last published.
-    var availableSpace: [String: Int64] = [:]
+    var freeDiskBytesByMember: [String: Int64] = [:]
 
     /// The disk space in bytes that must stay free. It is enough for two more of etcd's preallocated WAL files.
-    static let spaceReserve: Int64 = 128 << 20
+    static let reservedDiskBytes: Int64 = 128 << 20
 
-    var localMember: EtcdClusterStatus.Member? { clusterStatus.member(at: address) }
+    var localMember: EtcdClusterStatus.Member? { clusterStatus.member(at: localAddress) }
 
     var pendingTask: EtcdMaintenanceTask? {
         guard let localMember, localMember.status != nil, clusterStatus.hasQuorum else { return nil }
-        if clusterStatus.hasAlarm("NOSPACE") { return .freeSpace }
+        if clusterStatus.hasAlarm("NOSPACE") { return .clearNoSpaceAlarm }
         // A restart or defragmentation makes this member briefly unavailable, so all members must be healthy.
         guard clusterStatus.isFullyHealthy else { return nil }
-        if installedVersion != nil, upgradeBlocker == nil { return .restart }
-        return isFragmented && spaceProblem(for: localMember) == nil ? .defragment : nil
+        if newlyInstalledBinaryVersion != nil, upgradeBlocker == nil { return .restartWithNewBinary }
+        return isFragmented && defragmentationSpaceProblem(for: localMember) == nil ? .defragment : nil
     }
 
     /// The running etcd versions, which determine the allowed upgrades, or nil if the etcd member on this node is not
@@ -42,45 +42,45 @@ struct EtcdHealth: Sendable {
         let oldest = clusterStatus.members.compactMap { $0.status?.version }.min {
             EtcdUpgradePath.isOlder($0, than: $1)
         }
-        return EtcdUpgradePath(localVersion: version, oldestVersion: oldest ?? version)
+        return EtcdUpgradePath(localVersion: version, oldestMemberVersion: oldest ?? version)
     }
 
     var upgradeBlocker: String? {
-        guard let installedVersion, let localMember, let path = upgradePath,
-            let reason = path.blocker(to: installedVersion)
+        guard let newlyInstalledBinaryVersion, let localMember, let path = upgradePath,
+            let reason = path.blocker(toStarting: newlyInstalledBinaryVersion)
         else {
             return nil
         }
         return
-            "etcd \(installedVersion) is installed on \(localMember.label), and can't follow \(path.localVersion), which keeps running. "
+            "etcd \(newlyInstalledBinaryVersion) is installed on \(localMember.displayName), and can't follow \(path.localVersion), which keeps running. "
             + "\(reason) Do not restart that node until then."
     }
 
     /// Returns the reason why `member` cannot be defragmented. Defragmentation writes a second copy of the data, and
     /// etcd exits if its disk fills up.
-    func spaceProblem(for member: EtcdClusterStatus.Member) -> String? {
-        guard let available = availableSpace[member.name] else {
-            return "The free disk space of etcd on \(member.label) is unknown. Check patroni-care on that node."
+    func defragmentationSpaceProblem(for member: EtcdClusterStatus.Member) -> String? {
+        guard let available = freeDiskBytesByMember[member.name] else {
+            return "The free disk space of etcd on \(member.displayName) is unknown. Check patroni-care on that node."
         }
-        let size = member.status?.sizeInUse ?? 0
-        let required = size + size / 4 + Self.spaceReserve
+        let size = member.status?.databaseSizeInUse ?? 0
+        let required = size + size / 4 + Self.reservedDiskBytes
         if available >= required { return nil }
         return
-            "Defragmenting etcd on \(member.label) requires \(ByteCount(required).humanReadable) of free disk space, but "
+            "Defragmenting etcd on \(member.displayName) requires \(ByteCount(required).humanReadable) of free disk space, but "
             + "\(ByteCount(available).humanReadable) is available. Free some space on that node."
     }
 
     private var isFragmented: Bool {
         guard let status = localMember?.status else { return false }
-        let free = status.size - status.sizeInUse
-        return free > quota / 32 && free > status.sizeInUse
+        let free = status.databaseSize - status.databaseSizeInUse
+        return free > quota / 32 && free > status.databaseSizeInUse
     }
 
     var summary: String {
         let statuses = clusterStatus.members.compactMap(\.status)
-        let leader = clusterStatus.members.first(where: \.isLeader).map { "\($0.label) leads" } ?? "no leader"
+        let leader = clusterStatus.members.first(where: \.isLeader).map { "\($0.displayName) leads" } ?? "no leader"
         let versions = Set(statuses.map(\.version)).sorted().joinedAsList("and")
-        let size = ByteCount(statuses.map(\.size).max() ?? 0).humanReadable
+        let size = ByteCount(statuses.map(\.databaseSize).max() ?? 0).humanReadable
         return
             "etcd \(versions): \(clusterStatus.voters.count { $0.status != nil }) of \(clusterStatus.voters.count) voters answer, "
             + "\(leader), \(size) of \(ByteCount(quota).humanReadable)."
@@ -90,20 +90,20 @@ struct EtcdHealth: Sendable {
     var problems: [String] {
         var messages: [String] = []
         for member in clusterStatus.members {
-            let remove = "patroni remove \(member.label) if it is gone for good."
+            let remove = "patroni remove \(member.displayName) if it is gone for good."
             if member.isLearner {
-                messages.append("\(member.label) has not finished joining etcd. Repeat patroni join there; \(remove)")
+                messages.append("\(member.displayName) has not finished joining etcd. Repeat patroni join there; \(remove)")
             } else if member.status == nil {
-                messages.append("etcd on \(member.label) does not answer. Look at patroni-etcd there; \(remove)")
+                messages.append("etcd on \(member.displayName) does not answer. Look at patroni-etcd there; \(remove)")
             } else if !member.isHealthy {
-                messages.append("etcd on \(member.label) knows no leader. Look at its network to the other machines.")
-            } else if let size = member.status?.sizeInUse, size > quota / 5 * 4 {
+                messages.append("etcd on \(member.displayName) knows no leader. Look at its network to the other machines.")
+            } else if let size = member.status?.databaseSizeInUse, size > quota / 5 * 4 {
                 messages.append(
-                    "etcd on \(member.label) holds \(ByteCount(size).humanReadable), near its quota. Delete keys, or "
+                    "etcd on \(member.displayName) holds \(ByteCount(size).humanReadable), near its quota. Delete keys, or "
                         + "raise ETCD_QUOTA_BACKEND_BYTES in /etc/patroni-etcd/etcd.conf on each machine.")
             }
         }
-        if let localMember, isFragmented, let obstacle = spaceProblem(for: localMember) { messages.append(obstacle) }
+        if let localMember, isFragmented, let obstacle = defragmentationSpaceProblem(for: localMember) { messages.append(obstacle) }
         if clusterStatus.hasAlarm("NOSPACE") {
             messages.append("etcd is full and refuses writes. patroni-care frees what old versions of keys take.")
         }

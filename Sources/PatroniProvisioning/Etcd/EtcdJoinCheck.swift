@@ -12,7 +12,7 @@ struct EtcdJoinCheck: Sendable {
         let installed = try await host.tools.run(["etcd", "--version"]).split(separator: "\n").first?
             .split(separator: " ").last
         if let obstacle = Self.versionProblem(installed: String(installed ?? ""), etcdStatus) {
-            throw NodeError(obstacle, isFinal: true)
+            throw NodeError(obstacle, isPermanent: true)
         }
         let ports = [host.layout.ports.etcdClients, host.layout.ports.etcdPeers]
         let peers = etcdStatus.voters.filter { $0.isHealthy && $0.address != address }
@@ -21,7 +21,7 @@ struct EtcdJoinCheck: Sendable {
                 for peer in peers {
                     group.addTask {
                         for _ in 0..<2 where await SetupPreflight.isListening(port, at: peer.address) { return nil }
-                        return "port \(port) on \(peer.label) (\(peer.address))"
+                        return "port \(port) on \(peer.displayName) (\(peer.address))"
                     }
                 }
                 group.addTask { await dropsPackets(port, at: address) ? "port \(port) on this node (\(address))" : nil }
@@ -31,7 +31,7 @@ struct EtcdJoinCheck: Sendable {
         guard !blocked.isEmpty else { return }
         throw NodeError(
             "could not connect to \(blocked.joinedAsList("and"))\nHINT: Open TCP ports \(ports[0]) and \(ports[1]) between "
-                + "all nodes, in both directions, and repeat this command.", isFinal: true)
+                + "all nodes, in both directions, and repeat this command.", isPermanent: true)
     }
 
     /// Returns whether a firewall drops packets to a port on this node. Without such a firewall, a connection would be
@@ -51,7 +51,7 @@ struct EtcdJoinCheck: Sendable {
     static func versionProblem(installed: String, _ etcdStatus: EtcdClusterStatus) -> String? {
         let versions = etcdStatus.voters.compactMap(\.status?.version)
         guard let oldest = versions.min(by: EtcdUpgradePath.isOlder),
-            EtcdUpgradePath(localVersion: oldest, oldestVersion: oldest).blocker(to: installed) != nil
+            EtcdUpgradePath(localVersion: oldest, oldestMemberVersion: oldest).blocker(toStarting: installed) != nil
         else { return nil }
         return "etcd \(installed) on this node cannot join a cluster that runs etcd \(oldest)\n"
             + "HINT: Install etcd \(oldest.split(separator: ".").prefix(2).joined(separator: ".")) on this node, and "

@@ -13,19 +13,19 @@ struct EtcdMaintenance: Sendable {
         guard let own = health.localMember, let url = own.clientURL else { return nil }
         // Free space without taking the maintenance lock. An etcd that has reached its quota grants no leases, so the
         // lock cannot be taken. It also accepts no writes that the task could disturb.
-        if task == .freeSpace { return try await freeSpace(health, url) }
+        if task == .clearNoSpaceAlarm { return try await compactAndDefragmentAll(health, etcdURL: url) }
         var summary: String?
-        _ = try await admin.withLock(own.name, url) { () throws(NodeError) in
+        _ = try await admin.withMaintenanceLock(holder: own.name, etcdURL: url) { () throws(NodeError) in
             let current = try await admin.clusterStatus()
-            guard current.isFullyHealthy, let own = current.member(at: health.address) else { return }
-            if task == .defragment, let obstacle = health.spaceProblem(for: own) { throw NodeError(obstacle) }
+            guard current.isFullyHealthy, let own = current.member(at: health.localAddress) else { return }
+            if task == .defragment, let obstacle = health.defragmentationSpaceProblem(for: own) { throw NodeError(obstacle) }
             try await admin.transferLeadership(from: own, in: current)
-            if task == .restart {
+            if task == .restartWithNewBinary {
                 try await EtcdSnapshots(host: host).take(from: url, before: "upgrade")
                 try await host.services.restart(Services.etcd)
-                summary = "restarted etcd, whose program was replaced: \(health.installedVersion ?? "") runs"
+                summary = "restarted etcd, whose program was replaced: \(health.newlyInstalledBinaryVersion ?? "") runs"
             } else {
-                try await admin.call(url, "maintenance/defragment", within: .seconds(120))
+                try await admin.post(to: url, path: "maintenance/defragment", within: .seconds(120))
                 summary = "defragmented etcd"
             }
             try await retrying(within: .seconds(60)) { () throws(NodeError) in
@@ -39,44 +39,44 @@ struct EtcdMaintenance: Sendable {
 
     /// Compacts etcd and defragments all members, not only the local one. A member that stayed full would raise the
     /// NOSPACE alarm again, possibly before the maintenance service on its node has detected the problem.
-    private func freeSpace(_ health: EtcdHealth, _ url: String) async throws(NodeError) -> String {
+    private func compactAndDefragmentAll(_ health: EtcdHealth, etcdURL url: String) async throws(NodeError) -> String {
         // The error is ignored, because the call fails if another node has already compacted to this revision.
         let compaction: JSONObject = ["revision": JSON(health.localMember?.status?.revision), "physical": true]
-        _ = try? await admin.call(url, "kv/compaction", compaction, within: .seconds(120))
+        _ = try? await admin.post(to: url, path: "kv/compaction", body: compaction, within: .seconds(120))
         var problems: [String] = []
         for var member in health.clusterStatus.members where member.isHealthy {
             guard let url = member.clientURL else { continue }
             // Query the member's size again, because the compaction has reduced the amount of data that defragmentation
             // has to copy.
-            member.status = EtcdClusterStatus.Status(try await admin.call(url, "maintenance/status"))
-            if member.status?.size ?? 0 < health.quota / 2 { continue }
-            if let obstacle = health.spaceProblem(for: member) {
+            member.status = EtcdClusterStatus.Status(try await admin.post(to: url, path: "maintenance/status"))
+            if member.status?.databaseSize ?? 0 < health.quota / 2 { continue }
+            if let obstacle = health.defragmentationSpaceProblem(for: member) {
                 problems.append(obstacle)
                 continue
             }
             // Retry the defragmentation, because each member compacts independently and can finish later than the
             // member that received the compaction request.
             try await retrying(within: .seconds(10)) { () throws(NodeError) in
-                if try await size(at: url) < health.quota / 2 { return }
-                try await admin.call(url, "maintenance/defragment", within: .seconds(120))
-                let size = try await size(at: url)
+                if try await fetchDatabaseSize(at: url) < health.quota / 2 { return }
+                try await admin.post(to: url, path: "maintenance/defragment", within: .seconds(120))
+                let size = try await fetchDatabaseSize(at: url)
                 guard size < health.quota / 10 * 9 else {
                     throw NodeError("etcd's keys alone take \(ByteCount(size).humanReadable), so it stays full")
                 }
             }
         }
         guard problems.isEmpty else { throw NodeError("etcd is still full. " + problems.joined(separator: " ")) }
-        for alarm in try await admin.call(url, "maintenance/alarm", ["action": "GET"])["alarms"]?.array ?? []
+        for alarm in try await admin.post(to: url, path: "maintenance/alarm", body: ["action": "GET"])["alarms"]?.array ?? []
         where alarm["alarm"] == "NOSPACE" {
             let deactivation: JSONObject = [
                 "action": "DEACTIVATE", "alarm": "NOSPACE", "memberID": alarm["memberID"] ?? "0",
             ]
-            try await admin.call(url, "maintenance/alarm", deactivation)
+            try await admin.post(to: url, path: "maintenance/alarm", body: deactivation)
         }
         return "compacted and defragmented etcd, which was full, and ended its alarm"
     }
 
-    private func size(at url: String) async throws(NodeError) -> Int64 {
-        EtcdClusterStatus.Status(try await admin.call(url, "maintenance/status")).size
+    private func fetchDatabaseSize(at url: String) async throws(NodeError) -> Int64 {
+        EtcdClusterStatus.Status(try await admin.post(to: url, path: "maintenance/status")).databaseSize
     }
 }

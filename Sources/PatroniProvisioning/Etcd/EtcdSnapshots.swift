@@ -16,11 +16,11 @@ struct EtcdSnapshots: Sendable {
     /// Takes a snapshot and returns its path. Only snapshots whose label starts with `before-` are rotated.
     func take(from url: String, label: String) async throws(NodeError) -> FilePath {
         let layout = host.layout
-        try EtcdSettings.check(url: url)
-        return try await save(label) { file throws(NodeError) in
+        try EtcdSettings.validateMemberURL(url)
+        return try await saveAndRotate(label: label) { file throws(NodeError) in
             try await host.tools.run([
                 "etcdctl", "--endpoints", url, "--cacert", layout.caCertificate.string, "--cert",
-                layout.memberIdentity.string, "--key", layout.memberIdentity.string, "snapshot", "save", file.string,
+                layout.memberCertificateAndKeyFile.string, "--key", layout.memberCertificateAndKeyFile.string, "snapshot", "save", file.string,
             ])
         }
     }
@@ -28,20 +28,20 @@ struct EtcdSnapshots: Sendable {
     /// Copies the database file of the stopped local member. The copy has no checksum, so restoring it requires
     /// `--skip-hash-check`.
     func copyLocalDatabase(before change: String) async throws(NodeError) {
-        _ = try await save("before-\(change)") { file throws(NodeError) in
-            try await host.tools.run(["cp", host.layout.etcdData.appending("member/snap/db").string, file.string])
+        _ = try await saveAndRotate(label: "before-\(change)") { file throws(NodeError) in
+            try await host.tools.run(["cp", host.layout.etcdDataDirectory.appending("member/snap/db").string, file.string])
             try await host.tools.run(["sync", file.string])
         }
     }
 
-    private func save(_ label: String, _ write: (FilePath) async throws(NodeError) -> Void)
+    private func saveAndRotate(label: String, _ write: (FilePath) async throws(NodeError) -> Void)
         async throws(NodeError) -> FilePath
     {
         let directory = host.layout.snapshotDirectory
         try OwnedFile.createDirectory(directory, for: .owner)
         let time = host.time.wallTime.iso8601().prefix(19).filter { $0 != ":" }
         let new = "\(time)Z-\(label).db"
-        try await host.withScratch { scratch throws(NodeError) in
+        try await host.withScratchDirectory { scratch throws(NodeError) in
             try await write(scratch.appending("snapshot"))
             try NodeError.catching {
                 try DurableFile.move(scratch.appending("snapshot"), to: directory.appending(new))

@@ -8,26 +8,26 @@ struct EtcdUpgradePath: Sendable, Equatable {
     /// The etcd version that runs on this node.
     var localVersion: String
     /// The lowest etcd version that runs on any member.
-    var oldestVersion: String
+    var oldestMemberVersion: String
 
     /// Returns the major, minor and patch numbers, or an empty array if `version` cannot be parsed.
-    private static func numbers(_ version: String) -> [Int] {
+    private static func versionComponents(of version: String) -> [Int] {
         let numbers = version.split(separator: ".").prefix(3).compactMap { Int($0.prefix(while: \.isNumber)) }
         return numbers.count == 3 ? numbers : []
     }
 
     static func isOlder(_ one: String, than other: String) -> Bool {
-        numbers(one).lexicographicallyPrecedes(numbers(other))
+        versionComponents(of: one).lexicographicallyPrecedes(versionComponents(of: other))
     }
 
     func isDowngrade(to new: String) -> Bool {
-        Self.numbers(new).prefix(2).lexicographicallyPrecedes(Self.numbers(localVersion).prefix(2))
+        Self.versionComponents(of: new).prefix(2).lexicographicallyPrecedes(Self.versionComponents(of: localVersion).prefix(2))
     }
 
     /// Returns the reason why `new` cannot be started, followed by advice, or nil if it can.
-    func blocker(to new: String) -> String? {
-        let (target, lowest) = (Self.numbers(new), Self.numbers(oldestVersion))
-        if !target.isEmpty, target.prefix(2) == Self.numbers(localVersion).prefix(2) { return nil }
+    func blocker(toStarting new: String) -> String? {
+        let (target, lowest) = (Self.versionComponents(of: new), Self.versionComponents(of: oldestMemberVersion))
+        if !target.isEmpty, target.prefix(2) == Self.versionComponents(of: localVersion).prefix(2) { return nil }
         guard !target.isEmpty, !lowest.isEmpty, !isDowngrade(to: new), target[0] == lowest[0],
             target[1] - 1 <= lowest[1]
         else {
@@ -35,9 +35,9 @@ struct EtcdUpgradePath: Sendable, Equatable {
         }
         // etcd 3.6 reads the membership from the v3 backend, in which earlier versions can leave a promoted member
         // marked as a learner (etcd issue 19557) or keep a removed one. Version 3.5.26 repairs both.
-        guard target.starts(with: [3, 6]), Self.isOlder(oldestVersion, than: "3.5.26") else { return nil }
+        guard target.starts(with: [3, 6]), Self.isOlder(oldestMemberVersion, than: "3.5.26") else { return nil }
         return
-            "etcd 3.6 requires that all members have run 3.5.26 or later, but one runs \(oldestVersion). Install 3.5.26 or a "
+            "etcd 3.6 requires that all members have run 3.5.26 or later, but one runs \(oldestMemberVersion). Install 3.5.26 or a "
             + "later 3.5 release on all nodes first."
     }
 
@@ -50,24 +50,24 @@ struct EtcdUpgradePath: Sendable, Equatable {
 // The maintenance service saves the running etcd versions in a file. etcd's start check reads that file, so that a
 // reboot cannot perform an etcd upgrade that the service has refused.
 extension EtcdUpgradePath {
-    static func file(_ layout: NodeLayout) -> FilePath { layout.etcdConfigurationDirectory.appending("versions.json") }
+    static func versionsFile(_ layout: NodeLayout) -> FilePath { layout.etcdConfigurationDirectory.appending("versions.json") }
 
-    static func recorded(_ layout: NodeLayout) -> EtcdUpgradePath? {
-        let json = try? JSON.parse(try FileReading.bytes(file(layout)))
+    static func readSaved(in layout: NodeLayout) -> EtcdUpgradePath? {
+        let json = try? JSON.parse(try FileReading.bytes(versionsFile(layout)))
         guard let own = json?["own"]?.string, let oldest = json?["oldest"]?.string else { return nil }
-        return EtcdUpgradePath(localVersion: own, oldestVersion: oldest)
+        return EtcdUpgradePath(localVersion: own, oldestMemberVersion: oldest)
     }
 
     /// Saves the etcd versions in a file. `isComplete` is true if all members reported their version. Otherwise the
     /// previously saved oldest version is kept, because an unresponsive member might still run it.
-    func record(_ layout: NodeLayout, isComplete: Bool) throws(NodeError) {
+    func save(in layout: NodeLayout, allMembersReported: Bool) throws(NodeError) {
         var new = self
-        let previous = Self.recorded(layout)
-        if let previous, !isComplete, Self.isOlder(previous.oldestVersion, than: oldestVersion) {
-            new.oldestVersion = previous.oldestVersion
+        let previous = Self.readSaved(in: layout)
+        if let previous, !allMembersReported, Self.isOlder(previous.oldestMemberVersion, than: oldestMemberVersion) {
+            new.oldestMemberVersion = previous.oldestMemberVersion
         }
         guard new != previous else { return }
-        let json: JSON = ["own": .string(new.localVersion), "oldest": .string(new.oldestVersion)]
-        try OwnedFile.write(Self.file(layout), json.text() + "\n", for: .all)
+        let json: JSON = ["own": .string(new.localVersion), "oldest": .string(new.oldestMemberVersion)]
+        try OwnedFile.write(Self.versionsFile(layout), json.text() + "\n", for: .all)
     }
 }

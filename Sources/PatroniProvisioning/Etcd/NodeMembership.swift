@@ -12,18 +12,18 @@ struct NodeMembership: Sendable {
     let host: Host
     let node: NodeRecord
 
-    var path: FilePath { host.layout.root.appending(EtcdMembership.path(scope: node.scope).components) }
-    private var peerURL: String { host.layout.peerURL(node.address) }
+    var membershipFile: FilePath { host.layout.root.appending(EtcdMembership.path(scope: node.scope).components) }
+    private var peerURL: String { host.layout.etcdPeerURL(at: node.address) }
 
     /// Stores the identity of the local etcd member. Returns false if that member is down or has no leader.
     @discardableResult
-    func record(_ admin: EtcdAdmin) async throws(NodeError) -> Bool {
-        let url = host.layout.clientURL(node.address)
-        guard let status = try? await admin.call(url, "maintenance/status", within: .seconds(3)),
-            EtcdClusterStatus.Status(status).leader != nil, let clusterID = status["header"]?["cluster_id"]?.string,
+    func saveEtcdMemberIdentity(using admin: EtcdAdmin) async throws(NodeError) -> Bool {
+        let url = host.layout.etcdClientURL(at: node.address)
+        guard let status = try? await admin.post(to: url, path: "maintenance/status", within: .seconds(3)),
+            EtcdClusterStatus.Status(status).leaderID != nil, let clusterID = status["header"]?["cluster_id"]?.string,
             let memberID = status["header"]?["member_id"]?.string
         else { return false }
-        let stored = EtcdMembership.read(path)
+        let stored = EtcdMembership.read(membershipFile)
         if stored?.clusterID == clusterID, stored?.memberID == memberID { return stored?.isRemoved == false }
         try write(EtcdMembership(clusterID: clusterID, memberID: memberID, peerURL: peerURL))
         return true
@@ -33,28 +33,28 @@ struct NodeMembership: Sendable {
     /// be proven, and the result is false.
     func isRemoved() async -> Bool {
         guard node.runsEtcd else { return false }
-        let membership = current
+        let membership = storedMembership
         if membership.isRemoved { return true }
         guard let admin = try? EtcdAdmin(host, node) else { return false }
-        return await admin.currentMemberLists().contains(where: membership.isAbsent)
+        return await admin.quorumConfirmedMemberLists().contains(where: membership.isAbsent)
     }
 
     /// Throws if this node has been removed. A join that has not completed its etcd step is exempt, because resuming it
     /// adds the node.
-    func requireMember() async throws(NodeError) {
-        if let step = node.plan?.nextStep, step == .certificates || step == .etcd { return }
+    func requireNotRemoved() async throws(NodeError) {
+        if let step = node.unfinishedSetupPlan?.nextStep, step == .certificates || step == .etcd { return }
         guard await isRemoved() else { return }
         throw NodeError("\(EtcdMembership.removalMessage)\nHINT: \(EtcdMembership.removalHint)")
     }
 
     /// Monitors the membership, and returns after this node has been removed and its services are stopped.
-    func watch() async {
+    func watchUntilRemoved() async {
         let log = Logger(label: "patroni.care")
         var admin: EtcdAdmin?
         while !Task.isCancelled {
             admin = admin ?? (try? EtcdAdmin(host, node))
             do throws(NodeError) {
-                if let admin, try await enforce(admin) {
+                if let admin, try await disableServicesIfRemoved(using: admin) {
                     return log.error(
                         "\(EtcdMembership.removalMessage), so its services are disabled. \(EtcdMembership.removalHint)")
                 }
@@ -64,11 +64,11 @@ struct NodeMembership: Sendable {
     }
 
     /// If this node has been removed, stops and disables its services and returns true. No data is deleted.
-    private func enforce(_ admin: EtcdAdmin) async throws(NodeError) -> Bool {
-        if try await record(admin) { return false }
+    private func disableServicesIfRemoved(using admin: EtcdAdmin) async throws(NodeError) -> Bool {
+        if try await saveEtcdMemberIdentity(using: admin) { return false }
         guard await isRemoved(), let lock = NodeLock(host.layout.lockFile) else { return false }
         defer { lock.release() }
-        var membership = current
+        var membership = storedMembership
         membership.isRemoved = true
         try write(membership)
         for unit in [Services.joinService, Services.agent, Services.etcd] {
@@ -82,11 +82,11 @@ struct NodeMembership: Sendable {
 
     /// The stored membership. If there is none, as on a node set up by an earlier release, only the peer URL is
     /// compared.
-    private var current: EtcdMembership {
-        EtcdMembership.read(path) ?? EtcdMembership(clusterID: "", memberID: "", peerURL: peerURL)
+    private var storedMembership: EtcdMembership {
+        EtcdMembership.read(membershipFile) ?? EtcdMembership(clusterID: "", memberID: "", peerURL: peerURL)
     }
 
     private func write(_ membership: EtcdMembership) throws(NodeError) {
-        try OwnedFile.write(path, membership.json.text(.spaced) + "\n", for: .all)
+        try OwnedFile.write(membershipFile, membership.json.text(.spaceAfterSeparators) + "\n", for: .all)
     }
 }

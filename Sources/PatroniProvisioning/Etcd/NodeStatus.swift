@@ -5,21 +5,21 @@ import PatroniSupport
 
 struct NodeStatus: Sendable, Equatable {
     /// The number of bytes available to etcd.
-    var availableSpace: Int64
+    var etcdFreeDiskBytes: Int64
     var certificateExpiry: WallTime
     /// The node's address if it is a witness, and otherwise nil. A snapshot restore uses it to know that no agent runs
     /// at that address.
     var witnessAddress: String?
 
     /// Publishes this status if it has changed materially, and returns the status of each member that has one.
-    func exchange(as name: String, among etcdStatus: EtcdClusterStatus, _ keys: MaintenanceKeys) async -> [String:
+    func publishAndFetchAll(as name: String, among etcdStatus: EtcdClusterStatus, using keys: MaintenanceKeys) async -> [String:
         NodeStatus]
     {
-        var all = ((try? await keys.read(.status)) ?? [:]).compactMapValues(NodeStatus.init(text:))
-        if all[name].map(isClose(to:)) != true, (try? await keys.put(.status, name, text)) == nil {
+        var all = ((try? await keys.valuesByNode(.status)) ?? [:]).compactMapValues(NodeStatus.init(jsonText:))
+        if all[name].map(isNearlyEqual(to:)) != true, (try? await keys.put(.status, forNode: name, value: jsonText)) == nil {
             // If the new status could not be written, delete an old one that overstates the free space, because a
             // missing value is safer. An etcd that has reached its quota rejects writes but accepts deletions.
-            if let old = all[name], old.availableSpace > availableSpace { try? await keys.delete(.status, name) }
+            if let old = all[name], old.etcdFreeDiskBytes > etcdFreeDiskBytes { try? await keys.delete(.status, forNode: name) }
         }
         all[name] = self
         return all.filter { entry in
@@ -27,14 +27,14 @@ struct NodeStatus: Sendable, Equatable {
         }
     }
 
-    private func isClose(to other: NodeStatus) -> Bool {
+    private func isNearlyEqual(to other: NodeStatus) -> Bool {
         certificateExpiry == other.certificateExpiry && witnessAddress == other.witnessAddress
-            && abs(availableSpace - other.availableSpace) <= availableSpace / 10
+            && abs(etcdFreeDiskBytes - other.etcdFreeDiskBytes) <= etcdFreeDiskBytes / 10
     }
 
-    private var text: String {
+    private var jsonText: String {
         let json: JSON = [
-            "available_space": .int(availableSpace), "witness_address": JSON(witnessAddress),
+            "available_space": .int(etcdFreeDiskBytes), "witness_address": JSON(witnessAddress),
             "certificate_expiry": .string(certificateExpiry.iso8601()),
         ]
         return json.text()
@@ -43,16 +43,16 @@ struct NodeStatus: Sendable, Equatable {
 
 extension NodeStatus {
     init(_ certificates: NodeCertificates) {
-        let space = try? FileSystemSpace.at(certificates.host.layout.etcdData)
+        let space = try? FileSystemSpace.at(certificates.host.layout.etcdDataDirectory)
         self.init(
-            availableSpace: Int64(clamping: space?.available ?? 0), certificateExpiry: certificates.earliestExpiry,
+            etcdFreeDiskBytes: Int64(clamping: space?.availableBytes ?? 0), certificateExpiry: certificates.earliestExpiry,
             witnessAddress: certificates.node.role == .witness ? certificates.node.address : nil)
     }
 
-    init?(text: String) {
-        guard let json = try? JSON.parse(text), let space = json["available_space"]?.int, space >= 0,
+    init?(jsonText: String) {
+        guard let json = try? JSON.parse(jsonText), let space = json["available_space"]?.int, space >= 0,
             let expiry = json["certificate_expiry"]?.wallTime
         else { return nil }
-        self.init(availableSpace: space, certificateExpiry: expiry, witnessAddress: json["witness_address"]?.string)
+        self.init(etcdFreeDiskBytes: space, certificateExpiry: expiry, witnessAddress: json["witness_address"]?.string)
     }
 }

@@ -11,7 +11,7 @@ struct Host: Sendable {
     var printLine: @Sendable (String) -> Void = { Output.write($0 + "\n", to: STDOUT_FILENO) }
 
     var services: Services { Services(tools: tools) }
-    var asPostgres: ToolRunner { tools.running(as: layout.postgresUser) }
+    var toolsAsPostgresUser: ToolRunner { tools.running(as: layout.postgresUser) }
 
     /// Runs a command that modifies the node. It requires root and holds the node's lock.
     static func withExclusiveAccess(_ body: (Host) async throws(NodeError) -> Void) async throws(NodeError) {
@@ -37,7 +37,7 @@ struct Host: Sendable {
     }
 
     /// Runs `body` with an empty temporary directory that only root can read.
-    func withScratch<Value>(_ body: (FilePath) async throws(NodeError) -> Value) async throws(NodeError)
+    func withScratchDirectory<Value>(_ body: (FilePath) async throws(NodeError) -> Value) async throws(NodeError)
         -> Value
     {
         try OwnedFile.remove(layout.scratchDirectory)

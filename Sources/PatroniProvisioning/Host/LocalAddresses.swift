@@ -10,35 +10,35 @@ struct LocalAddresses: Sendable {
     /// The host's addresses, excluding loopback and link-local addresses.
     var all: [(interface: String, address: String)]
     /// The interface of the default route.
-    var defaultInterface: String?
+    var defaultRouteInterface: String?
 
     static var current: LocalAddresses {
         let routes = (try? FileReading.text("/proc/net/route")) ?? ""
         let rows = routes.split(separator: "\n").map { $0.split(separator: "\t") }
         let outward = rows.first { $0.count > 1 && $0[1] == "00000000" }?.first
-        return LocalAddresses(all: interfaces(), defaultInterface: outward.map(String.init))
+        return LocalAddresses(all: interfaces(), defaultRouteInterface: outward.map(String.init))
     }
 
     /// Chooses the node's IP address. `given` is the value of `--address`. `seen` is the address from which the join
     /// service received this node's request.
-    func choose(given: String?, seen: String? = nil) throws(NodeError) -> String {
+    func chooseAddress(specified: String?, seenByJoinService: String? = nil) throws(NodeError) -> String {
         let addresses = all.map(\.address)
         let choice = addresses.isEmpty ? "it has none but the loopback" : "it has \(addresses.joinedAsList("and"))"
-        if let given {
-            guard let own = addresses.first(where: { IPAddress($0) == IPAddress(given) }) else {
-                throw NodeError("--address \(given) is no IP address of this machine that others reach: \(choice)")
+        if let specified {
+            guard let own = addresses.first(where: { IPAddress($0) == IPAddress(specified) }) else {
+                throw NodeError("--address \(specified) is no IP address of this machine that others reach: \(choice)")
             }
             return own
         }
-        if let seen {
-            guard let own = addresses.first(where: { IPAddress($0) == IPAddress(seen) }) else {
-                throw NodeError("the cluster sees this machine as \(seen), but \(choice): name one with --address")
+        if let seenByJoinService {
+            guard let own = addresses.first(where: { IPAddress($0) == IPAddress(seenByJoinService) }) else {
+                throw NodeError("the cluster sees this machine as \(seenByJoinService), but \(choice): name one with --address")
             }
             return own
         }
         let ipv4 = all.filter { !$0.address.contains(":") }
         let preferred = ipv4.isEmpty ? all : ipv4
-        let candidates = preferred.count > 1 ? preferred.filter { $0.interface == defaultInterface } : preferred
+        let candidates = preferred.count > 1 ? preferred.filter { $0.interface == defaultRouteInterface } : preferred
         guard candidates.count == 1, let only = candidates.first else {
             throw NodeError("say with --address where the other machines reach this one: \(choice)")
         }

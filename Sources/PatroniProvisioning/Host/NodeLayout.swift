@@ -12,7 +12,7 @@ struct NodeLayout: Sendable {
     var postgresUser = "postgres"
     var etcdUser = "etcd"
     /// A directory that replaces the shared scratch directory in a process that does not hold the node's lock.
-    var privateScratch: FilePath?
+    var scratchDirectoryOverride: FilePath?
 
     struct Ports: Sendable {
         var restAPI = 8008
@@ -25,37 +25,37 @@ struct NodeLayout: Sendable {
     var configurationDirectory: FilePath { root.appending("etc/patroni") }
     var configurationFile: FilePath { configurationDirectory.appending("patroni.yml") }
     /// The file that lists the etcd servers. Its name sorts after `patroni.yml`, so its list takes precedence.
-    var endpointsFile: FilePath { configurationDirectory.appending("store.yml") }
+    var etcdEndpointsFile: FilePath { configurationDirectory.appending("store.yml") }
     var certificateDirectory: FilePath { configurationDirectory.appending("tls") }
     var caCertificate: FilePath { certificateDirectory.appending("ca.crt") }
     /// The file with this member's certificate and private key. They share a file, so that one rename replaces both.
-    var memberIdentity: FilePath { certificateDirectory.appending("member.pem") }
+    var memberCertificateAndKeyFile: FilePath { certificateDirectory.appending("member.pem") }
 
     // etcd can read the following files. They are in a separate directory, so that etcd cannot read the passwords in
     // the agent's files.
     var etcdConfigurationDirectory: FilePath { root.appending("etc/patroni-etcd") }
-    var etcdSettings: FilePath { etcdConfigurationDirectory.appending("etcd.conf") }
+    var etcdSettingsFile: FilePath { etcdConfigurationDirectory.appending("etcd.conf") }
     var etcdCACertificate: FilePath { etcdConfigurationDirectory.appending("ca.crt") }
-    var etcdIdentity: FilePath { etcdConfigurationDirectory.appending("etcd.pem") }
+    var etcdCertificateAndKeyFile: FilePath { etcdConfigurationDirectory.appending("etcd.pem") }
     /// systemd deletes this directory whenever etcd stops.
-    var etcdRuntime: FilePath { root.appending("run/patroni-etcd") }
+    var etcdRuntimeDirectory: FilePath { root.appending("run/patroni-etcd") }
     /// Settings that apply to a single start of etcd.
-    var etcdOneTimeSettings: FilePath { etcdRuntime.appending("once.conf") }
+    var etcdOneTimeSettingsFile: FilePath { etcdRuntimeDirectory.appending("once.conf") }
 
     var stateDirectory: FilePath { root.appending("var/lib/patroni") }
     var nodeRecordFile: FilePath { stateDirectory.appending("machine.json") }
     var caKey: FilePath { stateDirectory.appending("ca.key") }
     var tokensFile: FilePath { stateDirectory.appending("tokens.json") }
-    var etcdData: FilePath { stateDirectory.appending("etcd") }
+    var etcdDataDirectory: FilePath { stateDirectory.appending("etcd") }
     var snapshotDirectory: FilePath { stateDirectory.appending("snapshots") }
-    var scratchDirectory: FilePath { privateScratch ?? stateDirectory.appending("scratch") }
+    var scratchDirectory: FilePath { scratchDirectoryOverride ?? stateDirectory.appending("scratch") }
 
     /// The join service's only writable directory.
-    var joinRuntime: FilePath { root.appending("run/patroni-door") }
+    var joinServiceRuntimeDirectory: FilePath { root.appending("run/patroni-door") }
 
     var lockFile: FilePath { root.appending("run/patroni-machine.lock") }
-    var toolsLock: FilePath { root.appending("run/patroni-tools.lock") }
+    var subprocessLockFile: FilePath { root.appending("run/patroni-tools.lock") }
 
-    func clientURL(_ address: String) -> String { "https://\(Endpoint(host: address, port: ports.etcdClients))" }
-    func peerURL(_ address: String) -> String { "https://\(Endpoint(host: address, port: ports.etcdPeers))" }
+    func etcdClientURL(at address: String) -> String { "https://\(Endpoint(host: address, port: ports.etcdClients))" }
+    func etcdPeerURL(at address: String) -> String { "https://\(Endpoint(host: address, port: ports.etcdPeers))" }
 }

@@ -35,12 +35,12 @@ final class NodeLock: Sendable {
             return lock
         }
         try await retrying(within: .seconds(120)) { () throws(NodeError) in
-            guard NodeLock(layout.toolsLock) != nil else {
+            guard NodeLock(layout.subprocessLockFile) != nil else {
                 throw NodeError(
                     "a program of an interrupted command still runs (lslocks shows it): repeat this one after it")
             }
         }
         try OwnedFile.remove(layout.scratchDirectory)
-        return (lock, ToolRunner(prefix: ["flock", "--shared", layout.toolsLock.string]))
+        return (lock, ToolRunner(commandPrefix: ["flock", "--shared", layout.subprocessLockFile.string]))
     }
 }

@@ -17,26 +17,26 @@ enum OwnedFile {
     static func write(_ path: FilePath, _ text: String, for readers: Readers) throws(NodeError) {
         let (mode, group) = try permissions(for: readers)
         try NodeError.catching {
-            try AtomicFile.write(path, text, mode: mode & 0o666, policy: .restartable(group: group))
+            try AtomicFile.write(path, text, mode: mode & 0o666, policy: .durableWithFixedTemporaryName(group: group))
         }
     }
 
     static func createDirectory(_ path: FilePath, for readers: Readers) throws(NodeError) {
         try NodeError.catching { try FileTree.create(path, mode: 0o755) }
         let descriptor = open(path.string, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw failure("open", path) }
+        guard descriptor >= 0 else { throw errorFromErrno("open", path) }
         defer { close(descriptor) }
         let (mode, group) = try permissions(for: readers)
-        if let group, fchown(descriptor, geteuid(), group) != 0 { throw failure("hand over", path) }
-        guard fchmod(descriptor, mode) == 0 else { throw failure("set the mode of", path) }
+        if let group, fchown(descriptor, geteuid(), group) != 0 { throw errorFromErrno("hand over", path) }
+        guard fchmod(descriptor, mode) == 0 else { throw errorFromErrno("set the mode of", path) }
     }
 
     /// Creates a directory that `user` owns.
-    static func createDirectory(_ path: FilePath, of user: String, mode: mode_t) throws(NodeError) {
+    static func createDirectory(_ path: FilePath, ownedBy user: String, mode: mode_t) throws(NodeError) {
         try NodeError.catching { try FileTree.create(path, mode: 0o755) }
-        let account = try account(user)
+        let account = try userAndGroupIDs(of: user)
         guard chmod(path.string, mode) == 0, lchown(path.string, account.user, account.group) == 0 else {
-            throw failure("hand over", path)
+            throw errorFromErrno("hand over", path)
         }
     }
 
@@ -49,7 +49,7 @@ enum OwnedFile {
     }
 
     /// Returns whether a directory is empty or missing. A directory that cannot be listed counts as non-empty.
-    static func isEmpty(_ directory: FilePath) -> Bool {
+    static func isEmptyOrMissing(_ directory: FilePath) -> Bool {
         !FileReading.exists(directory) || (try? FileReading.names(in: directory))?.isEmpty == true
     }
 
@@ -58,18 +58,18 @@ enum OwnedFile {
         switch readers {
         case .owner: (0o700, nil)
         case .all: (0o755, nil)
-        case .group(let user): (0o750, try account(user).group)
+        case .group(let user): (0o750, try userAndGroupIDs(of: user).group)
         }
     }
 
-    private static func account(_ name: String) throws(NodeError) -> (user: uid_t, group: gid_t) {
+    private static func userAndGroupIDs(of name: String) throws(NodeError) -> (user: uid_t, group: gid_t) {
         guard let entry = getpwnam(name)?.pointee else {
             throw NodeError("this machine has no user \(name): its package makes one, install that again")
         }
         return (entry.pw_uid, entry.pw_gid)
     }
 
-    private static func failure(_ operation: String, _ path: FilePath) -> NodeError {
+    private static func errorFromErrno(_ operation: String, _ path: FilePath) -> NodeError {
         NodeError("\(FileError(operation, path, Errno.last))")
     }
 }

@@ -12,7 +12,7 @@ struct Services: Sendable {
     let tools: ToolRunner
 
     /// Throws unless systemd is running and the package has installed the units. `init` and `join` only enable them.
-    func requireUnits() async throws(NodeError) {
+    func requireSystemdUnitsInstalled() async throws(NodeError) {
         guard FileReading.exists("/run/systemd/system") else {
             throw NodeError("systemd does not run this machine: set the member up by hand (install.md)")
         }

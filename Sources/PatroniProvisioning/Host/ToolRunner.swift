@@ -6,13 +6,13 @@ import SystemPackage
 
 struct ToolRunner: Sendable {
     /// Arguments that precede every command.
-    var prefix: [String] = []
+    var commandPrefix: [String] = []
 
     /// Returns a runner that executes commands as `user`.
     func running(as user: String) -> ToolRunner {
         let home = SystemUser.named(user)?.home ?? "/"
         return ToolRunner(
-            prefix: prefix + ["setpriv", "--reuid", user, "--regid", user, "--init-groups", "env", "HOME=\(home)"])
+            commandPrefix: commandPrefix + ["setpriv", "--reuid", user, "--regid", user, "--init-groups", "env", "HOME=\(home)"])
     }
 
     /// Runs a command and returns its output. Throws unless it succeeds.
@@ -41,7 +41,7 @@ struct ToolRunner: Sendable {
         -> ProgramResult
     {
         do throws(ProgramError) {
-            return try await ProgramRun(prefix + command, environment: ["LC_ALL": "C"], input: input)
+            return try await ProgramRun(commandPrefix + command, environment: ["LC_ALL": "C"], input: input)
                 .result(by: SystemTime().now + limit)
         } catch { throw NodeError("\(command.first ?? ""): \(error)") }
     }

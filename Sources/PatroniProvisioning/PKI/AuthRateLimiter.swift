@@ -6,21 +6,21 @@ struct AuthRateLimiter: Sendable {
     static let maximumDelay = Duration.seconds(60)
     /// The number of addresses that are tracked individually. Further addresses share one delay, which bounds both
     /// memory and the number of guesses.
-    static let maximumAddresses = 1024
-    private static let retention = Duration.seconds(600)
+    static let maximumTrackedAddresses = 1024
+    private static let failureRetention = Duration.seconds(600)
 
     private var delays: [String: (length: Duration, end: Moment)] = [:]
 
-    func allows(_ address: String, at now: Moment) -> Bool { delays[key(address)].map { now >= $0.end } ?? true }
+    func allows(_ address: String, at now: Moment) -> Bool { delays[bucketKey(for: address)].map { now >= $0.end } ?? true }
 
     mutating func recordFailure(_ address: String, at now: Moment) {
-        delays = delays.filter { now - $0.value.end < Self.retention }
-        let key = key(address)
+        delays = delays.filter { now - $0.value.end < Self.failureRetention }
+        let key = bucketKey(for: address)
         let length = delays[key].map { min($0.length * 2, Self.maximumDelay) } ?? .seconds(1)
         delays[key] = (length, now + length)
     }
 
-    private func key(_ address: String) -> String {
-        delays[address] != nil || delays.count < Self.maximumAddresses ? address : "*"
+    private func bucketKey(for address: String) -> String {
+        delays[address] != nil || delays.count < Self.maximumTrackedAddresses ? address : "*"
     }
 }

@@ -16,7 +16,7 @@ struct CertificateAuthority: Sendable {
     let host: Host
     private var layout: NodeLayout { host.layout }
 
-    var hasKey: Bool { FileReading.exists(layout.caKey) }
+    var hasPrivateKey: Bool { FileReading.exists(layout.caKey) }
 
     func validity() throws(NodeError) -> CertificateValidity {
         guard let life = CertificateValidity(pem: try OwnedFile.read(layout.caCertificate)) else {
@@ -32,27 +32,27 @@ struct CertificateAuthority: Sendable {
         let request = try await SigningRequest(host.tools)
         let period = (WallTime(secondsSince1970: 0), host.time.wallTime + Self.caLifetime)
         let certificate = try await sign(
-            request.pem, "/O=patroni/CN=\(scope)", extensions, period, ownKey: request.key)
-        return (certificate, request.key)
+            request.requestPEM, subject: "/O=patroni/CN=\(scope)", extensions: extensions, period: period, selfSigningKey: request.privateKeyPEM)
+        return (certificate, request.privateKeyPEM)
     }
 
     /// Installs the certificates of a node that is being set up.
-    func issue(for node: NodeRecord) async throws(NodeError) {
+    func installInitialCertificates(for node: NodeRecord) async throws(NodeError) {
         let certificates = NodeCertificates(host: host, node: node)
-        if hasKey { return try await certificates.renew() }
+        if hasPrivateKey { return try await certificates.renew() }
         // A witness has received its certificate from the join service.
-        try await certificates.install(try OwnedFile.read(layout.memberIdentity))
+        try await certificates.install(try OwnedFile.read(layout.memberCertificateAndKeyFile))
     }
 
     /// Returns a new certificate followed by its key.
-    func identity(for subject: CertificateSubject, replacing expiry: WallTime?) async throws(NodeError) -> String {
+    func makeCertificateAndKey(for subject: CertificateSubject, expiringNoEarlierThan expiry: WallTime?) async throws(NodeError) -> String {
         let request = try await SigningRequest(host.tools)
-        return try await sign(request.pem, for: subject, replacing: expiry) + request.key
+        return try await sign(request.requestPEM, for: subject, expiringNoEarlierThan: expiry) + request.privateKeyPEM
     }
 
     /// Signs a certificate, using only the public key of `request`. `expiry` is the expiry of the certificate that it
     /// replaces.
-    func sign(_ request: String, for subject: CertificateSubject, replacing expiry: WallTime?)
+    func sign(_ request: String, for subject: CertificateSubject, expiringNoEarlierThan expiry: WallTime?)
         async throws(NodeError) -> String
     {
         let (own, now) = (try validity(), host.time.wallTime)
@@ -61,7 +61,7 @@ struct CertificateAuthority: Sendable {
                 "could not sign a certificate: the clock (\(now.iso8601())) is outside the validity period of the CA")
         }
         let end = min(max(now + Self.certificateLifetime, expiry ?? now), own.end)
-        return try await sign(request, subject.distinguishedName, subject.extensions, (own.start, end), ownKey: nil)
+        return try await sign(request, subject: subject.distinguishedName, extensions: subject.extensions, period: (own.start, end), selfSigningKey: nil)
     }
 
     /// Returns the first certificate in `text` and its SHA-256 hash. Further certificates are discarded, so that they
@@ -80,29 +80,29 @@ struct CertificateAuthority: Sendable {
     /// Signs with `openssl ca`, the only OpenSSL 3.0 command that can set the start date. If `ownKey` is given, the
     /// result is self-signed.
     private func sign(
-        _ request: String, _ subject: String, _ extensions: String, _ period: (start: WallTime, end: WallTime),
-        ownKey: String?
+        _ request: String, subject: String, extensions: String, period: (start: WallTime, end: WallTime),
+        selfSigningKey: String?
     ) async throws(NodeError) -> String {
-        try await host.withScratch { directory throws(NodeError) in
+        try await host.withScratchDirectory { directory throws(NodeError) in
             let files = [
-                "index": "", "openssl.cnf": Self.settings(in: directory, extensions), "request": request,
-                "key": ownKey ?? "",
+                "index": "", "openssl.cnf": Self.opensslConfiguration(in: directory, extensions: extensions), "request": request,
+                "key": selfSigningKey ?? "",
             ]
             for (name, text) in files { try OwnedFile.write(directory.appending(name), text, for: .owner) }
             let signer =
-                ownKey == nil
+                selfSigningKey == nil
                 ? ["-cert", layout.caCertificate.string, "-keyfile", layout.caKey.string]
                 : ["-selfsign", "-keyfile", directory.appending("key").string]
             return try await host.tools.run(
                 [
                     "openssl", "ca", "-config", directory.appending("openssl.cnf").string, "-batch", "-notext", "-in",
                     directory.appending("request").string,
-                    "-subj", subject, "-startdate", Self.date(period.start), "-enddate", Self.date(period.end),
+                    "-subj", subject, "-startdate", Self.opensslTimestamp(period.start), "-enddate", Self.opensslTimestamp(period.end),
                 ] + signer)
         }
     }
 
-    private static func settings(in directory: FilePath, _ extensions: String) -> String {
+    private static func opensslConfiguration(in directory: FilePath, extensions: String) -> String {
         """
         [ca]
         default_ca = cluster
@@ -126,5 +126,5 @@ struct CertificateAuthority: Sendable {
     }
 
     /// Formats a time for OpenSSL, as in `20261225182000Z`.
-    private static func date(_ time: WallTime) -> String { time.iso8601().filter(\.isNumber).prefix(14) + "Z" }
+    private static func opensslTimestamp(_ time: WallTime) -> String { time.iso8601().filter(\.isNumber).prefix(14) + "Z" }
 }

@@ -9,10 +9,10 @@ struct JoinBundle: Sendable, Equatable {
     var scope: String
     /// The current Patroni configuration of the member that authorizes the join. It is empty if the joining node is a
     /// witness, which needs no passwords.
-    var settings = JSONObject()
+    var peerConfiguration = JSONObject()
     /// The contents of PEM files, keyed by name: the CA certificate, the CA key (not for a witness), and the files of
     /// an external DCS.
-    var files: [String: String] = [:]
+    var pemFiles: [String: String] = [:]
     var postgresVersion: Int?
     /// The names of the members in the DCS.
     var memberNames: [String] = []
@@ -30,16 +30,16 @@ struct JoinBundle: Sendable, Equatable {
         let node = try NodeRecord.require(host.layout)
         let member = try LocalMember(host)
         self.init(scope: node.scope, clientAddress: client)
-        files[SetupPlan.caCertificateName] = try OwnedFile.read(host.layout.caCertificate)
+        pemFiles[SetupPlan.caCertificateFileName] = try OwnedFile.read(host.layout.caCertificate)
         if node.runsEtcd { etcdMembers = try await EtcdAdmin(host, node).clusterStatus().members }
         memberNames = try await member.cluster().members.map(\.name.text)
         if isWitness { return }
-        files[SetupPlan.caKeyName] = try OwnedFile.read(host.layout.caKey)
-        settings = member.settings
-        for (path, name) in MemberSettings.dcsCertificateFiles(in: settings) where !node.runsEtcd {
-            files[name] = try OwnedFile.read(FilePath(settings.value(at: path[...])?.string ?? ""))
+        pemFiles[SetupPlan.caKeyFileName] = try OwnedFile.read(host.layout.caKey)
+        peerConfiguration = member.settings
+        for (path, name) in MemberConfigurationBuilder.dcsCertificateFiles(in: peerConfiguration) where !node.runsEtcd {
+            pemFiles[name] = try OwnedFile.read(FilePath(peerConfiguration.value(at: path[...])?.string ?? ""))
         }
-        let data = FilePath(settings["postgresql"]?["data_dir"]?.string ?? "")
+        let data = FilePath(peerConfiguration["postgresql"]?["data_dir"]?.string ?? "")
         postgresVersion = Int(try OwnedFile.read(data.appending("PG_VERSION")).filter(\.isNumber))
     }
 
@@ -48,8 +48,8 @@ struct JoinBundle: Sendable, Equatable {
             let settings = json["settings"]?.object
         else { return nil }
         self.init(scope: scope, clientAddress: seen)
-        self.settings = settings
-        files = json["files"].stringDictionary
+        self.peerConfiguration = settings
+        pemFiles = json["files"].stringDictionary
         postgresVersion = json["postgres_version"]?.int.map { Int($0) }
         memberNames = json["names"].stringArray
         etcdMembers = (json["etcd"]?.array ?? []).map(EtcdClusterStatus.Member.init)
@@ -57,20 +57,20 @@ struct JoinBundle: Sendable, Equatable {
 
     /// Checks the values that become file names, etcd settings or arguments of commands that run as root.
     func validate() throws(NodeError) {
-        try NodeRecord.check(scope, as: "the cluster's name")
+        try NodeRecord.validateName(scope, describedAs: "the cluster's name")
         let expected =
-            [SetupPlan.caCertificateName, SetupPlan.caKeyName]
-            + MemberSettings.dcsCertificateFiles(in: settings).map(\.name)
-        if let name = files.keys.first(where: { !expected.contains($0) }) {
+            [SetupPlan.caCertificateFileName, SetupPlan.caKeyFileName]
+            + MemberConfigurationBuilder.dcsCertificateFiles(in: peerConfiguration).map(\.name)
+        if let name = pemFiles.keys.first(where: { !expected.contains($0) }) {
             throw NodeError("the join service sent an unexpected file: \(JSON.string(name).text())")
         }
-        for member in etcdMembers { try EtcdSettings.check(url: member.peerURL) }
+        for member in etcdMembers { try EtcdSettings.validateMemberURL(member.peerURL) }
     }
 
     var json: JSON {
         [
-            "form": 1, "scope": .string(scope), "seen": .string(clientAddress), "settings": .object(settings),
-            "files": JSON(stringDictionary: files),
+            "form": 1, "scope": .string(scope), "seen": .string(clientAddress), "settings": .object(peerConfiguration),
+            "files": JSON(stringDictionary: pemFiles),
             "postgres_version": postgresVersion.map { .int(Int64($0)) } ?? .null,
             "names": JSON(strings: memberNames), "etcd": .array(etcdMembers.map(\.json)),
         ]

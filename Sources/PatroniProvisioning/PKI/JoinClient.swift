@@ -11,7 +11,7 @@ struct JoinClient: Sendable {
     let token: JoinToken
     let host: Host
     /// How long an unreachable service is retried. The service restarts whenever a token is created.
-    var timeout = Duration.seconds(5)
+    var connectionRetryTimeout = Duration.seconds(5)
 
     func fetchBundle(asWitness: Bool) async throws(NodeError) -> JoinBundle {
         let authority = try await fetchCACertificate()
@@ -26,7 +26,7 @@ struct JoinClient: Sendable {
                 "could not parse the response of \(endpoint)\nHINT: Install the same version of patroni-swift on both nodes."
             )
         }
-        bundle.files[SetupPlan.caCertificateName] = authority
+        bundle.pemFiles[SetupPlan.caCertificateFileName] = authority
         try bundle.validate()
         return bundle
     }
@@ -35,16 +35,16 @@ struct JoinClient: Sendable {
     func addingCertificate(to witness: NodeRecord) async throws(NodeError) -> NodeRecord {
         // Nothing needs to be signed if the plan contains the CA key. The join service of an earlier version cannot
         // sign certificates and sends that key instead. `WitnessRenewal` deletes the key later.
-        guard var plan = witness.plan, plan.pemFiles[SetupPlan.caKeyName] == nil else { return witness }
+        guard var plan = witness.unfinishedSetupPlan, plan.pemFiles[SetupPlan.caKeyFileName] == nil else { return witness }
         let request = try await SigningRequest(host.tools)
         let body: JSON = [
-            "name": .string(witness.name), "address": .string(witness.address), "request": .string(request.pem),
+            "name": .string(witness.name), "address": .string(witness.address), "request": .string(request.requestPEM),
         ]
         let response = try await send(.post, "certificate", body: body, trusting: try await fetchCACertificate())
-        guard let identity = await request.identity(with: response.text, host.tools) else {
+        guard let identity = await request.certificateAndKeyPEM(with: response.text, host.tools) else {
             throw NodeError("\(endpoint) did not return a certificate for this node's key")
         }
-        plan.pemFiles[host.layout.memberIdentity.fileName] = identity
+        plan.pemFiles[host.layout.memberCertificateAndKeyFile.fileName] = identity
         var certified = witness
         certified.stage = .settingUp(plan)
         return certified
@@ -55,7 +55,7 @@ struct JoinClient: Sendable {
         var tls = ClientTLSSettings()
         tls.verifiesServer = false
         let request = HTTPRequest(
-            .get, "https://\(endpoint)/authority", headers: [("Authorization", "Bearer \(token.name)")])
+            .get, "https://\(endpoint)/authority", headers: [("Authorization", "Bearer \(token.publicID)")])
         let text = try await send(request, tls).text
         guard let authority = try? await CertificateAuthority.firstCertificate(in: text, host.tools),
             authority.hash == token.caHash
@@ -83,23 +83,23 @@ struct JoinClient: Sendable {
 
     private func send(_ request: HTTPRequest, _ tls: ClientTLSSettings) async throws(NodeError) -> HTTPClientResponse {
         let http = try NodeError.catching {
-            try HTTPTransport(tls: tls, addresses: [CertificateSubject.joinServiceName: endpoint.host], time: host.time)
+            try HTTPTransport(tls: tls, addressOverrides: [CertificateSubject.joinServiceName: endpoint.host], time: host.time)
         }
-        let deadline = host.time.now + timeout
-        return try await retrying(within: AuthRateLimiter.maximumDelay + timeout) { () throws(NodeError) in
+        let deadline = host.time.now + connectionRetryTimeout
+        return try await retrying(within: AuthRateLimiter.maximumDelay + connectionRetryTimeout) { () throws(NodeError) in
             let response: HTTPClientResponse
             do throws(HTTPFailure) {
                 response = try await http.send(request, by: host.time.now + .seconds(30), maximumBody: 1 << 20)
             } catch {
-                if case .tls = error {
+                if case .tlsFailed = error {
                     throw NodeError(
                         "could not verify that \(endpoint) is the cluster's join service, so the token's secret was not "
-                            + "sent: \(error)\nHINT: Check the address, and the clocks of both nodes.", isFinal: true)
+                            + "sent: \(error)\nHINT: Check the address, and the clocks of both nodes.", isPermanent: true)
                 }
                 throw NodeError(
                     "\(error). The door is open only while a token is valid, and only on the machine that made it: "
                         + "run patroni token there, and let port \(endpoint.port) through its firewall",
-                    isFinal: host.time.now >= deadline)
+                    isPermanent: host.time.now >= deadline)
             }
             switch response.status {
             case 200: return response
@@ -107,9 +107,9 @@ struct JoinClient: Sendable {
             case 403:
                 throw NodeError(
                     "\(endpoint) does not know this token, or it has ended: patroni token there prints a new one",
-                    isFinal: true)
+                    isPermanent: true)
             default:
-                throw NodeError("\(endpoint) rejected the join request: \(response.text.prefix(500))", isFinal: true)
+                throw NodeError("\(endpoint) rejected the join request: \(response.text.prefix(500))", isPermanent: true)
             }
         }
     }

@@ -29,13 +29,13 @@ final class JoinServer: RequestHandler {
     /// Serves requests until the last token has expired. `opened` is called once the server is listening, or
     /// immediately if there is no token.
     func serve(at address: String, opened: @Sendable () -> Void) async throws(NodeError) {
-        if await tokens().isEmpty { return opened() }
+        if await validTokens().isEmpty { return opened() }
         // Issue a dedicated certificate for the join service. A node certificate would not prove the service's
         // identity, because the postgres and etcd users of every node can read a node certificate and its key.
-        let identity = host.layout.joinRuntime.appending("service.pem")
-        try OwnedFile.createDirectory(host.layout.joinRuntime, for: .owner)
+        let identity = host.layout.joinServiceRuntimeDirectory.appending("service.pem")
+        try OwnedFile.createDirectory(host.layout.joinServiceRuntimeDirectory, for: .owner)
         try OwnedFile.write(
-            identity, try await authority().identity(for: .joinService, replacing: ownExpiry), for: .owner)
+            identity, try await makeCertificateAuthority().makeCertificateAndKey(for: .joinService, expiringNoEarlierThan: nodeCertificateExpiry), for: .owner)
         let endpoint = Endpoint(host: address, port: host.layout.ports.joinService)
         var options = ServerOptions(
             listen: endpoint, tls: ServerTLSSettings(identity: TLSIdentity(certificateFile: identity)))
@@ -47,7 +47,7 @@ final class JoinServer: RequestHandler {
             throw NodeError("could not listen for join requests on \(endpoint): \(error)")
         }
         opened()
-        while await !tokens().isEmpty, !Task.isCancelled { await host.time.sleep(until: host.time.now + .seconds(1)) }
+        while await !validTokens().isEmpty, !Task.isCancelled { await host.time.sleep(until: host.time.now + .seconds(1)) }
         await server.stop(by: host.time.now + .seconds(5))
     }
 
@@ -56,7 +56,7 @@ final class JoinServer: RequestHandler {
     }
 
     func respond(_ request: ServerRequest) async -> ServerResponse {
-        if let status = rejectionStatus(for: request, await tokens()) { return .bareStatus(status) }
+        if let status = rejectionStatus(for: request, await validTokens()) { return .bareStatus(status) }
         do throws(NodeError) {
             switch request.path {
             case "/authority": return .text(200, try OwnedFile.read(host.layout.caCertificate))
@@ -67,8 +67,8 @@ final class JoinServer: RequestHandler {
     }
 
     private func joinBundle(for request: ServerRequest) async throws(NodeError) -> JoinBundle {
-        let isWitness = request.queryFlags.contains("witness")
-        guard !isWitness || request.queryFlags.contains("csr") else {
+        let isWitness = request.valuelessQueryParameters.contains("witness")
+        guard !isWitness || request.valuelessQueryParameters.contains("csr") else {
             throw NodeError(
                 "witnesses no longer receive the CA key, which this version of \"patroni join\" requires\n"
                     + "HINT: Upgrade the patroni-swift package on the witness.")
@@ -81,22 +81,22 @@ final class JoinServer: RequestHandler {
     private func certificate(for request: ServerRequest) async throws(NodeError) -> String {
         let body = try? JSON.parse(request.body)
         let subject = try CertificateSubject(name: body?["name"]?.string ?? "", address: body?["address"]?.string ?? "")
-        let certificate = try await authority().sign(body?["request"]?.string ?? "", for: subject, replacing: ownExpiry)
+        let certificate = try await makeCertificateAuthority().sign(body?["request"]?.string ?? "", for: subject, expiringNoEarlierThan: nodeCertificateExpiry)
         log.info("signed the certificate \(subject.distinguishedName) for \(request.clientAddress)")
         return certificate
     }
 
     /// The expiry of this node's certificate. New certificates never expire before this time, so they stay valid even
     /// if this node's clock is behind.
-    private var ownExpiry: WallTime? {
-        (try? OwnedFile.read(host.layout.memberIdentity)).flatMap { CertificateValidity(pem: $0) }?.end
+    private var nodeCertificateExpiry: WallTime? {
+        (try? OwnedFile.read(host.layout.memberCertificateAndKeyFile)).flatMap { CertificateValidity(pem: $0) }?.end
     }
 
     /// Returns a CA with its own scratch directory, because requests are handled concurrently.
-    private func authority() -> CertificateAuthority {
+    private func makeCertificateAuthority() -> CertificateAuthority {
         var host = host
-        host.layout.privateScratch =
-            host.layout.joinRuntime.appending("scratch-\(scratchDirectoryCounter.add(1, ordering: .relaxed).newValue)")
+        host.layout.scratchDirectoryOverride =
+            host.layout.joinServiceRuntimeDirectory.appending("scratch-\(scratchDirectoryCounter.add(1, ordering: .relaxed).newValue)")
         return CertificateAuthority(host: host)
     }
 
@@ -106,7 +106,7 @@ final class JoinServer: RequestHandler {
     private func rejectionStatus(for request: ServerRequest, _ tokens: [JoinToken]) -> Int? {
         let accepted =
             switch (request.method, request.path) {
-            case ("GET", "/authority"): tokens.map(\.name)
+            case ("GET", "/authority"): tokens.map(\.publicID)
             case ("GET", "/invitation"), ("POST", "/certificate"): tokens.map(\.secret)
             default: [String]()
             }
@@ -120,7 +120,7 @@ final class JoinServer: RequestHandler {
         }
     }
 
-    private func tokens() async -> [JoinToken] {
+    private func validTokens() async -> [JoinToken] {
         await offPool { [host] in TokenFile(host: host).validTokens.map(\.token) }
     }
 }

@@ -5,11 +5,11 @@
 struct JoinToken: Sendable, Equatable, CustomStringConvertible {
     var caHash: String
     /// The public part, which is sent before the join service is verified. It grants access only to the CA certificate.
-    var name: String
+    var publicID: String
     var secret: String
 
-    init(caHash: String, name: String, secret: String) {
-        (self.caHash, self.name, self.secret) = (caHash, name, secret)
+    init(caHash: String, publicID: String, secret: String) {
+        (self.caHash, self.publicID, self.secret) = (caHash, publicID, secret)
     }
 
     init(_ text: String) throws(NodeError) {
@@ -22,7 +22,7 @@ struct JoinToken: Sendable, Equatable, CustomStringConvertible {
                 "this is no whole token: one has 116 characters and begins with K1. patroni token, on a database "
                     + "server of the cluster, prints a new one")
         }
-        self.init(caHash: parts[0], name: parts[1], secret: parts[2])
+        self.init(caHash: parts[0], publicID: parts[1], secret: parts[2])
     }
 
     /// The prefix of the token's name if the join service has its own certificate. The client decides from this prefix
@@ -30,7 +30,7 @@ struct JoinToken: Sendable, Equatable, CustomStringConvertible {
     /// prefix as random digits.
     static let verifiedServicePrefix = "000002"
 
-    var requiresServiceCertificate: Bool { name.hasPrefix(Self.verifiedServicePrefix) }
+    var requiresServiceCertificate: Bool { publicID.hasPrefix(Self.verifiedServicePrefix) }
 
-    var description: String { "K1\(caHash).\(name).\(secret)" }
+    var description: String { "K1\(caHash).\(publicID).\(secret)" }
 }

@@ -15,25 +15,25 @@ struct NodeCertificates: Sendable {
     private var authority: CertificateAuthority { CertificateAuthority(host: host) }
 
     private var files: [(path: FilePath, user: String)] {
-        [(layout.memberIdentity, layout.postgresUser)] + (node.runsEtcd ? [(layout.etcdIdentity, layout.etcdUser)] : [])
+        [(layout.memberCertificateAndKeyFile, layout.postgresUser)] + (node.runsEtcd ? [(layout.etcdCertificateAndKeyFile, layout.etcdUser)] : [])
     }
 
     /// The validity period of each certificate, or nil for a file that is missing or unreadable.
-    private var periods: [CertificateValidity?] {
+    private var validityPeriods: [CertificateValidity?] {
         files.map { file in (try? OwnedFile.read(file.path)).flatMap { CertificateValidity(pem: $0) } }
     }
 
     /// The earliest expiry of the certificates, or 1970 if one is missing.
     var earliestExpiry: WallTime {
-        periods.compactMap { $0?.end ?? WallTime(secondsSince1970: 0) }.min() ?? host.time.wallTime
+        validityPeriods.compactMap { $0?.end ?? WallTime(secondsSince1970: 0) }.min() ?? host.time.wallTime
     }
-    var latestExpiry: WallTime? { periods.compactMap { $0?.end }.max() }
+    var latestExpiry: WallTime? { validityPeriods.compactMap { $0?.end }.max() }
 
     /// Returns whether a certificate is missing, not yet valid or about to expire. A certificate is not renewed if the
     /// CA's own validity period is the cause, because a renewal cannot exceed that period.
     func isRenewalDue() throws(NodeError) -> Bool {
         let (limits, now) = (try authority.validity(), host.time.wallTime)
-        return periods.contains { period in
+        return validityPeriods.contains { period in
             guard let period else { return true }
             return period.start > max(now, limits.start) || period.end < min(now + Self.renewalMargin, limits.end)
         }
@@ -44,7 +44,7 @@ struct NodeCertificates: Sendable {
         let (subject, expiry) = (try CertificateSubject(name: node.name, address: node.address), latestExpiry)
         for (path, user) in files {
             try OwnedFile.write(
-                path, try await authority.identity(for: subject, replacing: expiry), for: .group(of: user))
+                path, try await authority.makeCertificateAndKey(for: subject, expiringNoEarlierThan: expiry), for: .group(of: user))
         }
     }
 
@@ -52,7 +52,7 @@ struct NodeCertificates: Sendable {
     /// for at least as long as the current certificates.
     func install(_ identity: String) async throws(NodeError) {
         try await host.tools.run(
-            ["openssl", "verify"] + Self.verification(name: node.name, address: node.address, layout), input: identity)
+            ["openssl", "verify"] + Self.opensslVerifyOptions(name: node.name, address: node.address, layout), input: identity)
         guard let new = CertificateValidity(pem: identity), new.start <= (try authority.validity().start),
             new.end >= latestExpiry ?? new.end
         else {
@@ -64,7 +64,7 @@ struct NodeCertificates: Sendable {
 
     /// Returns OpenSSL options that accept only the cluster's certificate for this name and address, regardless of the
     /// clock.
-    static func verification(name: String, address: String, _ layout: NodeLayout) -> [String] {
+    static func opensslVerifyOptions(name: String, address: String, _ layout: NodeLayout) -> [String] {
         [
             "-CAfile", layout.caCertificate.string, "-no-CApath", "-no-CAstore", "-no_check_time", "-purpose",
             "sslclient",

@@ -25,7 +25,7 @@ struct TokenFile: Sendable {
             in: try OwnedFile.read(host.layout.caCertificate), host.tools
         ).hash
         let token = JoinToken(
-            caHash: hash, name: JoinToken.verifiedServicePrefix + (try await host.tools.randomSecret(bytes: 5)),
+            caHash: hash, publicID: JoinToken.verifiedServicePrefix + (try await host.tools.randomSecret(bytes: 5)),
             secret: try await host.tools.randomSecret())
         let new: Entry = (token, host.time.wallTime + lifetime)
         let rows = (validTokens + [new]).map { entry -> JSON in

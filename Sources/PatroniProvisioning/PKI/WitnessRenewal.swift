@@ -7,11 +7,11 @@ import SystemPackage
 
 /// Requests a new certificate for this witness node. The witness signs the request with its current key, so that no
 /// other etcd client can obtain a certificate in the witness's name.
-struct WitnessRenewal {
+struct WitnessCertificateRenewal {
     /// The minimum time between renewals. If the signing node's clock is behind, a new certificate can again be due for
     /// renewal, and this interval prevents a renewal loop.
     private static let minimumInterval = Duration.seconds(3600)
-    private static let timeout = Duration.seconds(60)
+    private static let signingTimeout = Duration.seconds(60)
 
     private let certificates: NodeCertificates
     private var pending: (request: SigningRequest, signed: String, since: Moment)?
@@ -22,35 +22,35 @@ struct WitnessRenewal {
     /// Performs the next step of the renewal, and returns true if it installed a new certificate. A witness that an
     /// earlier version set up still holds the CA key. Such a witness deletes the key only after a database node has
     /// signed a certificate for it.
-    mutating func advance(_ keys: MaintenanceKeys) async throws(NodeError) -> Bool {
+    mutating func performNextStep(using keys: MaintenanceKeys) async throws(NodeError) -> Bool {
         let (host, name) = (certificates.host, certificates.node.name)
         let isDue =
             try certificates.isRenewalDue() && lastRenewal.map { host.time.now >= $0 + Self.minimumInterval } ?? true
-        guard isDue || CertificateAuthority(host: host).hasKey else { return false }
+        guard isDue || CertificateAuthority(host: host).hasPrivateKey else { return false }
         guard let pending else {
             let request = try await SigningRequest(host.tools)
             let signed = try await host.tools.run(
                 [
                     "openssl", "cms", "-sign", "-binary", "-nodetach", "-outform", "PEM", "-signer",
-                    host.layout.memberIdentity.string,
+                    host.layout.memberCertificateAndKeyFile.string,
                 ],
-                input: request.pem)
+                input: request.requestPEM)
             self.pending = (request, signed, host.time.now)
-            try await keys.put(.request, name, signed)
+            try await keys.put(.request, forNode: name, value: signed)
             return false
         }
-        if let certificate = try await keys.read(.certificate)[name],
-            let identity = await pending.request.identity(with: certificate, host.tools)
+        if let certificate = try await keys.valuesByNode(.certificate)[name],
+            let identity = await pending.request.certificateAndKeyPEM(with: certificate, host.tools)
         {
             self.pending = nil
             try await certificates.install(identity)
             try OwnedFile.remove(host.layout.caKey)
             lastRenewal = host.time.now
-            try await keys.delete(.certificate, name)
+            try await keys.delete(.certificate, forNode: name)
             return true
         }
-        if try await keys.read(.request)[name] != pending.signed { try await keys.put(.request, name, pending.signed) }
-        guard host.time.now - pending.since < Self.timeout else {
+        if try await keys.valuesByNode(.request)[name] != pending.signed { try await keys.put(.request, forNode: name, value: pending.signed) }
+        guard host.time.now - pending.since < Self.signingTimeout else {
             // The next attempt makes a new request, in case this one was rejected because of a temporary fault.
             self.pending = nil
             throw NodeError(
@@ -63,10 +63,10 @@ struct WitnessRenewal {
 
 /// Signs the certificate requests of witnesses on a database node. If several nodes sign the same request, the witness
 /// can use any of the certificates.
-struct WitnessSigner {
+struct WitnessCertificateSigner {
     private let host: Host
     /// The last rejected request of each member, which is not examined again.
-    private var rejected: [String: String] = [:]
+    private var lastRejectedRequestByMember: [String: String] = [:]
 
     init(_ host: Host) { self.host = host }
 
@@ -74,19 +74,19 @@ struct WitnessSigner {
     mutating func signRequests(_ keys: MaintenanceKeys, _ etcdStatus: EtcdClusterStatus) async throws(NodeError)
         -> [String]
     {
-        let requests = try await keys.read(.request)
+        let requests = try await keys.valuesByNode(.request)
         var signed: [String] = []
         for member in etcdStatus.members {
-            guard let request = requests[member.name], request != rejected[member.name] else { continue }
+            guard let request = requests[member.name], request != lastRejectedRequestByMember[member.name] else { continue }
             let verified: (subject: CertificateSubject, request: String, expiry: WallTime?)
             do throws(NodeError) { verified = try await verify(request, from: member) } catch {
-                rejected[member.name] = request
+                lastRejectedRequestByMember[member.name] = request
                 throw NodeError("rejected the certificate request of \(JSON.string(member.name).text()): \(error)")
             }
             let certificate = try await CertificateAuthority(host: host)
-                .sign(verified.request, for: verified.subject, replacing: verified.expiry)
-            try await keys.put(.certificate, member.name, certificate)
-            try await keys.delete(.request, member.name)
+                .sign(verified.request, for: verified.subject, expiringNoEarlierThan: verified.expiry)
+            try await keys.put(.certificate, forNode: member.name, value: certificate)
+            try await keys.delete(.request, forNode: member.name)
             signed.append(member.name)
         }
         return signed
@@ -96,13 +96,13 @@ struct WitnessSigner {
         -> (subject: CertificateSubject, request: String, expiry: WallTime?)
     {
         let subject = try CertificateSubject(name: member.name, address: member.address)
-        return try await host.withScratch { [host] scratch throws(NodeError) in
+        return try await host.withScratchDirectory { [host] scratch throws(NodeError) in
             let request = try await host.tools.run(
                 [
                     "openssl", "cms", "-verify", "-binary", "-inform", "PEM", "-signer",
                     scratch.appending("signer").string,
                 ]
-                    + NodeCertificates.verification(name: member.name, address: member.address, host.layout),
+                    + NodeCertificates.opensslVerifyOptions(name: member.name, address: member.address, host.layout),
                 input: signed)
             try await host.tools.run(["openssl", "req", "-config", "/dev/null", "-noout", "-verify"], input: request)
             return (subject, request, CertificateValidity(pem: try OwnedFile.read(scratch.appending("signer")))?.end)

@@ -35,7 +35,7 @@ struct AdoptedSettings: Sendable {
 
     /// Throws if the new configuration `settings` would lose a setting of the running server. Returns descriptions of
     /// the deliberate changes, which are shown in the plan that the operator confirms.
-    func verify(against settings: JSONObject) throws(NodeError) -> [String] {
+    func verifyPreserved(in settings: JSONObject) throws(NodeError) -> [String] {
         let errors = queryResult["errors"].stringArray
         guard errors.isEmpty else {
             throw NodeError(
@@ -43,7 +43,7 @@ struct AdoptedSettings: Sendable {
                     + errors.map { "  \($0)\n" }.joined()
                     + "HINT: Correct these entries, or restart PostgreSQL to apply them.")
         }
-        try verifyReferences(in: settings)
+        try rejectRelativeFileReferences(in: settings)
         let dynamic = settings["bootstrap"]?["dcs"]
         let shared = dynamic?["postgresql"]?["parameters"]?.object ?? [:]
         let new = Parameters(shared).merging(Parameters(settings["postgresql"]?["parameters"]?.object ?? [:]))
@@ -61,8 +61,8 @@ struct AdoptedSettings: Sendable {
             // is not valid UTF-8.
             if new[name] == value, !value.unicodeScalars.contains("\u{FFFD}") { continue }
             if name.lowercased() == "synchronous_standby_names" {
-                changes += try replaceSynchronousStandbys(value, isManaged: dynamic?["synchronous_mode"] == true)
-            } else if ControlledParameter.isControlled(name) {
+                changes += try describeSynchronousStandbyNamesChange(value, isSynchronousMode: dynamic?["synchronous_mode"] == true)
+            } else if AgentControlledParameter.isControlled(name) {
                 // Do not report that `wal_keep_size` is raised from zero, because zero is PostgreSQL's default and not
                 // the operator's choice.
                 if name == "wal_keep_size", value == "0" { continue }
@@ -77,9 +77,9 @@ struct AdoptedSettings: Sendable {
         return changes + (old["ssl"] == "on" ? [] : ["enable TLS with a certificate of the cluster's CA"])
     }
 
-    private func replaceSynchronousStandbys(_ value: String, isManaged: Bool) throws(NodeError) -> [String] {
+    private func describeSynchronousStandbyNamesChange(_ value: String, isSynchronousMode: Bool) throws(NodeError) -> [String] {
         if value.isEmpty { return [] }
-        guard isManaged else {
+        guard isSynchronousMode else {
             throw NodeError(
                 "cannot adopt the server: synchronous_standby_names is set, and commits would become asynchronous\n"
                     + "HINT: Use --synchronous to let the cluster choose synchronous standbys among its members, or "
@@ -90,7 +90,7 @@ struct AdoptedSettings: Sendable {
 
     /// Rejects relative file references in authentication rules. The agent writes the rules to the data directory,
     /// where they would refer to different files.
-    private func verifyReferences(in settings: JSONObject) throws(NodeError) {
+    private func rejectRelativeFileReferences(in settings: JSONObject) throws(NodeError) {
         let data = FilePath(settings["postgresql"]?["data_dir"]?.string ?? "")
         for key in ["pg_hba", "pg_ident"] {
             let file = FilePath(queryResult[key]?.string ?? "")

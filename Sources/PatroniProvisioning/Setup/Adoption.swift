@@ -5,7 +5,7 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-struct Adoption: Sendable {
+struct ServerAdoption: Sendable {
     /// The agent gets its own roles, so that no existing password changes.
     static let superuser = "patroni"
     static let replicator = "patroni_replicator"
@@ -14,17 +14,17 @@ struct Adoption: Sendable {
     let generatedConfiguration: JSON
     /// The server's replication slots. The agent would drop slots that are not in its configuration, and their
     /// consumers would lose their position.
-    let slots: [String]
+    let replicationSlotNames: [String]
     let settings: AdoptedSettings
 
     init(
-        generatedConfiguration: JSON, slots: [String] = [],
+        generatedConfiguration: JSON, replicationSlotNames: [String] = [],
         settings: AdoptedSettings = AdoptedSettings(queryResult: .null)
     ) {
-        (self.generatedConfiguration, self.slots, self.settings) = (generatedConfiguration, slots, settings)
+        (self.generatedConfiguration, self.replicationSlotNames, self.settings) = (generatedConfiguration, replicationSlotNames, settings)
     }
 
-    init(_ sql: LocalSQL) async throws(NodeError) {
+    init(_ sql: LocalSQLRunner) async throws(NodeError) {
         let roles = "'\(Self.superuser)', '\(Self.replicator)'"
         let facts: String
         do throws(NodeError) {
@@ -40,10 +40,10 @@ struct Adoption: Sendable {
             throw NodeError("the agent needs the role names \(roles), and this server uses one: rename or drop it")
         }
         let program = FileReading.linkTarget("/proc/self/exe") ?? "patroni"
-        let text = try await sql.host.asPostgres.run([
+        let text = try await sql.host.toolsAsPostgresUser.run([
             program.string, "--generate-config", "--dsn", sql.connectionString(),
         ])
-        slots = try await sql.run("SELECT slot_name || ' ' FROM pg_catalog.pg_replication_slots WHERE NOT temporary;")
+        replicationSlotNames = try await sql.run("SELECT slot_name || ' ' FROM pg_catalog.pg_replication_slots WHERE NOT temporary;")
             .split(separator: " ").map(String.init)
         generatedConfiguration = try NodeError.catching { try YAML.parse(text) }
         // Check that the output is complete, because captured output is limited in size. The `tags` section comes last,
@@ -58,7 +58,7 @@ struct Adoption: Sendable {
     /// The configuration files in the data directory that the new configuration supersedes, with their contents. If
     /// these files were kept, they would override the new configuration or be copied to replicas with this node's
     /// paths.
-    var supersededFiles: [String: String] {
+    var supersededConfigurationFiles: [String: String] {
         var files: [String: String] = [:]
         for name in ["postgresql.conf", "postgresql.base.conf", "postgresql.auto.conf", "patroni.dynamic.json"] {
             files[name] = try? FileReading.text(dataDirectory.appending(name))
@@ -85,7 +85,7 @@ struct Adoption: Sendable {
         let keepsCertificate = shared["ssl"] == "on" || shared["ssl"] == true
         if keepsCertificate { local.apply(patch: ["ssl_cert_file": "server.crt", "ssl_key_file": "server.key"]) }
         // Custom parameters belong to the application and stay in the dynamic configuration, regardless of their names.
-        for (name, value) in shared.pairs where MemberSettings.isNodeSpecific(name) && !name.contains(".") {
+        for (name, value) in shared.pairs where MemberConfigurationBuilder.isNodeSpecific(name) && !name.contains(".") {
             shared[name] = .none
             // Drop these two parameters, because only Debian's service creates and uses their paths.
             if ["external_pid_file", "stats_temp_directory"].contains(name) { continue }
@@ -107,8 +107,8 @@ struct Adoption: Sendable {
                 "pg_ident": generatedConfiguration["postgresql"]?["pg_ident"] ?? .null, "parameters": .object(local),
             ],
         ])
-        if !slots.isEmpty {
-            tree.set(.array(slots.map { ["name": .string($0)] }), at: ["bootstrap", "dcs", "ignore_slots"])
+        if !replicationSlotNames.isEmpty {
+            tree.set(.array(replicationSlotNames.map { ["name": .string($0)] }), at: ["bootstrap", "dcs", "ignore_slots"])
         }
     }
 }

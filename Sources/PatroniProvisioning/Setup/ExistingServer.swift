@@ -9,23 +9,23 @@ import SystemPackage
 struct ExistingServer: Sendable, Equatable {
     var dataDirectory: FilePath
     /// The systemd unit that runs the server.
-    var unit: String?
+    var systemdUnit: String?
     /// The path of Debian's `start.conf`, which controls whether the server starts at boot.
-    var startFile: FilePath?
+    var debianStartConf: FilePath?
 
-    init(dataDirectory: FilePath, unit: String? = nil, startFile: FilePath? = nil) {
-        (self.dataDirectory, self.unit, self.startFile) = (dataDirectory, unit, startFile)
+    init(dataDirectory: FilePath, systemdUnit: String? = nil, debianStartConf: FilePath? = nil) {
+        (self.dataDirectory, self.systemdUnit, self.debianStartConf) = (dataDirectory, systemdUnit, debianStartConf)
     }
 
     init?(_ json: JSON?) {
         guard let data = json?["data"]?.string else { return nil }
         self.init(
-            dataDirectory: FilePath(data), unit: json?["unit"]?.string,
-            startFile: json?["start_file"]?.string.map { FilePath($0) })
+            dataDirectory: FilePath(data), systemdUnit: json?["unit"]?.string,
+            debianStartConf: json?["start_file"]?.string.map { FilePath($0) })
     }
 
     var json: JSON {
-        ["data": .string(dataDirectory.string), "unit": JSON(unit), "start_file": JSON(startFile?.string)]
+        ["data": .string(dataDirectory.string), "unit": JSON(systemdUnit), "start_file": JSON(debianStartConf?.string)]
     }
 
     /// Returns the Debian cluster that is using this port or will use it at the next boot.
@@ -39,8 +39,8 @@ struct ExistingServer: Sendable, Equatable {
             let lines = ((try? FileReading.text(startFile)) ?? "auto").split(separator: "\n")
             guard row[3].hasPrefix("online") || lines.contains(where: { $0.hasPrefix("auto") }) else { continue }
             return ExistingServer(
-                dataDirectory: FilePath(String(row[5])), unit: "postgresql@\(row[0])-\(row[1]).service",
-                startFile: startFile)
+                dataDirectory: FilePath(String(row[5])), systemdUnit: "postgresql@\(row[0])-\(row[1]).service",
+                debianStartConf: startFile)
         }
         return nil
     }
@@ -52,16 +52,16 @@ struct ExistingServer: Sendable, Equatable {
         let pid = (try? FileReading.text(dataDirectory.appending("postmaster.pid")))?.prefix(while: \.isNumber) ?? ""
         let groups = (try? FileReading.text(FilePath("/proc/\(pid)/cgroup"))) ?? ""
         let unit = groups.split { $0 == "/" || $0 == "\n" }.last { $0.hasSuffix(".service") && $0.contains("postgres") }
-        return ExistingServer(dataDirectory: dataDirectory, unit: unit.map(String.init))
+        return ExistingServer(dataDirectory: dataDirectory, systemdUnit: unit.map(String.init))
     }
 
     var isRunning: Bool { BinDirectoryLocator.directory(ofServerIn: dataDirectory) != nil }
 
     /// Throws if Debian's service passes environment variables to the server, such as credentials for
     /// `archive_command`.
-    func requireEmptyEnvironment() throws(NodeError) {
-        guard let startFile else { return }
-        let file = startFile.removingLastComponent().appending("environment")
+    func requireNoDebianEnvironmentVariables() throws(NodeError) {
+        guard let debianStartConf else { return }
+        let file = debianStartConf.removingLastComponent().appending("environment")
         let lines = ((try? FileReading.text(file)) ?? "").split(whereSeparator: \.isNewline)
         guard lines.contains(where: { $0.prefix { $0 != "#" }.contains("=") }) else { return }
         throw NodeError(
@@ -72,31 +72,31 @@ struct ExistingServer: Sendable, Equatable {
 
     /// Shuts the server down cleanly and prevents it from starting at boot.
     func stopAndDisable(_ host: Host) async throws(NodeError) {
-        if let startFile {
+        if let debianStartConf {
             let text =
                 "# patroni runs PostgreSQL on this port. auto would start this server with the machine.\nmanual\n"
-            try OwnedFile.write(startFile, text, for: .all)
+            try OwnedFile.write(debianStartConf, text, for: .all)
             try await host.tools.run(["systemctl", "daemon-reload"])
-            if let unit { try await host.services.stop(unit) }
-        } else if let unit {
-            try await host.services.disableAndStop(unit)
+            if let systemdUnit { try await host.services.stop(systemdUnit) }
+        } else if let systemdUnit {
+            try await host.services.disableAndStop(systemdUnit)
         }
         guard let binaries = BinDirectoryLocator.directory(ofServerIn: dataDirectory) else { return }
-        try await host.asPostgres.run(
+        try await host.toolsAsPostgresUser.run(
             [binaries.appending("pg_ctl").string, "stop", "-D", dataDirectory.string, "-m", "fast", "-t", "900"],
             within: .seconds(910))
     }
 }
 
 /// Runs SQL on a local server as `postgres` through its Unix socket.
-struct LocalSQL: Sendable {
+struct LocalSQLRunner: Sendable {
     let host: Host
     let port: Int
 
     @discardableResult
     func run(_ script: String, in database: String = "postgres") async throws(NodeError) -> String {
         let words = ["psql", "-XAtqw", "-v", "ON_ERROR_STOP=1", "-d", connectionString(database)]
-        return String(try await host.asPostgres.run(words, input: Self.sessionSetup + script).filter { $0 != "\n" })
+        return String(try await host.toolsAsPostgresUser.run(words, input: Self.sessionSetup + script).filter { $0 != "\n" })
     }
 
     /// SQL that resets the session settings that could make the statements fail, such as an existing server's timeouts
@@ -112,7 +112,7 @@ struct LocalSQL: Sendable {
     }
 
     /// Returns whether no object has been created since `initdb`, whose objects have OIDs below 16384.
-    func isUnused() async throws(NodeError) -> Bool {
+    func hasNoUserObjects() async throws(NodeError) -> Bool {
         let catalogs = ["database", "authid", "class", "proc", "type", "namespace", "largeobject_metadata"]
         let made = catalogs.map { "EXISTS (SELECT FROM pg_catalog.pg_\($0) WHERE oid >= 16384)" }
         let query = "SELECT pg_catalog.pg_is_in_recovery() OR \(made.joined(separator: " OR "));"

@@ -9,14 +9,14 @@ struct InitialDatabase: Sendable {
     let host: Host
     let plan: SetupPlan
 
-    private var data: FilePath { FilePath(plan.postgresSetting("data_dir")) }
+    private var dataDirectory: FilePath { FilePath(plan.postgresSetting("data_dir")) }
 
     /// Runs initdb in a sibling directory and renames it, so that an interruption cannot leave a partial data
     /// directory.
     func create() async throws(NodeError) {
-        guard OwnedFile.isEmpty(data) else { return }
+        guard OwnedFile.isEmptyOrMissing(dataDirectory) else { return }
         let (new, binaries, postgres) = (
-            data.appendingSuffix(".unfinished"), FilePath(plan.postgresSetting("bin_dir")), host.asPostgres
+            dataDirectory.appendingSuffix(".unfinished"), FilePath(plan.postgresSetting("bin_dir")), host.toolsAsPostgresUser
         )
         let options = (plan.settings["bootstrap"]?["initdb"]?.array ?? []).flatMap { option in
             option.string.map { ["--\($0)"] }
@@ -34,14 +34,14 @@ struct InitialDatabase: Sendable {
                 binaries.appending("postgres").string, "--single", "-D", new.string, "-c", "exit_on_error=on",
                 "postgres",
             ], input: roleStatements)
-        try await postgres.run(["mv", "-T", "--", new.string, data.string])
-        try NodeError.catching { try DurableFile.syncDirectory(data.parent) }
+        try await postgres.run(["mv", "-T", "--", new.string, dataDirectory.string])
+        try NodeError.catching { try DurableFile.syncDirectory(dataDirectory.parent) }
     }
 
     /// Adds the agent's roles to an adopted server while it is still running under its old service.
     func addRoles() async throws(NodeError) {
         _ = try await retrying(within: .seconds(30)) { () throws(NodeError) in
-            try await LocalSQL(host: host, port: plan.port).run(roleStatements)
+            try await LocalSQLRunner(host: host, port: plan.postgresPort).run(roleStatements)
         }
     }
 
@@ -49,17 +49,17 @@ struct InitialDatabase: Sendable {
     /// are moved aside, unless they were modified after the setup plan was made. Files that the agent requires but that
     /// Debian keeps outside the data directory are created empty.
     func prepareAdoptedConfigurationFiles() async throws(NodeError) {
-        for (name, planned) in plan.supersededFiles where !planned.isEmpty {
-            let file = data.appending(name)
+        for (name, planned) in plan.supersededConfigurationFiles where !planned.isEmpty {
+            let file = dataDirectory.appending(name)
             guard let text = try? FileReading.text(file), !text.isEmpty else { continue }
             if text == planned {
-                try await DebianRegistry.setAside(file, host.asPostgres)
+                try await DebianClusterRegistry.renameWithAdoptedSuffix(file, host.toolsAsPostgresUser)
             } else {
                 host.printLine("WARNING: \"\(file)\" was modified during the adoption, and remains in effect")
             }
         }
         let files = ["postgresql.conf", "postgresql.auto.conf", "pg_hba.conf", "pg_ident.conf"]
-        try await host.asPostgres.run(["touch", "-a", "--"] + files.map { data.appending($0).string })
+        try await host.toolsAsPostgresUser.run(["touch", "-a", "--"] + files.map { dataDirectory.appending($0).string })
     }
 
     /// The SQL that creates the roles, with one statement per line for single-user mode. The names and passwords are

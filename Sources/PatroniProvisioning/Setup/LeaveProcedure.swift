@@ -15,14 +15,14 @@ struct LeaveProcedure {
     private var hasAgent: Bool { FileReading.exists(layout.configurationFile) }
     /// Whether other etcd members might list this node as a member. That is impossible in two cases: a `join` that has
     /// no certificates yet cannot have changed etcd, and a node with an unfinished `init` is the only etcd member.
-    private var mayBeInEtcd: Bool {
-        node.runsEtcd && node.plan?.nextStep != .certificates && !(node.role == .founder && !hasAgent)
+    private var mightBeListedByOtherEtcdMembers: Bool {
+        node.runsEtcd && node.unfinishedSetupPlan?.nextStep != .certificates && !(node.role == .initialDatabaseNode && !hasAgent)
     }
 
     /// Throws if the remaining nodes could not continue without this one. Nothing is changed.
-    func check() async throws(NodeError) {
+    func requireClusterCanContinue() async throws(NodeError) {
         guard node.stage != .leaving else { return }
-        if mayBeInEtcd {
+        if mightBeListedByOtherEtcdMembers {
             let etcdStatus = try await EtcdAdmin(host, node).clusterStatus()
             guard let own = etcdStatus.member(at: node.address) else { return }
             if let obstacle = etcdStatus.blocker(toRemoving: own) { throw NodeError(obstacle) }
@@ -38,26 +38,26 @@ struct LeaveProcedure {
 
     /// Leaves the cluster. If `alone` is true, there is no switchover and the node is not removed from etcd's
     /// membership.
-    mutating func run(alone: Bool) async throws(NodeError) {
-        if !alone { try await switchOverIfLeader() }
+    mutating func run(withoutContactingCluster: Bool) async throws(NodeError) {
+        if !withoutContactingCluster { try await switchOverIfLeader() }
         try await host.services.disableAndStop(Services.maintenance)
         try await host.services.disableAndStop(Services.joinService)
         try await host.services.disableAndStop(Services.agent)
-        if !alone, node.stage != .leaving, mayBeInEtcd {
-            let rest = try await EtcdAdmin(host, node).remove(node.address)
+        if !withoutContactingCluster, node.stage != .leaving, mightBeListedByOtherEtcdMembers {
+            let rest = try await EtcdAdmin(host, node).removeMember(at: node.address)
             if let advice = EtcdClusterStatus.voterCountWarning(voters: rest.voters.count) { host.printLine(advice) }
         }
         let data = (try? LocalMember(host))?.settings["postgresql"]?["data_dir"]?.string
-            .flatMap { OwnedFile.isEmpty(FilePath($0)) ? nil : $0 }
-        if let unfinished = node.plan?.postgresSetting("data_dir"), node.role == .founder,
-            node.plan?.adoptsExistingServer == false
+            .flatMap { OwnedFile.isEmptyOrMissing(FilePath($0)) ? nil : $0 }
+        if let unfinished = node.unfinishedSetupPlan?.postgresSetting("data_dir"), node.role == .initialDatabaseNode,
+            node.unfinishedSetupPlan?.adoptsExistingServer == false
         {
-            try await host.asPostgres.run(["rm", "-rf", "--", unfinished + ".unfinished"])
+            try await host.toolsAsPostgresUser.run(["rm", "-rf", "--", unfinished + ".unfinished"])
         }
         node.stage = .leaving
         try node.write(layout)
         try await host.services.disableAndStop(Services.etcd)
-        if alone, FileReading.exists(layout.etcdData.appending("member/snap/db")) {
+        if withoutContactingCluster, FileReading.exists(layout.etcdDataDirectory.appending("member/snap/db")) {
             try await EtcdSnapshots(host: host).copyLocalDatabase(before: "leave")
         }
         if hasAgent {
@@ -66,11 +66,11 @@ struct LeaveProcedure {
             }
         }
         try OwnedFile.remove(
-            layout.etcdData, layout.etcdConfigurationDirectory, layout.endpointsFile, layout.certificateDirectory,
+            layout.etcdDataDirectory, layout.etcdConfigurationDirectory, layout.etcdEndpointsFile, layout.certificateDirectory,
             layout.caKey,
             layout.tokensFile, FilePath(EtcdReport.path(scope: node.scope)),
             FilePath(EtcdReport.metricsPath(scope: node.scope)),
-            NodeMembership(host: host, node: node).path, layout.nodeRecordFile)
+            NodeMembership(host: host, node: node).membershipFile, layout.nodeRecordFile)
         host.printLine(
             "\(node.name) has left \(node.scope)." + (data.map { " PostgreSQL's data stay in \($0)." } ?? ""))
     }

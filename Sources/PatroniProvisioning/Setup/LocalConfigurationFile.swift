@@ -6,22 +6,22 @@ import PatroniSupport
 enum LocalConfigurationFile {
     static func text(_ tree: JSONObject) -> String {
         let order =
-            ["scope", "namespace", "name", "restapi", "ctl"] + MemberSettings.dcsSectionNames + [
+            ["scope", "namespace", "name", "restapi", "ctl"] + MemberConfigurationBuilder.dcsSectionNames + [
                 "bootstrap", "postgresql",
             ]
         let keys = order.filter { tree[$0] != nil } + tree.keys.filter { !order.contains($0) }
         return """
-            \(EditorSchema.reference)
+            \(EditorJSONSchema.yamlLanguageServerComment)
             # This file is yours: no program writes it again. After a change: systemctl reload patroni.
             # What all members share is kept in the store: patronictl -c /etc/patroni edit-config.
 
 
-            """ + keys.map { lines(tree[$0] ?? .null, at: [$0]).joined(separator: "\n") + "\n" }.joined(separator: "\n")
+            """ + keys.map { commentedYAMLLines(for: tree[$0] ?? .null, at: [$0]).joined(separator: "\n") + "\n" }.joined(separator: "\n")
     }
 
     /// Renders one entry. The YAML library quotes names and values, so that they remain strings regardless of their
     /// contents.
-    private static func lines(_ value: JSON, at path: [String]) -> [String] {
+    private static func commentedYAMLLines(for value: JSON, at path: [String]) -> [String] {
         let key = path.last ?? ""
         guard let table = value.object, !table.isEmpty else {
             let entry = YAML.text(.object([key: value])).dropLast()
@@ -29,7 +29,7 @@ enum LocalConfigurationFile {
                 + entry.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
         }
         let heading = YAML.text(.object([key: [:]])).dropLast(" {}\n".count)
-        let inner = table.pairs.flatMap { lines($0.value, at: path + [$0.key]) }.map { "  " + $0 }
+        let inner = table.pairs.flatMap { commentedYAMLLines(for: $0.value, at: path + [$0.key]) }.map { "  " + $0 }
         return (comments[path.joined(separator: ".")].map { ["# " + $0] } ?? []) + [String(heading)] + inner
     }
 
@@ -38,7 +38,7 @@ enum LocalConfigurationFile {
         if let own = comments[path] { return own }
         let (settings, name) =
             path.hasPrefix("bootstrap.dcs.")
-            ? (Schema.dynamic, String(path.trimmingPrefix("bootstrap.dcs."))) : (Schema.local, path)
+            ? (Schema.dynamicSettings, String(path.trimmingPrefix("bootstrap.dcs."))) : (Schema.localSettings, path)
         if let setting = settings.first(where: { $0.path == name }) { return setting.help }
         return keys.contains("parameters")
             ? "A parameter of PostgreSQL, as the server had it that this one comes from."

@@ -13,7 +13,7 @@ import SystemPackage
 
 struct LocalMember: Sendable {
     let settings: JSONObject
-    private let configuration: ControlConfiguration
+    private let configuration: PatronictlConfiguration
     private let client: MemberClient
     private let time: any TimeSource
 
@@ -24,15 +24,15 @@ struct LocalMember: Sendable {
     }
 
     init(_ settings: JSONObject, time: any TimeSource) throws(NodeError) {
-        let configuration = try NodeError.catching { try ControlConfiguration(local: settings) }
-        client = try NodeError.catching { try MemberClient(configuration.control, time: time) }
+        let configuration = try NodeError.catching { try PatronictlConfiguration(local: settings) }
+        client = try NodeError.catching { try MemberClient(configuration.apiClient, time: time) }
         (self.settings, self.configuration, self.time) = (settings, configuration, time)
     }
 
     func cluster() async throws(NodeError) -> Cluster {
         var quiet = Logger(label: "patroni.dcs")
         quiet.logLevel = .critical
-        let dcsSettings = configuration.dcsConfiguration(
+        let dcsSettings = configuration.configurationForDCSClient(
             scope: configuration.scope ?? "", group: configuration.citus?.group)
         do throws(DCSError) {
             let dcs = try DCSFactory.make(configuration: dcsSettings, isControl: true, time: time, logger: quiet)
@@ -46,19 +46,19 @@ struct LocalMember: Sendable {
 
     /// Waits until this member either accepts writes or is streaming, and returns a description of that state. The
     /// timeout is extended while a base backup is running, because a base backup can take any length of time.
-    func waitUntilInService(report: (String) -> Void) async throws(NodeError) -> String {
-        guard let own = configuration.ownMember else { throw NodeError("the configuration names no member") }
+    func waitUntilWritableOrStreaming(report: (String) -> Void) async throws(NodeError) -> String {
+        guard let own = configuration.localMember else { throw NodeError("the configuration names no member") }
         var (deadline, failures, isCopying) = (time.now + .seconds(120), Set<JSON>(), false)
         var problem = "its REST API does not answer"
         while time.now < deadline, failures.count < 4 {
-            let status = await page("patroni", of: own)
+            let status = await fetchRESTResource("patroni", of: own)
             if status?["replication_state"] == "streaming" { return "streams from the primary" }
             if status?["role"] == "primary", status?["cluster_unlocked"] != true,
                 (try? await client.send(.get, to: own, "writes", by: time.now + .seconds(10)))?.isSuccess == true
             {
                 return "is the primary, and takes writes at \(settings["postgresql"]?["connect_address"]?.string ?? "")"
             }
-            if let state = status?["state"]?.string, let why = await page("why", of: own) {
+            if let state = status?["state"]?.string, let why = await fetchRESTResource("why", of: own) {
                 if let at = why["last_failure"]?["at"] { failures.insert(at) }
                 problem = why["last_failure"]?["why"]?.string ?? why["trouble"]?.string ?? "PostgreSQL is \(state)"
                 if [.creatingReplica, .starting].contains(MemberState(rawValue: state)) {
@@ -93,12 +93,12 @@ struct LocalMember: Sendable {
     }
 
     /// Fetches a JSON resource from this node's REST API.
-    func page(_ path: String) async -> JSON? {
-        guard let own = configuration.ownMember else { return nil }
-        return await page(path, of: own)
+    func fetchRESTResource(_ path: String) async -> JSON? {
+        guard let own = configuration.localMember else { return nil }
+        return await fetchRESTResource(path, of: own)
     }
 
-    private func page(_ path: String, of member: Member) async -> JSON? {
+    private func fetchRESTResource(_ path: String, of member: Member) async -> JSON? {
         await client.fetchJSON(path, from: member, by: time.now + .seconds(3))
     }
 }

@@ -5,13 +5,13 @@ import PatroniConfiguration
 import PatroniSupport
 import SystemPackage
 
-struct MemberSettings: Sendable {
+struct MemberConfigurationBuilder: Sendable {
     let layout: NodeLayout
     let name: String
     let address: String
 
     /// The PostgreSQL settings that differ between nodes.
-    struct Database: Sendable {
+    struct PostgresInstallation: Sendable {
         var dataDirectory: FilePath
         var binDirectory: FilePath
         var port: Int
@@ -23,7 +23,7 @@ struct MemberSettings: Sendable {
 
     /// Returns the configuration of the first member. `dcs` is the configuration section for an external DCS, or nil if
     /// the cluster runs its own etcd.
-    func firstMember(scope: String, _ database: Database, _ passwords: Passwords, dcs: JSONObject?, locale: String)
+    func firstMemberConfiguration(scope: String, _ database: PostgresInstallation, _ passwords: Passwords, dcs: JSONObject?, locale: String)
         -> JSONObject
     {
         var tree: JSONObject = [
@@ -49,15 +49,15 @@ struct MemberSettings: Sendable {
                 ],
             ],
         ]
-        tree.apply(patch: dcs ?? etcdSection([layout.clientURL(address)]))
+        tree.apply(patch: dcs ?? etcdSection([layout.etcdClientURL(at: address)]))
         tree.apply(patch: nodeSpecificSettings(database))
         return tree
     }
 
     /// Returns the configuration of a joining member, with the current credentials, authentication rules and DCS of the
     /// member that authorized the join.
-    func joiningMember(_ bundle: JoinBundle, _ database: Database) -> JSONObject {
-        let peerSettings = bundle.settings
+    func joiningMemberConfiguration(_ bundle: JoinBundle, _ database: PostgresInstallation) -> JSONObject {
+        let peerSettings = bundle.peerConfiguration
         var tree = JSONObject()
         let shared =
             ["scope", "namespace", "restapi.authentication", "ctl.authentication", "notifications"]
@@ -74,7 +74,7 @@ struct MemberSettings: Sendable {
                 tree.set(.string(layout.certificateDirectory.appending(name).string), at: path[...])
             }
         } else {
-            tree.apply(patch: etcdSection(bundle.etcdMembers.compactMap(\.clientURL) + [layout.clientURL(address)]))
+            tree.apply(patch: etcdSection(bundle.etcdMembers.compactMap(\.clientURL) + [layout.etcdClientURL(at: address)]))
         }
         tree.apply(patch: nodeSpecificSettings(database))
         return tree
@@ -97,7 +97,7 @@ struct MemberSettings: Sendable {
 
     private func etcdSection(_ urls: [String]) -> JSONObject {
         let hosts = Set(urls).sorted().map { String($0.trimmingPrefix("https://")) }
-        let identity = JSON.string(layout.memberIdentity.string)
+        let identity = JSON.string(layout.memberCertificateAndKeyFile.string)
         return [
             "etcd3": [
                 "hosts": JSON(strings: hosts), "protocol": "https", "cacert": .string(layout.caCertificate.string),
@@ -107,8 +107,8 @@ struct MemberSettings: Sendable {
         ]
     }
 
-    private func nodeSpecificSettings(_ database: Database) -> JSONObject {
-        let identity = JSON.string(layout.memberIdentity.string)
+    private func nodeSpecificSettings(_ database: PostgresInstallation) -> JSONObject {
+        let identity = JSON.string(layout.memberCertificateAndKeyFile.string)
         return [
             "name": .string(name),
             "restapi": [

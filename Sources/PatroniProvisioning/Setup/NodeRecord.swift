@@ -6,15 +6,15 @@ import PatroniSupport
 struct NodeRecord: Sendable, Equatable {
     enum Role: String, Sendable {
         /// The node on which `patroni init` created the cluster.
-        case founder
-        case server
+        case initialDatabaseNode = "founder"
+        case joinedDatabaseNode = "server"
         /// A node that runs only etcd.
         case witness
     }
 
     enum Stage: Sendable, Equatable {
         case settingUp(SetupPlan)
-        case member
+        case fullMember
         /// The node has been taken out of the cluster, and its services are being shut down.
         case leaving
     }
@@ -27,7 +27,7 @@ struct NodeRecord: Sendable, Equatable {
     var runsEtcd: Bool
     var stage: Stage
 
-    var plan: SetupPlan? { if case .settingUp(let plan) = stage { plan } else { nil } }
+    var unfinishedSetupPlan: SetupPlan? { if case .settingUp(let plan) = stage { plan } else { nil } }
 
     /// Reads the record. Returns nil if neither `init` nor `join` has been started on this node.
     static func read(_ layout: NodeLayout) throws(NodeError) -> NodeRecord? {
@@ -37,7 +37,7 @@ struct NodeRecord: Sendable, Equatable {
             let role = json["role"]?.string.flatMap(Role.init), let runsEtcd = json["runs_etcd"]?.bool
         else { throw NodeError("\(layout.nodeRecordFile) can't be read: bring it back from a backup") }
         let stage: Stage =
-            SetupPlan(json["plan"]).map(Stage.settingUp) ?? (json["leaving"] == true ? .leaving : .member)
+            SetupPlan(json["plan"]).map(Stage.settingUp) ?? (json["leaving"] == true ? .leaving : .fullMember)
         return NodeRecord(scope: scope, name: name, address: address, role: role, runsEtcd: runsEtcd, stage: stage)
     }
 
@@ -53,15 +53,15 @@ struct NodeRecord: Sendable, Equatable {
             "scope": .string(scope), "name": .string(name), "address": .string(address), "role": .string(role.rawValue),
             "runs_etcd": .bool(runsEtcd),
         ]
-        if let plan { json["plan"] = plan.json }
+        if let unfinishedSetupPlan { json["plan"] = unfinishedSetupPlan.json }
         if stage == .leaving { json["leaving"] = true }
         try OwnedFile.createDirectory(layout.stateDirectory, for: .all)
-        try OwnedFile.write(layout.nodeRecordFile, json.text(.spaced) + "\n", for: .owner)
+        try OwnedFile.write(layout.nodeRecordFile, json.text(.spaceAfterSeparators) + "\n", for: .owner)
     }
 
     /// Throws unless `name` is a valid node or cluster name. Only safe characters are allowed, because the name appears
     /// in paths, certificates, slots and etcd settings.
-    static func check(_ name: String, as what: String) throws(NodeError) {
+    static func validateName(_ name: String, describedAs what: String) throws(NodeError) {
         let isPlain = name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.".contains($0)) }
         guard isPlain, name.count <= 63, let first = name.first, first.isLetter || first.isNumber else {
             throw NodeError(

@@ -16,7 +16,7 @@ struct PostgresTLSPolicy: Sendable {
         let superuser = postgres?["authentication"]?["superuser"]?["username"]?.string ?? "postgres"
         var rules = ["hostnossl all \(superuser) all reject"]
         let verification: JSON
-        if postgres?["parameters"]?["ssl_cert_file"]?.string == layout.memberIdentity.string {
+        if postgres?["parameters"]?["ssl_cert_file"]?.string == layout.memberCertificateAndKeyFile.string {
             verification = ["sslmode": "verify-full", "sslrootcert": .string(layout.caCertificate.string)]
             // Connect the agent through the Unix socket. libpq does not use TLS there, so a bad certificate cannot lock
             // the agent out of its own server.

@@ -16,13 +16,13 @@ struct QuorumRecovery: Sendable {
     struct State: Sendable {
         var cluster: Cluster?
         var configuration: EffectiveConfiguration
-        var risk: SurvivorRisk
+        var dataLossRisk: SurvivorDataLossRisk
     }
 
     private var name: MemberName { MemberName(node.name) }
-    private var url: String { host.layout.clientURL(node.address) }
+    private var localEtcdURL: String { host.layout.etcdClientURL(at: node.address) }
 
-    func inspect(voters: Int) async throws(NodeError) -> State {
+    func readLocalState(etcdVoterCount: Int) async throws(NodeError) -> State {
         guard FileReading.exists(host.layout.configurationFile) else {
             throw NodeError(
                 "cannot continue with this node alone: it has no database\n"
@@ -30,24 +30,24 @@ struct QuorumRecovery: Sendable {
         }
         let local = try LocalMember(host).settings
         var configuration = try NodeError.catching { try EffectiveConfiguration(local: local, dynamic: [:]) }
-        let prefix = ClusterPath(configuration.agent.cluster).prefix
-        let cluster = await admin.hasSeenLeader(url) ? try? await readLocalCopy(prefix: prefix) : nil
+        let prefix = ClusterPath(configuration.agent.clusterID).prefix
+        let cluster = await admin.hasSeenLeader(localEtcdURL) ? try? await readClusterFromLocalEtcd(prefix: prefix) : nil
         if let dynamic = cluster?.configuration?.values {
             configuration = (try? EffectiveConfiguration(local: local, dynamic: dynamic)) ?? configuration
         }
-        let risk = SurvivorRisk(name: name, cluster: cluster, settings: configuration.cluster, voters: voters)
-        return State(cluster: cluster, configuration: configuration, risk: risk)
+        let risk = SurvivorDataLossRisk(name: name, cluster: cluster, settings: configuration.cluster, voters: etcdVoterCount)
+        return State(cluster: cluster, configuration: configuration, dataLossRisk: risk)
     }
 
     /// Restarts etcd once as a single-member cluster, keeping all of its data.
     func restartEtcdAlone() async throws(NodeError) {
         try await host.services.stop(Services.etcd)
         try await EtcdSnapshots(host: host).copyLocalDatabase(before: "forced-removal")
-        try OwnedFile.createDirectory(host.layout.etcdRuntime, for: .owner)
-        try OwnedFile.write(host.layout.etcdOneTimeSettings, "ETCD_FORCE_NEW_CLUSTER=true\n", for: .owner)
-        defer { try? OwnedFile.remove(host.layout.etcdOneTimeSettings) }
+        try OwnedFile.createDirectory(host.layout.etcdRuntimeDirectory, for: .owner)
+        try OwnedFile.write(host.layout.etcdOneTimeSettingsFile, "ETCD_FORCE_NEW_CLUSTER=true\n", for: .owner)
+        defer { try? OwnedFile.remove(host.layout.etcdOneTimeSettingsFile) }
         try await host.services.restart(Services.etcd)
-        if try EtcdEndpointsFile(layout: host.layout).update(try await admin.promote(node.address)) {
+        if try EtcdEndpointsFile(layout: host.layout).update(try await admin.promoteLearner(at: node.address)) {
             try await host.services.reloadIfRunning(Services.agent)
         }
     }
@@ -69,23 +69,23 @@ struct QuorumRecovery: Sendable {
     /// from becoming leader. A manual failover does not override the member list in the `/failsafe` key, so that key is
     /// deleted if it does not list this node. The next leader writes the key again.
     func requestPromotion(_ state: State) async throws(NodeError) {
-        let prefix = ClusterPath(state.configuration.agent.cluster).prefix
-        let cluster = try await readLocalCopy(prefix: prefix)
+        let prefix = ClusterPath(state.configuration.agent.clusterID).prefix
+        let cluster = try await readClusterFromLocalEtcd(prefix: prefix)
         if cluster.leaderName == name { return }
         if let failsafe = cluster.failsafe, failsafe[name] == nil {
-            try await admin.call(url, "kv/deleterange", ["key": .string(Base64.encode(prefix + ClusterKey.failsafe))])
+            try await admin.post(to: localEtcdURL, path: "kv/deleterange", body: ["key": .string(Base64.encode(prefix + ClusterKey.failsafe))])
         }
         let request = FailoverRequest(leader: nil, candidate: name).json.text()
-        try await admin.call(
-            url, "kv/put",
-            ["key": .string(Base64.encode(prefix + ClusterKey.failover)), "value": .string(Base64.encode(request))])
+        try await admin.post(
+            to: localEtcdURL, path: "kv/put",
+            body: ["key": .string(Base64.encode(prefix + ClusterKey.failover)), "value": .string(Base64.encode(request))])
     }
 
     /// Waits until this node is the leader. The former leader's lock must expire first, which takes up to one `ttl`.
     func waitForPromotion(_ state: State) async throws(NodeError) {
         let member = try LocalMember(host)
         try await retrying(within: state.configuration.cluster.ttl * 2 + .seconds(60)) { () throws(NodeError) in
-            let status = await member.page("patroni")
+            let status = await member.fetchRESTResource("patroni")
             if status?["role"] == "primary" || status?["role"] == "standby_leader", status?["state"] == "running",
                 status?["cluster_unlocked"] != true, (try? await member.cluster())?.leaderName == name
             {
@@ -98,13 +98,13 @@ struct QuorumRecovery: Sendable {
     }
 
     /// Reads the cluster's keys from the local etcd member. A serializable read needs no quorum.
-    private func readLocalCopy(prefix: String) async throws(NodeError) -> Cluster {
+    private func readClusterFromLocalEtcd(prefix: String) async throws(NodeError) -> Cluster {
         let range: JSONObject = [
             "key": .string(Base64.encode(prefix)), "range_end": .string(Base64.encode(prefix.dropLast() + "0")),
             "serializable": true,
         ]
         var keys: [String: StoredKey] = [:]
-        for row in try await admin.call(url, "kv/range", range)["kvs"]?.array ?? [] {
+        for row in try await admin.post(to: localEtcdURL, path: "kv/range", body: range)["kvs"]?.array ?? [] {
             func bytes(_ field: String) -> [UInt8] { row[field]?.string.flatMap(Base64.decode) ?? [] }
             keys[String(decoding: bytes("key").dropFirst(prefix.utf8.count), as: UTF8.self)] = StoredKey(
                 value: String(decoding: bytes("value"), as: UTF8.self),

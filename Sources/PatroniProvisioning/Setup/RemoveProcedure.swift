@@ -9,24 +9,24 @@ struct RemoveProcedure: Sendable {
     let localNode: NodeRecord
     let admin: EtcdAdmin
     /// The names or addresses of the nodes to remove.
-    let names: [String]
+    let nodesToRemove: [String]
     private var layout: NodeLayout { host.layout }
 
     /// Returns the named members that are still in etcd. Throws if one of them is still running or is unknown.
     func membersToRemove(in etcdStatus: EtcdClusterStatus) async throws(NodeError) -> [EtcdClusterStatus.Member] {
         var found: [EtcdClusterStatus.Member] = []
-        for name in names {
+        for name in nodesToRemove {
             guard let member = etcdStatus.members.first(where: { $0.name == name || $0.address == name }) else {
-                if (try? await admin.departedNodes(try admin.healthyVoterURL(in: etcdStatus)))?.contains(name) == true {
+                if (try? await admin.departedNodeNames(etcdURL: try admin.healthyVoterURL(in: etcdStatus)))?.contains(name) == true {
                     continue
                 }
                 throw NodeError(
-                    "etcd has no member \(name), but \(etcdStatus.members.map(\.label).joinedAsList("and"))")
+                    "etcd has no member \(name), but \(etcdStatus.members.map(\.displayName).joinedAsList("and"))")
             }
             if let obstacle = etcdStatus.blocker(toRemoving: member) { throw NodeError(obstacle) }
             // Only a voter must be unreachable. A learner is left over from an abandoned join. It is allowed to be
             // running, because it has no vote and its node has no agent.
-            if !member.isLearner { try await requireUnreachable(of: member.address, member.label) }
+            if !member.isLearner { try await requireUnreachable(address: member.address, displayName: member.displayName) }
             found.append(member)
         }
         return found
@@ -34,16 +34,16 @@ struct RemoveProcedure: Sendable {
 
     func run(_ members: [EtcdClusterStatus.Member]) async throws(NodeError) {
         for member in members {
-            let rest = try await admin.remove(member.address)
+            let rest = try await admin.removeMember(at: member.address)
             host.printLine(
-                "\(member.label) is removed; etcd's voters are \(rest.voters.map(\.label).joinedAsList("and"))")
+                "\(member.displayName) is removed; etcd's voters are \(rest.voters.map(\.displayName).joinedAsList("and"))")
         }
     }
 
     /// Warns about nodes that might run an earlier release, which does not detect its own removal and could rejoin the
     /// cluster. Such a node is recognized because it has published no maintenance status.
     func warnOfEarlierReleases(_ nodes: [String], etcd url: String) async {
-        let current = (try? await MaintenanceKeys(admin: admin, url: url).read(.status)) ?? [:]
+        let current = (try? await MaintenanceKeys(admin: admin, etcdURL: url).valuesByNode(.status)) ?? [:]
         for node in nodes where current[node] == nil {
             host.printLine(
                 "WARNING: \(node) might run an earlier release, which rejoins the cluster when it is switched on. Keep "
@@ -55,51 +55,51 @@ struct RemoveProcedure: Sendable {
 
     /// Checks that all other etcd voters are unreachable from this node. Two voters that are still running and can
     /// reach each other would continue as a second cluster.
-    private func checkAlone(_ etcdStatus: EtcdClusterStatus?) async throws(NodeError) {
+    private func requireOtherVotersUnreachable(_ etcdStatus: EtcdClusterStatus?) async throws(NodeError) {
         let known = EtcdEndpointsFile(layout: layout).urls.compactMap(EtcdClusterStatus.host(of:))
         for address in etcdStatus?.members.map(\.address) ?? known where address != localNode.address {
-            let label = etcdStatus?.member(at: address)?.label ?? address
-            try await requireUnreachable(of: address, label, advice: "patroni leave --force")
-            if etcdStatus != nil, !names.contains(label), !names.contains(address) {
+            let label = etcdStatus?.member(at: address)?.displayName ?? address
+            try await requireUnreachable(address: address, displayName: label, advice: "patroni leave --force")
+            if etcdStatus != nil, !nodesToRemove.contains(label), !nodesToRemove.contains(address) {
                 throw NodeError("--force removes all other machines, so name \(label) as well, or bring it back")
             }
         }
-        guard !OwnedFile.isEmpty(layout.etcdData) else {
+        guard !OwnedFile.isEmptyOrMissing(layout.etcdDataDirectory) else {
             throw NodeError("this machine has none of etcd's data: run this on one that has")
         }
     }
 
     /// Continues the cluster with this node alone. The caller must have established that etcd has no quorum, or that
     /// this node is already its only member.
-    func continueAlone(_ etcdStatus: EtcdClusterStatus?, acceptsDataLoss: Bool, skipsPrompt: Bool)
+    func continueAsSingleNodeCluster(_ etcdStatus: EtcdClusterStatus?, acceptsDataLoss: Bool, skipsPrompt: Bool)
         async throws(NodeError)
     {
-        try await checkAlone(etcdStatus)
+        try await requireOtherVotersUnreachable(etcdStatus)
         let recovery = QuorumRecovery(host: host, node: localNode, admin: admin)
-        var state = try await recovery.inspect(voters: etcdStatus?.voters.count ?? .max)
+        var state = try await recovery.readLocalState(etcdVoterCount: etcdStatus?.voters.count ?? .max)
         host.printLine(
             "etcd will continue with \(localNode.name) as its only member, and the cluster with the data of that node.\n"
-                + "WARNING: \(state.risk.warning(for: localNode.name))\n"
+                + "WARNING: \(state.dataLossRisk.warning(for: localNode.name))\n"
                 + "WARNING: Make sure that the other nodes are shut down and stay off, or they can cause split-brain.")
-        guard acceptsDataLoss || !state.risk.requiresConsent else {
+        guard acceptsDataLoss || !state.dataLossRisk.requiresAcceptDataLossFlag else {
             throw NodeError(
                 "committed transactions might be lost, so nothing was changed\nHINT: Restore another node if you can. "
                     + "To continue with the data of \(localNode.name), add --accept-data-loss.")
         }
         try await host.confirm(unless: skipsPrompt)
         if etcdStatus?.hasQuorum != true { try await recovery.restartEtcdAlone() }
-        for name in names {
-            try await admin.recordDeparture(name, hasDeparted: true, layout.clientURL(localNode.address))
+        for name in nodesToRemove {
+            try await admin.recordDeparture(ofNode: name, hasDeparted: true, etcdURL: layout.etcdClientURL(at: localNode.address))
         }
         host.printLine("etcd is running with \(localNode.name) as its only member")
-        await warnOfEarlierReleases(names, etcd: layout.clientURL(localNode.address))
-        state = try await recovery.inspect(voters: 1)
+        await warnOfEarlierReleases(nodesToRemove, etcd: layout.etcdClientURL(at: localNode.address))
+        state = try await recovery.readLocalState(etcdVoterCount: 1)
         if let obstacle = recovery.promotionBlocker(state) {
             return host.printLine(
                 "WARNING: \(localNode.name) is not promoted because \(obstacle), then repeat this command.")
         }
         try await recovery.requestPromotion(state)
-        guard try await LocalMember(host).page("patroni") != nil else {
+        guard try await LocalMember(host).fetchRESTResource("patroni") != nil else {
             return host.printLine(
                 "WARNING: The agent is not responding. The cluster has no leader until the service patroni runs.")
         }
@@ -111,7 +111,7 @@ struct RemoveProcedure: Sendable {
                 + (isStrict ? " Commits block until a second node joins, because synchronous_mode_strict is on." : ""))
     }
 
-    private func requireUnreachable(of address: String, _ label: String, advice: String = "patroni leave")
+    private func requireUnreachable(address: String, displayName label: String, advice: String = "patroni leave")
         async throws(NodeError)
     {
         for port in [layout.ports.etcdPeers, layout.ports.restAPI]

@@ -8,8 +8,8 @@ struct SetupPlan: Sendable, Equatable {
     /// completion.
     enum Step: String, Sendable, CaseIterable { case certificates, etcd, roles, database, configuration, agent }
 
-    static let caCertificateName = "ca.crt"
-    static let caKeyName = "ca.key"
+    static let caCertificateFileName = "ca.crt"
+    static let caKeyFileName = "ca.key"
 
     /// The member's configuration, which is empty for a witness.
     var settings = JSONObject()
@@ -23,9 +23,9 @@ struct SetupPlan: Sendable, Equatable {
     var adoptsExistingServer = false
     /// The contents of the configuration files in the adopted data directory at the time that `settings` was derived,
     /// keyed by name.
-    var supersededFiles: [String: String] = [:]
+    var supersededConfigurationFiles: [String: String] = [:]
     /// Whether to stop the unused etcd that Debian's package has started.
-    var stopsIdleEtcd = false
+    var stopsUnusedDebianEtcd = false
     var nextStep = Step.certificates
 
     init() {}
@@ -38,8 +38,8 @@ struct SetupPlan: Sendable, Equatable {
         etcdURLs = json["etcd"].stringArray
         existingServer = ExistingServer(json["resident"])
         adoptsExistingServer = json["adopts"] == true
-        supersededFiles = json["superseded_files"].stringDictionary
-        stopsIdleEtcd = json["ends_idle_etcd"] == true
+        supersededConfigurationFiles = json["superseded_files"].stringDictionary
+        stopsUnusedDebianEtcd = json["ends_idle_etcd"] == true
     }
 
     var json: JSON {
@@ -48,12 +48,12 @@ struct SetupPlan: Sendable, Equatable {
             "files": JSON(stringDictionary: pemFiles),
             "etcd": JSON(strings: etcdURLs), "resident": existingServer?.json ?? .null,
             "adopts": .bool(adoptsExistingServer),
-            "ends_idle_etcd": .bool(stopsIdleEtcd), "superseded_files": JSON(stringDictionary: supersededFiles),
+            "ends_idle_etcd": .bool(stopsUnusedDebianEtcd), "superseded_files": JSON(stringDictionary: supersededConfigurationFiles),
         ]
     }
 
     /// Returns a string value from the `postgresql` section.
     func postgresSetting(_ path: String...) -> String { settings.value(at: ["postgresql"] + path[...])?.string ?? "" }
 
-    var port: Int { Endpoint.split(postgresSetting("connect_address"), defaultPort: 5432)?.port ?? 5432 }
+    var postgresPort: Int { Endpoint.splitHostAndPort(postgresSetting("connect_address"), defaultPort: 5432)?.port ?? 5432 }
 }

@@ -17,29 +17,29 @@ struct SetupPreflight: Sendable {
         var ports = node.role == .witness ? [] : [layout.ports.restAPI, layout.ports.joinService]
         if node.runsEtcd {
             // patroni-etcd.service requires this path and this user.
-            try Self.require(["/usr/bin/etcd", "etcdctl"], from: .etcd)
+            try Self.requireBinaries(["/usr/bin/etcd", "etcdctl"], from: .etcd)
             guard SystemUser.named(layout.etcdUser) != nil else {
                 throw NodeError("user \"\(layout.etcdUser)\" does not exist\n\(Distribution().hint(toInstall: .etcd))")
             }
-            guard OwnedFile.isEmpty(layout.etcdData) else {
-                throw NodeError("\(layout.etcdData) holds data of an earlier etcd: move that folder away first")
+            guard OwnedFile.isEmptyOrMissing(layout.etcdDataDirectory) else {
+                throw NodeError("\(layout.etcdDataDirectory) holds data of an earlier etcd: move that folder away first")
             }
-            plan.stopsIdleEtcd = try await hasIdleEtcd()
-            if !plan.stopsIdleEtcd { ports += [layout.ports.etcdClients, layout.ports.etcdPeers] }
+            plan.stopsUnusedDebianEtcd = try await isUnusedDebianEtcdRunning()
+            if !plan.stopsUnusedDebianEtcd { ports += [layout.ports.etcdClients, layout.ports.etcdPeers] }
         }
         for port in ports where await Self.isListening(port, at: node.address) {
-            let advice = [layout.ports.etcdClients, layout.ports.etcdPeers].contains(port) && node.role == .founder
+            let advice = [layout.ports.etcdClients, layout.ports.etcdPeers].contains(port) && node.role == .initialDatabaseNode
             throw NodeError(
                 "another program listens on port \(port) (ss -ltnp shows it): stop it"
                     + (advice ? ", or use that etcd with --etcd" : ""))
         }
         guard node.role != .witness, !plan.adoptsExistingServer else { return }
         try await checkDataDirectory(FilePath(plan.postgresSetting("data_dir")))
-        plan.existingServer = try await existingServer(on: plan.port, node)
+        plan.existingServer = try await existingServer(on: plan.postgresPort, node)
     }
 
     /// Throws unless `package` or a replacement provides all of `programs`, which are names in `PATH` or absolute paths.
-    static func require(_ binaries: [String], from package: Distribution.Package) throws(NodeError) {
+    static func requireBinaries(_ binaries: [String], from package: Distribution.Package) throws(NodeError) {
         guard let missing = binaries.first(where: { SystemInfo.findExecutable($0) == nil }) else { return }
         throw NodeError("could not find program \"\(missing)\"\n\(Distribution().hint(toInstall: package))")
     }
@@ -52,11 +52,11 @@ struct SetupPreflight: Sendable {
         let newest = BinDirectoryLocator.installedDirectory().flatMap { $0.isEmpty ? inPath : $0 }
         for directory in given.map({ [FilePath($0)] }) ?? usual + [hint, newest].compactMap(\.self) {
             var binaries = PostgresBinaries(binDirectory: directory)
-            binaries.commandPrefix = host.asPostgres.prefix
+            binaries.commandPrefix = host.toolsAsPostgresUser.commandPrefix
             guard FileReading.exists(directory.appending("initdb")),
                 let found = await binaries.majorVersion(by: host.time.now + .seconds(10)), found == version ?? found
             else { continue }
-            if let obstacle = OldestVersion.unsupportedReason(found) { throw NodeError(obstacle) }
+            if let obstacle = OldestSupportedVersion.unsupportedReason(found) { throw NodeError(obstacle) }
             return directory
         }
         throw NodeError(
@@ -72,7 +72,7 @@ struct SetupPreflight: Sendable {
                 "\(layout.configurationDirectory)/\(file) configures a member already: if it is not in use, move it away first"
             )
         }
-        guard OwnedFile.isEmpty(layout.certificateDirectory) else {
+        guard OwnedFile.isEmptyOrMissing(layout.certificateDirectory) else {
             throw NodeError("\(layout.certificateDirectory) holds files: if they are not in use, move them away first")
         }
         if try await host.services.isRunning(Services.agent) {
@@ -81,7 +81,7 @@ struct SetupPreflight: Sendable {
     }
 
     private func checkDataDirectory(_ data: FilePath) async throws(NodeError) {
-        for directory in [data, data.appendingSuffix(".unfinished")] where !OwnedFile.isEmpty(directory) {
+        for directory in [data, data.appendingSuffix(".unfinished")] where !OwnedFile.isEmptyOrMissing(directory) {
             throw NodeError(
                 "\(directory) is not empty, and stays as it is: name another folder with --data-dir, or move it away")
         }
@@ -91,7 +91,7 @@ struct SetupPreflight: Sendable {
         }
         // The parent directory must be writable, because the agent writes its flight record (a log of its decisions)
         // next to the data directory.
-        if FileReading.exists(parent), try await !host.asPostgres.succeeds(["test", "-w", parent.string]) {
+        if FileReading.exists(parent), try await !host.toolsAsPostgresUser.succeeds(["test", "-w", parent.string]) {
             throw NodeError(
                 "the user postgres can't write to \(parent): hand it over with chown, or name a folder below a new one "
                     + "with --data-dir")
@@ -101,11 +101,11 @@ struct SetupPreflight: Sendable {
     private func existingServer(on port: Int, _ node: NodeRecord) async throws(NodeError) -> ExistingServer? {
         let server = try await ExistingServer.debian(on: port, host)
         let advice =
-            node.role == .founder
+            node.role == .initialDatabaseNode
             ? "--adopt makes it the cluster's first member, --port leaves it running beside the cluster"
             : "stop it, or choose another --port"
         if let server, server.isRunning {
-            guard (try? await LocalSQL(host: host, port: port).isUnused()) == true else {
+            guard (try? await LocalSQLRunner(host: host, port: port).hasNoUserObjects()) == true else {
                 throw NodeError(
                     "the PostgreSQL server in \(server.dataDirectory) has port \(port), and is in use: \(advice)")
             }
@@ -119,7 +119,7 @@ struct SetupPreflight: Sendable {
 
     /// Returns whether the etcd that Debian's package starts on the loopback address is running and unused, with no
     /// writes and no peers.
-    private func hasIdleEtcd() async throws(NodeError) -> Bool {
+    private func isUnusedDebianEtcdRunning() async throws(NodeError) -> Bool {
         guard try await host.services.isRunning("etcd.service"), let http = try? HTTPTransport(time: host.time) else {
             return false
         }

@@ -5,47 +5,47 @@ import PatroniClusterModel
 /// The risk of data loss if the cluster continues with only this node. It is derived from this node's own copy of the
 /// etcd data. That copy cannot show what the other nodes did during a network partition, so none of the cases proves
 /// that nothing is lost.
-enum SurvivorRisk: Sendable, Equatable {
+enum SurvivorDataLossRisk: Sendable, Equatable {
     case wasLeader
     /// This node was a synchronous standby, and the other nodes could not form an etcd quorum without it. The primary
     /// therefore had to keep waiting for this standby.
     case wasSynchronousStandby
     /// This node was a synchronous standby, but the other nodes might have had an etcd quorum without it. They might
     /// then have removed it from `/sync` and continued to commit.
-    case mightHaveBeenDropped
+    case mightHaveLostSynchronousStatus
     case wasAsynchronousReplica
     /// The local etcd has not been part of a quorum since it started, so the other nodes might have continued for any length of time.
-    case wasOffline
+    case hadNoQuorumSinceEtcdStart
 
     /// Assesses the risk. `cluster` is the survivor's copy of the cluster's keys, or nil if its etcd has not had a
     /// leader since it started.
     init(name: MemberName, cluster: Cluster?, settings: ClusterSettings, voters: Int) {
         guard let cluster else {
-            self = .wasOffline
+            self = .hadNoQuorumSinceEtcdStart
             return
         }
         let sync = cluster.sync
         if cluster.leaderName ?? (settings.isSynchronous ? sync.leader : nil) == name {
             self = .wasLeader
         } else if settings.isSynchronous, sync.hasStandby(name), sync.quorum == 0 {
-            self = voters > 2 ? .mightHaveBeenDropped : .wasSynchronousStandby
+            self = voters > 2 ? .mightHaveLostSynchronousStatus : .wasSynchronousStandby
         } else {
             self = .wasAsynchronousReplica
         }
     }
 
-    var requiresConsent: Bool { self != .wasLeader && self != .wasSynchronousStandby }
+    var requiresAcceptDataLossFlag: Bool { self != .wasLeader && self != .wasSynchronousStandby }
 
     func warning(for name: String) -> String {
         let partition =
             "If the other nodes kept running without \(name), as in a network partition, their later commits are lost."
         return switch self {
         case .wasLeader: "\(name) was the leader when it lost quorum. \(partition)"
-        case .wasSynchronousStandby, .mightHaveBeenDropped:
+        case .wasSynchronousStandby, .mightHaveLostSynchronousStatus:
             "\(name) was a synchronous standby when it lost quorum. \(partition)"
         case .wasAsynchronousReplica:
             "\(name) was not required to confirm every commit. All commits that it has not received are lost."
-        case .wasOffline:
+        case .hadNoQuorumSinceEtcdStart:
             "etcd on \(name) is down or has not had quorum since it started, so the data on \(name) might be stale. All "
                 + "commits that the other nodes made while it was down are lost."
         }

@@ -17,69 +17,69 @@ struct ClusterPromotionCheck {
     private var expectedPrimary: (member: Int, since: Moment)?
 
     /// How long after acquiring the leader lock a member is certain to have noticed that it is the leader.
-    private static let settlingTime: Duration = .seconds(15)
+    private static let leadershipDetectionTime: Duration = .seconds(15)
     /// The longest `loop_wait` that a generated plan uses.
     private static let longestLoopWait: Duration = .seconds(10)
     /// The time allowed for a few HA cycles and the longest promotion, measured from the end of a long replay.
-    private static let timeout: Duration = .seconds(60)
+    private static let promotionTimeout: Duration = .seconds(60)
 
     var leaderSince: Moment? { currentLeader?.since }
 
-    mutating func leaderChanged(_ world: World, _ leader: MemberName?) {
+    mutating func leaderChanged(_ world: SimulationWorld, _ leader: MemberName?) {
         currentLeader = leader.map { ($0, world.now) }
     }
 
-    mutating func configurationChanged(_ world: World) {
+    mutating func configurationChanged(_ world: SimulationWorld) {
         let was = isStandbyCluster
         isStandbyCluster = world.standbyCluster != nil
         expectedPrimary = nil
-        guard was, !isStandbyCluster, let currentLeader, world.now - currentLeader.since > Self.settlingTime,
-            let member = world.members.first(where: { $0.name == currentLeader.name }), isUndisturbed(member, world),
+        guard was, !isStandbyCluster, let currentLeader, world.now - currentLeader.since > Self.leadershipDetectionTime,
+            let member = world.members.first(where: { $0.name == currentLeader.name }), isFreeOfFaultsAndCommands(member, world),
             // After a reboot the agent has no lease, and it lets the lock in its name expire.
-            member.incarnation?.lease != Lease.none, keepsKeyUntilNextCycle(world), !isBehindHistory(member, world)
+            member.incarnation?.lease != Lease.none, leaderLockOutlastsNextCycle(world), !isOnOutdatedTimeline(member, world)
         else { return }
         expectedPrimary = (member.index, world.now)
     }
 
     /// Returns a description of the violation, if there is one.
-    mutating func check(_ world: World) -> String? {
+    mutating func check(_ world: SimulationWorld) -> String? {
         guard let (index, since) = expectedPrimary else { return nil }
         let member = world.members[index]
-        guard isUndisturbed(member, world) else {
+        guard isFreeOfFaultsAndCommands(member, world) else {
             expectedPrimary = nil
             return nil
         }
         if world.dcs.cluster.leader?.name != member.name {
             return "\(member.name) led the standby cluster, and gave its key away when that was promoted"
         }
-        if world.fleet.acceptsWrites(on: ServerID(index)) { expectedPrimary = nil }
-        if let replayed = member.replayEnds, replayed > world.now {
+        if world.postgresServers.acceptsWrites(on: ServerID(index)) { expectedPrimary = nil }
+        if let replayed = member.replayEndTime, replayed > world.now {
             expectedPrimary = (index, replayed)
             return nil
         }
-        return world.now - since > Self.timeout
+        return world.now - since > Self.promotionTimeout
             ? "\(member.name) led the standby cluster, and is no primary a minute after that was promoted" : nil
     }
 
-    private func keepsKeyUntilNextCycle(_ world: World) -> Bool {
+    private func leaderLockOutlastsNextCycle(_ world: SimulationWorld) -> Bool {
         world.dcs.expiry(of: ClusterKey.leader).map { $0 - world.now >= Self.longestLoopWait } ?? false
     }
 
-    private func isBehindHistory(_ member: SimulatedMember, _ world: World) -> Bool {
-        guard let recorded = world.dcs.cluster.timeline, let log = world.fleet[ServerID(member.index)].files?.wal
+    private func isOnOutdatedTimeline(_ member: SimulatedMember, _ world: SimulationWorld) -> Bool {
+        guard let recorded = world.dcs.cluster.timeline, let log = world.postgresServers[ServerID(member.index)].files?.wal
         else { return false }
         return log.timeline < recorded
     }
 
-    private func isUndisturbed(_ member: SimulatedMember, _ world: World) -> Bool {
-        guard let life = member.incarnation, !life.isDead, !life.isFrozen, !life.isPaused, !life.isShutdownRequested,
+    private func isFreeOfFaultsAndCommands(_ member: SimulatedMember, _ world: SimulationWorld) -> Bool {
+        guard let life = member.incarnation, !life.isDead, !life.isFrozen, !life.isInMaintenanceMode, !life.isShutdownRequested,
             life.operatorJobCount == 0, !member.isDiskStalled, member.tags.isEmpty, world.network.isHealthy,
             !world.dcsFaults.isAnyActive, world.dcs.cluster.failover == nil,
             world.dcs.cluster.configuration?.values["pause"] != true
         else { return false }
-        switch world.fleet[ServerID(member.index)].phase {
-        case .standby, .promoting, .primary: return !world.fleet[ServerID(member.index)].isFrozen
-        case .stopped, .starting, .recovering, .stopping, .waitingForSenders: return false
+        switch world.postgresServers[ServerID(member.index)].phase {
+        case .standby, .promoting, .primary: return !world.postgresServers[ServerID(member.index)].isFrozen
+        case .stopped, .starting, .recoveringUntilConsistent, .stopping, .waitingForWALSendersToFinish: return false
         }
     }
 }

@@ -9,39 +9,39 @@ import PatroniSupport
 /// accepts no writes.
 struct FrozenLeaderCheck {
     /// The leader whose PostgreSQL is frozen, and when that was first observed.
-    private var since: (member: Int, at: Moment)?
+    private var frozenLeader: (member: Int, at: Moment)?
 
     /// A frozen leader steps down after half of `ttl`. This is the additional time allowed for a status query, killing
     /// PostgreSQL and a few HA cycles.
-    static let timeout: Duration = .seconds(60)
+    static let stepDownGracePeriod: Duration = .seconds(60)
 
     /// Returns the leader if it has had enough time to step down.
-    mutating func overdueLeader(_ world: World) -> MemberName? {
+    mutating func leaderOverdueToStepDown(_ world: SimulationWorld) -> MemberName? {
         guard let member = world.members.first(where: { $0.serverFreezeCount > 0 }),
-            isFrozenLeader(member, world), isOtherwiseHealthy(member, world), hasSuccessor(member, world)
+            isFrozenLeader(member, world), isOtherwiseHealthy(member, world), hasPromotableReplica(member, world)
         else {
-            since = nil
+            frozenLeader = nil
             return nil
         }
-        guard let since, since.member == member.index else {
-            since = (member.index, world.now)
+        guard let frozenLeader, frozenLeader.member == member.index else {
+            frozenLeader = (member.index, world.now)
             return nil
         }
-        let ttl = world.members[member.index].incarnation?.timings.ttl ?? .seconds(30)
-        return world.now - since.at > ttl / 2 + Self.timeout ? member.name : nil
+        let ttl = world.members[member.index].incarnation?.dcsTimings.ttl ?? .seconds(30)
+        return world.now - frozenLeader.at > ttl / 2 + Self.stepDownGracePeriod ? member.name : nil
     }
 
-    private func isFrozenLeader(_ member: SimulatedMember, _ world: World) -> Bool {
-        let server = world.fleet[ServerID(member.index)]
+    private func isFrozenLeader(_ member: SimulatedMember, _ world: SimulationWorld) -> Bool {
+        let server = world.postgresServers[ServerID(member.index)]
         return server.isFrozen && server.phase == .primary && world.dcs.cluster.leader?.name == member.name
     }
 
     /// Returns whether all members can reach each other and nothing else is frozen.
-    private func isOtherwiseHealthy(_ leader: SimulatedMember, _ world: World) -> Bool {
+    private func isOtherwiseHealthy(_ leader: SimulatedMember, _ world: SimulationWorld) -> Bool {
         guard !world.dcsFaults.isAnyActive, world.network.isHealthy else { return false }
         return world.members.allSatisfy { member in
-            if member.isSpare { return true }
-            guard let life = member.incarnation, !life.isDead, !life.isFrozen, !life.isPaused,
+            if member.isReservedForClone { return true }
+            guard let life = member.incarnation, !life.isDead, !life.isFrozen, !life.isInMaintenanceMode,
                 !life.isShutdownRequested,
                 // An operator's request, such as a restart, waits for the server.
                 life.operatorJobCount == 0,
@@ -54,15 +54,15 @@ struct FrozenLeaderCheck {
     }
 
     /// Returns whether another member is eligible for promotion and is within the allowed replication lag.
-    private func hasSuccessor(_ leader: SimulatedMember, _ world: World) -> Bool {
+    private func hasPromotableReplica(_ leader: SimulatedMember, _ world: SimulationWorld) -> Bool {
         let cluster = world.dcs.cluster
-        guard let last = world.fleet[ServerID(leader.index)].files?.wal else { return false }
+        guard let last = world.postgresServers[ServerID(leader.index)].files?.wal else { return false }
         let allowed =
             cluster.configuration?.values["maximum_lag_on_failover"]?.int.map(ByteCount.init)
             ?? ClusterSettings().maximumLagOnFailover
         return world.members.contains { member in
-            let server = world.fleet[ServerID(member.index)]
-            guard member.index != leader.index, !member.isSpare, member.tags.isEmpty, server.phase == .standby,
+            let server = world.postgresServers[ServerID(member.index)]
+            guard member.index != leader.index, !member.isReservedForClone, member.tags.isEmpty, server.phase == .standby,
                 let log = server.files?.wal
             else { return false }
             return (cluster.sync.isEmpty || cluster.sync.hasStandby(member.name)) && log.timeline == last.timeline

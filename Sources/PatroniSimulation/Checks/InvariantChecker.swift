@@ -8,9 +8,9 @@ import PatroniSupport
 
 /// Checks the invariants against the true state of the whole cluster, which no member can observe.
 struct InvariantChecker {
-    private var seenPromotions = 0
+    private var checkedPromotionCount = 0
     /// The promotion that created the latest timeline in the cluster's timeline history.
-    private var recordedPromotion: ModelPromotionID?
+    private var lastPromotionInTimelineHistory: ModelPromotionID?
     private var manualFailover: ManualFailover?
     private var systemIdentifier: SystemIdentifier?
     private var faultsEndedAt: Moment?
@@ -20,49 +20,49 @@ struct InvariantChecker {
     private var promotionRequestTimes: [Int: Moment] = [:]
     private var unleasedPrimaryCheck: UnleasedPrimaryCheck
     private var frozenLeaderCheck = FrozenLeaderCheck()
-    private var clusterPromotion = ClusterPromotionCheck()
+    private var clusterPromotionCheck = ClusterPromotionCheck()
     /// The version of `/sync` when the cluster became a standby cluster.
-    private var syncBeforeDemotion: KeyVersion?
-    private var successors = TakeoverList.noSuccessors
+    private var syncVersionAtClusterDemotion: KeyVersion?
+    private var lastSuccessorList = TakeoverList.noSuccessors
 
     /// A manual failover is allowed to lose commits that the candidate does not have, because the operator chose that.
     private struct ManualFailover {
-        var member: Int
+        var candidateIndex: Int
         /// The deadline for the candidate's promotion. It is nil while the failover request is still in the DCS.
-        var until: Moment?
+        var promotionDeadline: Moment?
     }
 
     init(members: Int) { unleasedPrimaryCheck = UnleasedPrimaryCheck(members: members) }
 
     // MARK: Checks after every step
 
-    mutating func checkAfterStep(_ world: World) {
+    mutating func checkAfterStep(_ world: SimulationWorld) {
         checkSingleWriter(world)
         checkPromotions(world)
-        if let leader = frozenLeaderCheck.overdueLeader(world) {
+        if let leader = frozenLeaderCheck.leaderOverdueToStepDown(world) {
             world.recordViolation(
                 .frozenLeaderStepsDown, "\(leader) keeps the leader key though its PostgreSQL answers nobody")
         }
-        if let problem = clusterPromotion.check(world) { world.recordViolation(.standbyLeader, problem) }
+        if let problem = clusterPromotionCheck.check(world) { world.recordViolation(.standbyLeaderGetsPromoted, problem) }
     }
 
     /// Invariant 1: at most one server accepts writes.
-    private mutating func checkSingleWriter(_ world: World) {
-        let exposed = unleasedPrimaryCheck.overdueMembers(world)
+    private mutating func checkSingleWriter(_ world: SimulationWorld) {
+        let exposed = unleasedPrimaryCheck.membersOverdueToStopPrimary(world)
         var leaseHolders = 0
         var writers = 0
         var isSpared = false
-        for index in world.members.indices where world.fleet.acceptsWrites(on: ServerID(index)) {
+        for index in world.members.indices where world.postgresServers.acceptsWrites(on: ServerID(index)) {
             let member = world.members[index]
             // A frozen server accepts no writes. It is checked again as soon as it resumes.
-            if world.fleet[ServerID(index)].isFrozen { continue }
+            if world.postgresServers[ServerID(index)].isFrozen { continue }
             let isUnsupervised = isUnsupervisedPrimary(member, world)
             if !member.isKillPending, !isUnsupervised { writers += 1 }
-            if member.isFencingLifted { isSpared = true }
+            if member.isFencingDisabledForMaintenance { isSpared = true }
             // Count a lease only if it stays valid for another 2% of `ttl`. An agent stops writes shortly before its
             // lease expires, because clocks drift by up to 1%.
             if !isUnsupervised, let incarnation = member.incarnation,
-                incarnation.lease.isValid(at: member.clock.local(world.now) + incarnation.timings.ttl / 50)
+                incarnation.lease.isValid(at: member.clock.localTime(atGlobal: world.now) + incarnation.dcsTimings.ttl / 50)
             {
                 leaseHolders += 1
             }
@@ -76,7 +76,7 @@ struct InvariantChecker {
             world.recordViolation(
                 .oneWriter, "\(leaseHolders) members accept writes and believe that they hold the leader key")
         } else if world.plan.hasFencer, !isSpared, !isAnyMemberPaused(world) {
-            let names = world.members.filter { world.fleet.acceptsWrites(on: ServerID($0.index)) }.map(\.name.text)
+            let names = world.members.filter { world.postgresServers.acceptsWrites(on: ServerID($0.index)) }.map(\.name.text)
             world.recordViolation(.oneWriter, "\(names) accept writes at the same time, in spite of the fencer")
         }
     }
@@ -88,40 +88,40 @@ struct InvariantChecker {
     /// within the same two seconds, they cannot distinguish that from a failed host. The old primary cannot acknowledge
     /// its writes, because its commits wait for synchronous standbys regardless of later decisions in the cluster. A
     /// restarted agent stops the old primary, but needs a short time to do so.
-    private func isUnsupervisedPrimary(_ member: SimulatedMember, _ world: World) -> Bool {
+    private func isUnsupervisedPrimary(_ member: SimulatedMember, _ world: SimulationWorld) -> Bool {
         let isAgentThere =
             member.incarnation.map { incarnation in
-                !incarnation.isFrozen && incarnation.firstDecision.map { world.now > $0 + .seconds(2) } ?? false
+                !incarnation.isFrozen && incarnation.firstDecisionTime.map { world.now > $0 + .seconds(2) } ?? false
             } ?? false
-        guard !isAgentThere, world.fleet.commitsWait(on: ServerID(member.index)) else { return false }
+        guard !isAgentThere, world.postgresServers.commitsWaitForStandbys(on: ServerID(member.index)) else { return false }
         // Without a fencer, nothing stops the primary even after its lease has expired.
         return !world.plan.hasFencer || member.fencerDeadline.map { world.now < $0 } ?? false
     }
 
     /// Returns whether any member is in maintenance mode. Members notice the end of maintenance mode at different
     /// times.
-    private func isAnyMemberPaused(_ world: World) -> Bool {
+    private func isAnyMemberPaused(_ world: SimulationWorld) -> Bool {
         world.dcs.cluster.configuration?.values["pause"] == true
-            || world.members.contains { $0.incarnation?.isPaused ?? $0.wasPaused }
+            || world.members.contains { $0.incarnation?.isInMaintenanceMode ?? $0.wasInMaintenanceMode }
     }
 
     /// Invariants 2 and 3: no acknowledged commit is lost, and the timeline history does not fork.
-    private mutating func checkPromotions(_ world: World) {
-        while seenPromotions < world.fleet.promotions.count {
-            let promotion = world.fleet.promotions[seenPromotions]
-            seenPromotions += 1
+    private mutating func checkPromotions(_ world: SimulationWorld) {
+        while checkedPromotionCount < world.postgresServers.promotions.count {
+            let promotion = world.postgresServers.promotions[checkedPromotionCount]
+            checkedPromotionCount += 1
             guard promotion.server.index < world.members.count else { continue }
             world.statistics.promotions += 1
             checkPromotion(promotion, world)
         }
-        if let mixing = world.fleet.mixedWALEvents.first {
-            let (standby, upstream) = (world.fleet[mixing.standby].name, world.fleet[mixing.upstream].name)
+        if let mixing = world.postgresServers.mixedWALEvents.first {
+            let (standby, upstream) = (world.postgresServers[mixing.standby].name, world.postgresServers[mixing.upstream].name)
             world.recordViolation(
                 .noMixedWAL, "\(standby) takes the WAL of \(upstream) for the continuation of its own")
         }
     }
 
-    private mutating func checkPromotion(_ promotion: ModelPromotion, _ world: World) {
+    private mutating func checkPromotion(_ promotion: ModelPromotion, _ world: SimulationWorld) {
         let name = world.members[promotion.server.index].name
         world.trace.log(
             world.now, .member(promotion.server.index),
@@ -129,52 +129,52 @@ struct InvariantChecker {
         // Skip a promotion that was requested while the member held the lease, but that completed only after another
         // member was promoted, because the server was frozen. Invariant 1 checks that this late primary is stopped.
         let ordered = promotionRequestTimes.removeValue(forKey: promotion.server.index)
-        let isOvertaken = world.fleet.promotions.contains { other in
+        let isOvertaken = world.postgresServers.promotions.contains { other in
             guard let ordered, other.server != promotion.server else { return false }
             return other.at > ordered && other.at < promotion.at && other.server.index < world.members.count
         }
         if isOvertaken { return }
         let isManual =
             manualFailover.map { manual in
-                manual.member == promotion.server.index && manual.until.map { world.now < $0 } ?? true
+                manual.candidateIndex == promotion.server.index && manual.promotionDeadline.map { world.now < $0 } ?? true
             } ?? false
         if isManual {
-            world.fleet.abandonCommitsMissing(on: promotion.server)
+            world.postgresServers.abandonCommitsMissing(on: promotion.server)
             // Forget the recorded promotion if the new primary's WAL does not contain it. With a manual failover the
             // operator chooses which timeline history is valid, even if the new primary fails before it records its
             // timeline.
-            if let recordedPromotion, world.fleet[promotion.server].files?.wal.contains(recordedPromotion) == false {
-                self.recordedPromotion = nil
+            if let lastPromotionInTimelineHistory, world.postgresServers[promotion.server].files?.wal.contains(lastPromotionInTimelineHistory) == false {
+                self.lastPromotionInTimelineHistory = nil
             }
         } else if !promotion.lostCommits.isEmpty {
             world.recordViolation(
                 .noLostCommits, "\(name) leads without acknowledged commits: \(promotion.lostCommits)")
         }
-        if let recordedPromotion, let log = world.fleet[promotion.server].files?.wal, !log.contains(recordedPromotion),
+        if let lastPromotionInTimelineHistory, let log = world.postgresServers[promotion.server].files?.wal, !log.contains(lastPromotionInTimelineHistory),
             !isManual
         {
-            world.recordViolation(.noForks, "\(name) leads on WAL that does not contain the recorded history")
+            world.recordViolation(.noTimelineForks, "\(name) leads on WAL that does not contain the recorded history")
         }
     }
 
     // MARK: DCS changes
 
     /// When the current leader acquired the leader lock.
-    var leaderSince: Moment? { clusterPromotion.leaderSince }
+    var leaderSince: Moment? { clusterPromotionCheck.leaderSince }
 
-    mutating func dcsChanged(_ world: World, _ event: KeyEvent) {
+    mutating func dcsChanged(_ world: SimulationWorld, _ event: KeyEvent) {
         switch event.key {
         case ClusterKey.sync: syncChanged(world, world.dcs.cluster.sync)
         case ClusterKey.successors: successorsChanged(world, world.dcs.cluster)
         case ClusterKey.configuration:
             synchronousModeChanged(world, world.dcs.cluster)
-            clusterPromotion.configurationChanged(world)
+            clusterPromotionCheck.configurationChanged(world)
         case ClusterKey.leader:
-            clusterPromotion.leaderChanged(world, world.dcs.cluster.leader?.name)
-            if let clone = world.members.last, clone.isSpare, !world.plan.keepsClone,
+            clusterPromotionCheck.leaderChanged(world, world.dcs.cluster.leader?.name)
+            if let clone = world.members.last, clone.isReservedForClone, !world.plan.keepsClonedHostRunning,
                 clone.name != world.dcs.cluster.leaderName
             {
-                world.after(.zero) { world.powerOffClone() }
+                world.schedule(after: .zero) { world.powerOffClone() }
             }
         case ClusterKey.history: historyChanged(world, world.dcs.cluster)
         case ClusterKey.initialize: initializeChanged(world, world.dcs.cluster.initialize)
@@ -185,18 +185,18 @@ struct InvariantChecker {
 
     /// Forgets the last observed successor list. The list in a restored DCS belongs to an earlier leader, and the
     /// current leader will replace it.
-    mutating func dcsWasRestored() { successors = .noSuccessors }
+    mutating func dcsWasRestored() { lastSuccessorList = .noSuccessors }
 
     /// Validates the new `/sync` key and updates the durability guarantee. Acknowledged commits are guaranteed to
     /// survive as long as `/sync` names a leader.
-    private func syncChanged(_ world: World, _ sync: SyncState) {
-        world.fleet.advance(to: world.now)
+    private func syncChanged(_ world: SimulationWorld, _ sync: SyncState) {
+        world.postgresServers.advance(to: world.now)
         // Once `/sync` names the manual failover candidate as leader, only members with the candidate's data can become
         // the leader. Commits that the candidate lacks are no longer guaranteed, even if the failover does not succeed.
-        if let manual = manualFailover, manual.until.map({ world.now < $0 }) ?? true,
-            sync.leader == world.members[manual.member].name
+        if let manual = manualFailover, manual.promotionDeadline.map({ world.now < $0 }) ?? true,
+            sync.leader == world.members[manual.candidateIndex].name
         {
-            world.fleet.abandonCommitsMissing(on: ServerID(manual.member))
+            world.postgresServers.abandonCommitsMissing(on: ServerID(manual.candidateIndex))
         }
         updateDurabilityGuarantee(world, sync, world.dcs.cluster.configuration)
         if let leader = sync.leader, sync.hasStandby(leader) {
@@ -214,10 +214,10 @@ struct InvariantChecker {
     /// Checks that no other member overwrites the successor list (the replicas that are allowed to take over early)
     /// while the leader holds the lock. A leader that finds another member as the owner of the list assumes a takeover
     /// and steps down.
-    private mutating func successorsChanged(_ world: World, _ cluster: Cluster) {
-        defer { successors = cluster.successors }
-        guard let leader = cluster.leader, successors.isLed(by: leader.name), let writer = cluster.successors.leader,
-            writer != leader.name, successors.version?.number ?? 0 >= leader.version?.number ?? .max
+    private mutating func successorsChanged(_ world: SimulationWorld, _ cluster: Cluster) {
+        defer { lastSuccessorList = cluster.successors }
+        guard let leader = cluster.leader, lastSuccessorList.isLed(by: leader.name), let writer = cluster.successors.leader,
+            writer != leader.name, lastSuccessorList.version?.number ?? 0 >= leader.version?.number ?? .max
         else { return }
         world.recordViolation(
             .consistentDCSKeys, "\(writer) replaces the successors of \(leader.name), which holds the leader key")
@@ -225,40 +225,40 @@ struct InvariantChecker {
 
     /// Updates the durability guarantee after a configuration change. Disabling synchronous replication ends the
     /// guarantee, even while the `/sync` key still exists.
-    private mutating func synchronousModeChanged(_ world: World, _ cluster: Cluster) {
-        world.fleet.advance(to: world.now)
-        if world.standbyCluster != nil { syncBeforeDemotion = cluster.sync.version }
+    private mutating func synchronousModeChanged(_ world: SimulationWorld, _ cluster: Cluster) {
+        world.postgresServers.advance(to: world.now)
+        if world.standbyCluster != nil { syncVersionAtClusterDemotion = cluster.sync.version }
         updateDurabilityGuarantee(world, cluster.sync, cluster.configuration)
     }
 
-    private func updateDurabilityGuarantee(_ world: World, _ sync: SyncState, _ configuration: StoredConfiguration?) {
+    private func updateDurabilityGuarantee(_ world: SimulationWorld, _ sync: SyncState, _ configuration: StoredConfiguration?) {
         let mode = configuration?.values["synchronous_mode"]
         // A standby cluster acknowledges no commits, and the other site's data is authoritative.
         let isOn = mode != nil && mode != false && mode != .null && world.standbyCluster == nil
         // A `/sync` key that is unchanged since `demote-cluster` guarantees nothing. A former primary that could not be
         // stopped keeps writing, so only the next primary's commits are guaranteed.
-        let isOutdated = sync.version != nil && sync.version == syncBeforeDemotion
-        world.fleet.guaranteesCommits = !sync.isEmpty && isOn && !isOutdated
-        if !world.fleet.guaranteesCommits { world.fleet.withdrawGuarantees() }
-        if !isOutdated, let leader = sync.leader, let server = world.fleet.server(named: leader) {
-            world.fleet.markSynchronous(server)
+        let isOutdated = sync.version != nil && sync.version == syncVersionAtClusterDemotion
+        world.postgresServers.guaranteesDurability = !sync.isEmpty && isOn && !isOutdated
+        if !world.postgresServers.guaranteesDurability { world.postgresServers.withdrawDurabilityGuarantees() }
+        if !isOutdated, let leader = sync.leader, let server = world.postgresServers.server(named: leader) {
+            world.postgresServers.markAsSynchronousLeader(server)
         }
     }
 
-    private mutating func historyChanged(_ world: World, _ cluster: Cluster) {
+    private mutating func historyChanged(_ world: SimulationWorld, _ cluster: Cluster) {
         guard let history = cluster.history else { return }
         let timelines = history.rows.map(\.timeline)
         if timelines != timelines.sorted() || Set(timelines).count != timelines.count {
             world.recordViolation(.consistentDCSKeys, "the history is out of order: \(history.json.text())")
         }
-        guard let leader = cluster.leader?.name, let server = world.fleet.server(named: leader) else { return }
-        if let made = world.fleet.promotions.last(where: { $0.server == server && $0.timeline == history.current }) {
-            recordedPromotion = made.promotionID
+        guard let leader = cluster.leader?.name, let server = world.postgresServers.server(named: leader) else { return }
+        if let made = world.postgresServers.promotions.last(where: { $0.server == server && $0.timeline == history.current }) {
+            lastPromotionInTimelineHistory = made.promotionID
         }
     }
 
-    private mutating func initializeChanged(_ world: World, _ key: InitializeKey) {
-        guard let found = key.identifier else { return }
+    private mutating func initializeChanged(_ world: SimulationWorld, _ key: InitializeKey) {
+        guard let found = key.systemIdentifier else { return }
         if let systemIdentifier, systemIdentifier != found {
             world.recordViolation(
                 .consistentDCSKeys, "the cluster has changed its identity from \(systemIdentifier) to \(found)")
@@ -266,36 +266,36 @@ struct InvariantChecker {
         systemIdentifier = found
     }
 
-    mutating func recordManualFailover(to member: Int) { manualFailover = ManualFailover(member: member) }
+    mutating func recordManualFailover(to member: Int) { manualFailover = ManualFailover(candidateIndex: member) }
 
-    private mutating func failoverRequestChanged(_ world: World, _ request: FailoverRequest?) {
-        guard let manual = manualFailover, manual.until == nil else { return }
-        let isPending = request?.isSwitchover == false && request?.candidate == world.members[manual.member].name
-        if !isPending { manualFailover?.until = world.now + .seconds(300) }
+    private mutating func failoverRequestChanged(_ world: SimulationWorld, _ request: FailoverRequest?) {
+        guard let manual = manualFailover, manual.promotionDeadline == nil else { return }
+        let isPending = request?.isSwitchover == false && request?.candidate == world.members[manual.candidateIndex].name
+        if !isPending { manualFailover?.promotionDeadline = world.now + .seconds(300) }
     }
 
     // MARK: Decisions
 
-    func checkDecision(_ world: World, _ incarnation: Incarnation, _ verdict: RuleVerdict, _ cycle: DecisionCycle) {
-        if case .act(.takeOver, _) = verdict.decision { checkBoundedLoss(world, incarnation, cycle.observation) }
+    func checkDecision(_ world: SimulationWorld, _ incarnation: SimulatedAgentProcess, _ verdict: RuleVerdict, _ cycle: DecisionCycle) {
+        if case .act(.takeOverInSealedFailover, _) = verdict.decision { checkBoundedLoss(world, incarnation, cycle.observation) }
         checkMaintenanceMode(world, verdict, cycle)
     }
 
     /// Invariant 10: if an asynchronous replica takes over before the leader lock expires, its lag is within
     /// `maximum_lag_on_failover`, as in a normal election.
-    private func checkBoundedLoss(_ world: World, _ incarnation: Incarnation, _ seen: Observation) {
+    private func checkBoundedLoss(_ world: SimulationWorld, _ incarnation: SimulatedAgentProcess, _ seen: Observation) {
         guard !seen.settings.isSynchronous, seen.settings.allowsAsyncSealedFailover,
             case .cluster(let cluster) = seen.dcs,
-            let reported = cluster.status.position, let wal = world.fleet[ServerID(incarnation.member)].files?.wal,
+            let reported = cluster.status.leaderLSN, let wal = world.postgresServers[ServerID(incarnation.memberIndex)].files?.wal,
             wal.end.lag(behind: reported) > seen.settings.maximumLagOnFailover
         else { return }
         world.recordViolation(
-            .boundedLoss, "\(seen.me) takes over at \(wal.end), and the leader has reported \(reported)")
+            .boundedDataLoss, "\(seen.me) takes over at \(wal.end), and the leader has reported \(reported)")
     }
 
     /// Invariant 5: in maintenance mode, no promotion, demotion or start happens without an operator's request.
-    private func checkMaintenanceMode(_ world: World, _ verdict: RuleVerdict, _ cycle: DecisionCycle) {
-        guard cycle.observation.settings.isPaused, case .act(.begin(let job), _) = verdict.decision else { return }
+    private func checkMaintenanceMode(_ world: SimulationWorld, _ verdict: RuleVerdict, _ cycle: DecisionCycle) {
+        guard cycle.observation.settings.isPaused, case .act(.startJob(let job), _) = verdict.decision else { return }
         let request: FailoverRequest? =
             if case .cluster(let cluster) = cycle.observation.dcs { cluster.failover } else { nil }
         let isAllowed =
@@ -304,13 +304,13 @@ struct InvariantChecker {
             case .demote(.graceful): true
             // These demotions are allowed because neither affects a primary that serves clients. The first cancels a
             // pending promotion without the leader lock, and the second stops a suspended server.
-            case .demote(.offline): cycle.observation.hasPromotionRequest == true && !cycle.observation.server.isPrimary
-            case .demote(.immediate), .demote(.immediateWithoutLock): cycle.observation.suspendedSince != nil
+            case .demote(.withoutDCS): cycle.observation.hasPendingPromotionRequest == true && !cycle.observation.server.isPrimary
+            case .demote(.immediate), .demote(.immediateWithoutLock): cycle.observation.postgresSuspendedSince != nil
             // These jobs are part of an operator's request. A switchover ends with the old primary as a replica,
             // rewound if necessary (HA-032). A reinitialization ends with a running replica, and demote-cluster with a
             // standby leader.
             case .start(.standbyLeader): cycle.ruleState.role == .demoted
-            case .start(.standby): cycle.ruleState.role == .demoted || cycle.ruleState.unstartedClone != nil
+            case .start(.standby): cycle.ruleState.role == .demoted || cycle.ruleState.cloneJobAwaitingFirstStart != nil
             case .rewind: cycle.ruleState.role == .demoted
             case .follow(_, restart: false), .checkDivergence: true
             default: false
@@ -318,47 +318,47 @@ struct InvariantChecker {
         if !isAllowed {
             world.recordViolation(
                 .maintenanceModeRespected,
-                "\(cycle.observation.me) begins \"\(job.name)\" in maintenance mode [\(verdict.rule)]")
+                "\(cycle.observation.me) begins \"\(job.name)\" in maintenance mode [\(verdict.ruleName)]")
         }
     }
 
-    mutating func recordPromotionRequest(_ world: World, _ incarnation: Incarnation) {
-        promotionRequestTimes[incarnation.member] = world.now
+    mutating func recordPromotionRequest(_ world: SimulationWorld, _ incarnation: SimulatedAgentProcess) {
+        promotionRequestTimes[incarnation.memberIndex] = world.now
     }
 
     /// Part of invariant 1: an agent must not resume a suspended primary without a valid lease. The primary was
     /// suspended because another member might have become the leader.
-    func checkResume(_ world: World, _ incarnation: Incarnation) {
-        let member = world.members[incarnation.member]
-        guard world.fleet.acceptsWrites(on: ServerID(incarnation.member)), !incarnation.isPaused,
-            !incarnation.lease.isValid(at: member.clock.local(world.now))
+    func checkLeaseBeforeResumingPrimary(_ world: SimulationWorld, _ incarnation: SimulatedAgentProcess) {
+        let member = world.members[incarnation.memberIndex]
+        guard world.postgresServers.acceptsWrites(on: ServerID(incarnation.memberIndex)), !incarnation.isInMaintenanceMode,
+            !incarnation.lease.isValid(at: member.clock.localTime(atGlobal: world.now))
         else { return }
         world.recordViolation(.oneWriter, "\(member.name) lets its primary go on without the leader key")
     }
 
     // MARK: Recovery after the faults
 
-    mutating func beginConvergenceChecks(_ world: World) {
+    mutating func beginConvergenceChecks(_ world: SimulationWorld) {
         faultsEndedAt = world.now
         scheduleConvergenceCheck(world)
     }
 
-    private func scheduleConvergenceCheck(_ world: World) {
-        world.after(.seconds(5)) {
-            world.checks.checkConvergence(world)
-            world.checks.scheduleConvergenceCheck(world)
+    private func scheduleConvergenceCheck(_ world: SimulationWorld) {
+        world.schedule(after: .seconds(5)) {
+            world.invariantChecker.checkConvergence(world)
+            world.invariantChecker.scheduleConvergenceCheck(world)
         }
     }
 
-    private mutating func checkConvergence(_ world: World) {
+    private mutating func checkConvergence(_ world: SimulationWorld) {
         let problem = ClusterHealth.problem(in: world)
         if problem == nil {
             if convergedAt == nil, let faultsEndedAt {
                 convergedAt = world.now
                 world.statistics.longestRecovery = max(world.statistics.longestRecovery, world.now - faultsEndedAt)
             }
-            if let convergedAt, let enough = world.plan.earlyExitAfter, world.now - convergedAt >= enough {
-                world.isOver = true
+            if let convergedAt, let enough = world.plan.healthyTimeBeforeEarlyExit, world.now - convergedAt >= enough {
+                world.canEndEarly = true
             }
         } else {
             convergedAt = nil
@@ -366,7 +366,7 @@ struct InvariantChecker {
     }
 
     /// Invariant 4: the cluster is healthy at the end.
-    func checkFinalState(_ world: World) {
+    func checkFinalState(_ world: SimulationWorld) {
         guard convergedAt == nil, let problem = ClusterHealth.problem(in: world) else { return }
         world.recordViolation(.clusterRecovers, problem)
     }

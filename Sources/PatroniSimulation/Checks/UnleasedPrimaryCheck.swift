@@ -11,31 +11,31 @@ struct UnleasedPrimaryCheck {
 
     /// How long a primary is allowed to accept writes without a lease. This exceeds the timeouts of one HA cycle and a
     /// forced stop combined.
-    static let timeout: Duration = .seconds(20)
+    static let maximumTimeWithoutLease: Duration = .seconds(20)
 
     init(members: Int) { unleasedSince = Array(repeating: nil, count: members) }
 
     /// Returns the members that have had enough time to stop their primary.
-    mutating func overdueMembers(_ world: World) -> [Int] {
+    mutating func membersOverdueToStopPrimary(_ world: SimulationWorld) -> [Int] {
         var found: [Int] = []
         for index in unleasedSince.indices {
-            guard world.fleet.acceptsWrites(on: ServerID(index)),
-                couldBeStoppedWithoutLease(world.members[index], world)
+            guard world.postgresServers.acceptsWrites(on: ServerID(index)),
+                lacksLeaseWithWorkingAgent(world.members[index], world)
             else {
                 unleasedSince[index] = nil
                 continue
             }
             let began = unleasedSince[index] ?? world.now
             unleasedSince[index] = began
-            if world.now - began > Self.timeout { found.append(index) }
+            if world.now - began > Self.maximumTimeWithoutLease { found.append(index) }
         }
         return found
     }
 
     /// Returns whether the member has no valid lease and its agent is able to stop the server.
-    private func couldBeStoppedWithoutLease(_ member: SimulatedMember, _ world: World) -> Bool {
-        guard let life = member.incarnation, !life.isDead, !life.isFrozen, !life.isPaused, !member.isDiskStalled
+    private func lacksLeaseWithWorkingAgent(_ member: SimulatedMember, _ world: SimulationWorld) -> Bool {
+        guard let life = member.incarnation, !life.isDead, !life.isFrozen, !life.isInMaintenanceMode, !member.isDiskStalled
         else { return false }
-        return !life.lease.isValid(at: member.clock.local(world.now))
+        return !life.lease.isValid(at: member.clock.localTime(atGlobal: world.now))
     }
 }

@@ -4,18 +4,18 @@
 enum Invariant: Int, CaseIterable {
     case oneWriter = 1
     case noLostCommits
-    case noForks
+    case noTimelineForks
     case clusterRecovers
     case maintenanceModeRespected
     case consistentDCSKeys
     case frozenLeaderStepsDown
-    case standbyLeader
+    case standbyLeaderGetsPromoted
     case noMixedWAL
-    case boundedLoss
-    case survivesRestore
+    case boundedDataLoss
+    case primarySurvivesDCSRestore
 }
 
-struct Violation {
+struct InvariantViolation {
     var seed: UInt64
     var at: Duration
     var invariant: Invariant

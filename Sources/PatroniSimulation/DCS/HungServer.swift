@@ -5,14 +5,14 @@ import PatroniSupport
 
 /// A DCS server whose disk hangs, modelled on etcd. Requests that need a quorum receive no response, and all other
 /// requests are answered.
-struct HungServer {
-    var number: Int
+struct HungDCSServer {
+    var serverIndex: Int
     /// The contents of the DCS when the disk started to hang.
-    var dcs: ModelDCS
-    var term: Int
+    var staleContents: ModelDCS
+    var raftTerm: Int
     /// Whether this server was the leader of the DCS cluster and still acts as the leader. If so, it renews sessions
     /// without informing the other DCS servers.
-    var wasLeader: Bool
+    var wasRaftLeader: Bool
     /// The fault that caused the hang. The server recovers when this fault ends.
     var fault: Fault
 }
@@ -21,7 +21,7 @@ struct HungServer {
 enum ModelConsistency {
     case quorum
     /// The server that the contacted DCS server considers to be the leader of the DCS cluster.
-    case leader
+    case raftLeader
     /// Only the contacted DCS server, whose data might be stale.
     case anyServer
 }
@@ -37,7 +37,7 @@ struct ModelDCSResponse<Value: Sendable>: Sendable {
 struct DCSLink {
     static let serverCount = 3
 
-    private(set) var server: Int
+    private(set) var serverIndex: Int
     /// Increases whenever the client switches servers.
     private(set) var serverSwitchCount = 0
     /// The number of DCS leader elections seen in responses.
@@ -45,7 +45,7 @@ struct DCSLink {
     private var highestTerm: Int?
 
     /// Connects a member to its initial DCS server. The members are spread over the DCS servers.
-    init(member: Int) { server = member % Self.serverCount }
+    init(member: Int) { serverIndex = member % Self.serverCount }
 
     mutating func observeTerm(_ term: Int) {
         // An isolated server still reports an old term, which is ignored.
@@ -55,49 +55,49 @@ struct DCSLink {
     }
 
     mutating func switchServer(from number: Int) {
-        guard server == number else { return }
-        server = (server + 1) % Self.serverCount
+        guard serverIndex == number else { return }
+        serverIndex = (serverIndex + 1) % Self.serverCount
         serverSwitchCount += 1
     }
 }
 
-extension World {
-    func isHung(_ server: Int) -> Bool { dcsFaults.hung?.number == server }
+extension SimulationWorld {
+    func isHung(_ server: Int) -> Bool { dcsFaults.hungServer?.serverIndex == server }
 
     /// Starts or ends the hang of one DCS server. If `ofLeader` is true, the hung server is the one that the Patroni
     /// leader uses. Otherwise it is one that a replica uses.
-    func setHung(_ fault: Fault, ofLeader: Bool, led: Bool, _ isOn: Bool) {
+    func setDCSServerHung(_ fault: Fault, usedByLeader: Bool, wasRaftLeader: Bool, isOn: Bool) {
         guard isOn else {
-            guard dcsFaults.hung?.fault == fault else { return }
-            dcsFaults.hung = nil
-            return resumeWatches()
+            guard dcsFaults.hungServer?.fault == fault else { return }
+            dcsFaults.hungServer = nil
+            return closeStuckWatches()
         }
-        guard dcsFaults.hung == nil else { return }
+        guard dcsFaults.hungServer == nil else { return }
         let leader = dcs.cluster.leader?.name
-        let user = members.first { ($0.name == leader) == ofLeader && $0.incarnation != nil } ?? members[0]
-        let number = user.incarnation?.link.server ?? user.index % DCSLink.serverCount
-        dcsFaults.hung = HungServer(number: number, dcs: dcs, term: dcsFaults.term, wasLeader: led, fault: fault)
-        guard led else { return }
+        let user = members.first { ($0.name == leader) == usedByLeader && $0.incarnation != nil } ?? members[0]
+        let number = user.incarnation?.dcsLink.serverIndex ?? user.index % DCSLink.serverCount
+        dcsFaults.hungServer = HungDCSServer(serverIndex: number, staleContents: dcs, raftTerm: dcsFaults.raftTerm, wasRaftLeader: wasRaftLeader, fault: fault)
+        guard wasRaftLeader else { return }
         // The next DCS leader gives every session its full TTL.
-        dcsFaults.term += 1
-        dcs.extendAll(at: now)
+        dcsFaults.raftTerm += 1
+        dcs.renewAllSessions(at: now)
     }
 
     /// Executes an operation on `server` and returns its response.
     func response<Value: Sendable>(
         of server: Int, for audience: ModelConsistency, _ operation: (inout ModelDCS, Moment) -> Value
     ) -> ModelDCSResponse<Value> {
-        guard var hung = dcsFaults.hung, hung.number == server, audience != .quorum else {
+        guard var hung = dcsFaults.hungServer, hung.serverIndex == server, audience != .quorum else {
             let value = mutateDCS { operation(&$0, now) }
-            return ModelDCSResponse(value: value, revision: dcs.revision, term: dcsFaults.term)
+            return ModelDCSResponse(value: value, revision: dcs.revision, term: dcsFaults.raftTerm)
         }
         let value: Value
-        if audience == .leader, !hung.wasLeader {
+        if audience == .raftLeader, !hung.wasRaftLeader {
             value = mutateDCS { operation(&$0, now) }
         } else {
-            value = operation(&hung.dcs, now)
-            dcsFaults.hung = hung
+            value = operation(&hung.staleContents, now)
+            dcsFaults.hungServer = hung
         }
-        return ModelDCSResponse(value: value, revision: hung.dcs.revision, term: hung.term)
+        return ModelDCSResponse(value: value, revision: hung.staleContents.revision, term: hung.raftTerm)
     }
 }

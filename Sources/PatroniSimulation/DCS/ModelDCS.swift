@@ -13,19 +13,19 @@ struct ModelDCS {
     private var lastEvents: [String: KeyEvent] = [:]
     private(set) var revision: Int64 = 1
     private(set) var sessions: [Int: Session] = [:] {
-        didSet { nextExpiry = sessions.values.lazy.map { $0.expiresAt }.min() }
+        didSet { nextSessionExpiry = sessions.values.lazy.map { $0.expiresAt }.min() }
     }
-    private(set) var nextExpiry: Moment?
-    private var lastSession = 0
+    private(set) var nextSessionExpiry: Moment?
+    private var lastSessionID = 0
     /// The changes since the last call to `takeChanges()`, with the previous values.
-    private var changed: [(event: KeyEvent, before: String?)] = []
-    private var reader = ClusterReader()
-    private var parsed: (cluster: Cluster, revision: Int64) = (Cluster(), 0)
+    private var pendingChanges: [(event: KeyEvent, before: String?)] = []
+    private var reader = IncrementalClusterParser()
+    private var cachedCluster: (cluster: Cluster, revision: Int64) = (Cluster(), 0)
     /// The cluster that the keys describe.
     var cluster: Cluster {
         mutating get {
-            if parsed.revision != revision { parsed = (reader.read(keys), revision) }
-            return parsed.cluster
+            if cachedCluster.revision != revision { cachedCluster = (reader.read(keys), revision) }
+            return cachedCluster.cluster
         }
     }
 
@@ -35,16 +35,16 @@ struct ModelDCS {
     }
 
     mutating func takeChanges() -> [(event: KeyEvent, before: String?)] {
-        defer { changed = [] }
-        return changed
+        defer { pendingChanges = [] }
+        return pendingChanges
     }
 
     // MARK: Sessions
 
-    mutating func grant(_ ttl: Duration, at now: Moment) -> String {
-        lastSession += 1
-        sessions[lastSession] = Session(ttl: ttl, expiresAt: now + ttl)
-        return String(lastSession)
+    mutating func grantSession(_ ttl: Duration, at now: Moment) -> String {
+        lastSessionID += 1
+        sessions[lastSessionID] = Session(ttl: ttl, expiresAt: now + ttl)
+        return String(lastSessionID)
     }
 
     /// Renews a session and returns its TTL, or nil if it has expired.
@@ -60,21 +60,21 @@ struct ModelDCS {
     }
 
     /// Gives every session its full TTL again, as etcd does after an outage.
-    mutating func extendAll(at now: Moment) {
+    mutating func renewAllSessions(at now: Moment) {
         sessions = sessions.mapValues { Session(ttl: $0.ttl, expiresAt: now + $0.ttl) }
     }
 
     /// Removes the expired sessions and the keys attached to them.
-    mutating func expire(at now: Moment) {
-        guard let nextExpiry, nextExpiry <= now else { return }
+    mutating func expireSessions(at now: Moment) {
+        guard let nextSessionExpiry, nextSessionExpiry <= now else { return }
         for session in sessions.filter({ $0.value.expiresAt <= now }).keys.sorted() {
             sessions[session] = nil
             let names = keys.filter { $0.value.session == String(session) }.keys.sorted()
-            change { dcs in for name in names { dcs.set(name, nil) } }
+            applyAtOneRevision { dcs in for name in names { dcs.set(name, nil) } }
         }
     }
 
-    private func isAlive(_ session: String?) -> Bool { session.map { Int($0).flatMap { sessions[$0] } != nil } ?? true }
+    private func isSessionAlive(_ session: String?) -> Bool { session.map { Int($0).flatMap { sessions[$0] } != nil } ?? true }
 
     // MARK: Keys
 
@@ -92,20 +92,20 @@ struct ModelDCS {
 
     @discardableResult
     mutating func write(_ write: KeyWrite) -> KeyWriteResult {
-        let found = keys[write.key]
+        let found = keys[write.conditionKey]
         let holds =
             switch write.condition {
             case .always: true
-            case .absent: found == nil
-            case .version(let version): found?.version == version
-            case .value(let value): found?.value == value
+            case .keyAbsent: found == nil
+            case .versionEquals(let version): found?.version == version
+            case .valueEquals(let value): found?.value == value
             }
         guard holds else {
-            return .refused(
-                found.map { ExistingKey($0, creationRevision: creationRevisions[write.key] ?? 0) }, wasRepeated: false)
+            return .conditionFailed(
+                found.map { ExistingKey($0, creationRevision: creationRevisions[write.conditionKey] ?? 0) }, wasRepeated: false)
         }
-        for case .put(_, _, let session) in write.operations where !isAlive(session) { return .sessionLost }
-        let hasChanged = change { dcs in
+        for case .put(_, _, let session) in write.operations where !isSessionAlive(session) { return .sessionLost }
+        let hasChanged = applyAtOneRevision { dcs in
             for operation in write.operations {
                 switch operation {
                 case .put(let key, let value, let session):
@@ -115,17 +115,17 @@ struct ModelDCS {
                 }
             }
         }
-        return .done(revision: revision, hasChanged: hasChanged)
+        return .applied(revision: revision, hasChanged: hasChanged)
     }
 
     /// Applies all changes of one request at the same revision. Returns false if nothing changed.
     @discardableResult
-    private mutating func change(_ work: (inout ModelDCS) -> Void) -> Bool {
-        let count = changed.count
+    private mutating func applyAtOneRevision(_ work: (inout ModelDCS) -> Void) -> Bool {
+        let count = pendingChanges.count
         revision += 1
         work(&self)
-        if changed.count == count { revision -= 1 }
-        return changed.count > count
+        if pendingChanges.count == count { revision -= 1 }
+        return pendingChanges.count > count
     }
 
     private mutating func set(_ key: String, _ stored: StoredKey?) {
@@ -135,7 +135,7 @@ struct ModelDCS {
         if stored == nil { creationRevisions[key] = nil } else if before == nil { creationRevisions[key] = revision }
         let event = KeyEvent(key, revision, stored)
         lastEvents[key] = event
-        changed.append((event, before?.value))
+        pendingChanges.append((event, before?.value))
     }
 
     // MARK: Writes without a client
@@ -146,8 +146,8 @@ struct ModelDCS {
 
     /// Deletes the leader key if it names `name`, like a client that has lost the key's revision and compares only the
     /// value.
-    mutating func freeLeaderKey(of name: MemberName) {
-        write(KeyWrite(ClusterKey.leader, if: .value(name.text), [.delete(ClusterKey.leader)]))
+    mutating func deleteLeaderKey(ifHeldBy name: MemberName) {
+        write(KeyWrite(ClusterKey.leader, if: .valueEquals(name.text), [.delete(ClusterKey.leader)]))
     }
 
     /// Restores the keys, sessions and revision of a backup without generating events. Session IDs are never reused.
@@ -156,11 +156,11 @@ struct ModelDCS {
     mutating func restore(_ backup: ModelDCS) {
         let current = self
         self = backup
-        lastSession = current.lastSession
+        lastSessionID = current.lastSessionID
         for key in [ClusterKey.configuration, ClusterKey.failover] where keys[key] != nil {
             keys[key]?.value = current.keys[key]?.value ?? "{}"
         }
-        (changed, lastEvents, parsed) = ([], [:], (Cluster(), 0))
+        (pendingChanges, lastEvents, cachedCluster) = ([], [:], (Cluster(), 0))
     }
 
     mutating func deleteAll() { write(KeyWrite("", [.deleteAll])) }

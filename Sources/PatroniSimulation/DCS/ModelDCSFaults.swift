@@ -2,30 +2,30 @@
 
 struct ModelDCSFaults {
     /// The number of active outages, which can overlap. The DCS does not respond during an outage.
-    var outages = 0
+    var activeOutageCount = 0
     /// The additional latency of every request.
-    var delay: Duration = .zero
+    var extraLatency: Duration = .zero
     /// The percentage of requests that are lost, by member. `lostResponses` is the same for responses.
-    var lostRequests: [Int: Int] = [:]
-    var lostResponses: [Int: Int] = [:]
+    var requestLossPercentByMember: [Int: Int] = [:]
+    var responseLossPercentByMember: [Int: Int] = [:]
     /// The additional delay of conditional writes, by member.
-    var delayedWrites: [Int: Duration] = [:]
+    var writeDelayByMember: [Int: Duration] = [:]
 
     /// The DCS server that responds without a quorum, if any.
-    var hung: HungServer?
+    var hungServer: HungDCSServer?
     /// The backup of the DCS contents that a later restore reinstates.
     var backup: ModelDCS?
     /// Increases with each election among the DCS servers.
-    var term = 1
+    var raftTerm = 1
 
     /// The requests that arrived during the DCS outage and are executed when it ends. They are lost if the DCS servers
     /// restart.
     var bufferedRequests: [() -> Void] = []
 
     var isAnyActive: Bool {
-        isDown || hung != nil || delay > .zero || !lostRequests.isEmpty || !lostResponses.isEmpty
-            || !delayedWrites.isEmpty
+        isDown || hungServer != nil || extraLatency > .zero || !requestLossPercentByMember.isEmpty || !responseLossPercentByMember.isEmpty
+            || !writeDelayByMember.isEmpty
     }
 
-    var isDown: Bool { outages > 0 }
+    var isDown: Bool { activeOutageCount > 0 }
 }

@@ -5,39 +5,39 @@ enum NetworkNode: Hashable {
     case member(Int)
     case dcs
     /// The site that a standby cluster replicates from.
-    case remote
+    case remoteSite
 }
 
 /// The directed links between nodes. Members come first by index, followed by the DCS and the remote site.
 struct ModelNetwork {
-    private let size: Int
+    private let nodeCount: Int
     /// For each direction, the number of faults that block it.
-    private var blocks: [Int]
+    private var blockingFaultCounts: [Int]
     private var delays: [Duration]
 
     init(members: Int) {
-        size = members + 2
-        blocks = Array(repeating: 0, count: size * size)
-        delays = Array(repeating: .zero, count: size * size)
+        nodeCount = members + 2
+        blockingFaultCounts = Array(repeating: 0, count: nodeCount * nodeCount)
+        delays = Array(repeating: .zero, count: nodeCount * nodeCount)
     }
 
-    private func index(_ from: NetworkNode, _ to: NetworkNode) -> Int { number(from) * size + number(to) }
+    private func linkIndex(from: NetworkNode, to: NetworkNode) -> Int { nodeIndex(of: from) * nodeCount + nodeIndex(of: to) }
 
-    private func number(_ node: NetworkNode) -> Int {
+    private func nodeIndex(of node: NetworkNode) -> Int {
         switch node {
         case .member(let index): index
-        case .dcs: size - 2
-        case .remote: size - 1
+        case .dcs: nodeCount - 2
+        case .remoteSite: nodeCount - 1
         }
     }
 
-    func isOpen(_ from: NetworkNode, _ to: NetworkNode) -> Bool { blocks[index(from, to)] == 0 }
-    func delay(_ from: NetworkNode, _ to: NetworkNode) -> Duration { delays[index(from, to)] }
+    func isOpen(from: NetworkNode, to: NetworkNode) -> Bool { blockingFaultCounts[linkIndex(from: from, to: to)] == 0 }
+    func delay(from: NetworkNode, to: NetworkNode) -> Duration { delays[linkIndex(from: from, to: to)] }
 
     /// Whether no direction is blocked or delayed.
-    var isHealthy: Bool { blocks.allSatisfy { $0 == 0 } && delays.allSatisfy { $0 == .zero } }
+    var isHealthy: Bool { blockingFaultCounts.allSatisfy { $0 == 0 } && delays.allSatisfy { $0 == .zero } }
 
-    mutating func block(_ from: NetworkNode, _ to: NetworkNode) { blocks[index(from, to)] += 1 }
-    mutating func unblock(_ from: NetworkNode, _ to: NetworkNode) { blocks[index(from, to)] -= 1 }
-    mutating func slow(_ from: NetworkNode, _ to: NetworkNode, by extra: Duration) { delays[index(from, to)] += extra }
+    mutating func block(from: NetworkNode, to: NetworkNode) { blockingFaultCounts[linkIndex(from: from, to: to)] += 1 }
+    mutating func unblock(from: NetworkNode, to: NetworkNode) { blockingFaultCounts[linkIndex(from: from, to: to)] -= 1 }
+    mutating func addDelay(from: NetworkNode, to: NetworkNode, by extra: Duration) { delays[linkIndex(from: from, to: to)] += extra }
 }

@@ -5,10 +5,10 @@ import PatroniDCSCore
 import PatroniPorts
 import PatroniSupport
 
-extension World {
+extension SimulationWorld {
     /// Returns a one-way latency, which is half of a round trip within a data centre.
-    func oneWayLatency(_ from: NetworkNode, _ to: NetworkNode) -> Duration {
-        random.duration(.microseconds(150)...(.microseconds(900))) + network.delay(from, to)
+    func oneWayLatency(from: NetworkNode, to: NetworkNode) -> Duration {
+        random.duration(.microseconds(150)...(.microseconds(900))) + network.delay(from: from, to: to)
     }
 
     /// Simulates sending a request to the DCS. Calls `arrive` with true when the request arrives. Calls `arrive` with
@@ -16,17 +16,17 @@ extension World {
     func sendToDCS(
         from member: Int, by deadline: Moment, detour: Duration = .zero, _ arrive: @escaping (Bool) -> Void
     ) {
-        guard network.isOpen(.member(member), .dcs) else { return at(deadline) { arrive(false) } }
-        if let percent = dcsFaults.lostRequests[member], random.chance(percent) {
+        guard network.isOpen(from: .member(member), to: .dcs) else { return schedule(at: deadline) { arrive(false) } }
+        if let percent = dcsFaults.requestLossPercentByMember[member], random.chance(percent) {
             trace.log(now, .member(member), "a request to the store is lost")
-            return at(deadline) { arrive(false) }
+            return schedule(at: deadline) { arrive(false) }
         }
-        let arrival = now + oneWayLatency(.member(member), .dcs) + dcsFaults.delay + detour
+        let arrival = now + oneWayLatency(from: .member(member), to: .dcs) + dcsFaults.extraLatency + detour
         // The request might still arrive after the agent has abandoned it.
-        if arrival > deadline { at(deadline) { arrive(false) } }
-        at(arrival) {
+        if arrival > deadline { schedule(at: deadline) { arrive(false) } }
+        schedule(at: arrival) {
             guard self.dcsFaults.isDown else { return arrive(true) }
-            self.at(deadline) { arrive(false) }
+            self.schedule(at: deadline) { arrive(false) }
             // Sometimes buffer the request until the outage ends. A frozen DCS server that resumes finds requests in
             // its kernel buffers that the agent has already abandoned.
             if self.random.chance(30) { self.dcsFaults.bufferedRequests.append { arrive(true) } }
@@ -34,33 +34,33 @@ extension World {
     }
 
     func sendFromDCS(to member: Int, by deadline: Moment, _ arrive: @escaping (Bool) -> Void) {
-        guard network.isOpen(.dcs, .member(member)), !dcsFaults.isDown else {
-            return at(deadline) { arrive(false) }
+        guard network.isOpen(from: .dcs, to: .member(member)), !dcsFaults.isDown else {
+            return schedule(at: deadline) { arrive(false) }
         }
-        if let percent = dcsFaults.lostResponses[member], random.chance(percent) {
+        if let percent = dcsFaults.responseLossPercentByMember[member], random.chance(percent) {
             trace.log(now, .member(member), "an answer of the store is lost")
-            return at(deadline) { arrive(false) }
+            return schedule(at: deadline) { arrive(false) }
         }
-        let arrival = now + oneWayLatency(.dcs, .member(member))
+        let arrival = now + oneWayLatency(from: .dcs, to: .member(member))
         // The agent does not wait for a response beyond the deadline.
-        at(min(arrival, max(now, deadline))) { arrive(arrival <= deadline) }
+        schedule(at: min(arrival, max(now, deadline))) { arrive(arrival <= deadline) }
     }
 
     /// Applies an operation to the model DCS. Every change must go through this method.
     @discardableResult
     func mutateDCS<Value>(_ operation: (inout ModelDCS) -> Value) -> Value {
-        if !dcsFaults.isDown { dcs.expire(at: now) }
+        if !dcsFaults.isDown { dcs.expireSessions(at: now) }
         let value = operation(&dcs)
-        publishChanges()
-        scheduleExpiry()
+        publishDCSChanges()
+        scheduleSessionExpiry()
         return value
     }
 
-    private func publishChanges() {
+    private func publishDCSChanges() {
         let changes = dcs.takeChanges()
         for (event, _) in changes {
             traceEvent(event)
-            checks.dcsChanged(self, event)
+            invariantChecker.dcsChanged(self, event)
         }
         guard !changes.isEmpty else { return }
         let message = KeyWatchMessage.events(changes.map(\.event))
@@ -68,7 +68,7 @@ extension World {
             guard let incarnation = member.incarnation, !incarnation.isDead, incarnation.watchStream.isOpen else {
                 continue
             }
-            if isHung(incarnation.watchStream.server) {
+            if isHung(incarnation.watchStream.dcsServerIndex) {
                 incarnation.watchStream.isStuck = true
             } else {
                 send([message], to: incarnation)
@@ -78,10 +78,10 @@ extension World {
 
     /// Schedules the next session expiry, because sessions expire even without requests. One alarm is enough, and it is
     /// set again if it fires too early.
-    private func scheduleExpiry() {
-        guard let next = dcs.nextExpiry, nextSessionExpiry == nil || next < nextSessionExpiry ?? next else { return }
+    private func scheduleSessionExpiry() {
+        guard let next = dcs.nextSessionExpiry, nextSessionExpiry == nil || next < nextSessionExpiry ?? next else { return }
         nextSessionExpiry = next
-        at(next) { self.expireSessions(planned: next) }
+        schedule(at: next) { self.expireSessions(planned: next) }
     }
 
     private func expireSessions(planned: Moment) {
@@ -92,10 +92,10 @@ extension World {
     }
 
     private func traceEvent(_ event: KeyEvent) {
-        trace.record(now, .dcs, named: event.key)
-        trace.record(now, .dcs, "revision", Int(event.revision))
+        trace.addToHash(now, .dcs, named: event.key)
+        trace.addToHash(now, .dcs, "revision", Int(event.revision))
         guard trace.output != nil else { return }
-        let value = event.stored?.value
+        let value = event.newState?.value
         switch event.key {
         case ClusterKey.leader:
             trace.log(now, .dcs, value.map { "the leader key is \($0)'s" } ?? "the leader key is gone")

@@ -8,10 +8,10 @@ struct EventQueue {
     /// integers.
     private struct Event {
         var at: Moment
-        var number: Int
-        var slot: Int
+        var sequenceNumber: Int
+        var actionIndex: Int
 
-        func isBefore(_ other: Event) -> Bool { at == other.at ? number < other.number : at < other.at }
+        func isBefore(_ other: Event) -> Bool { at == other.at ? sequenceNumber < other.sequenceNumber : at < other.at }
     }
 
     private var heap: [Event] = []
@@ -23,7 +23,7 @@ struct EventQueue {
 
     mutating func add(at moment: Moment, _ action: @escaping () -> Void) {
         scheduledCount += 1
-        let event = Event(at: moment, number: scheduledCount, slot: allocateSlot(action))
+        let event = Event(at: moment, sequenceNumber: scheduledCount, actionIndex: allocateSlot(action))
         var child = heap.count
         heap.append(event)
         while child > 0 {
@@ -45,9 +45,9 @@ struct EventQueue {
     }
 
     mutating func popFirst() -> (at: Moment, action: () -> Void)? {
-        guard let first = heap.first, let action = actions[first.slot] else { return nil }
-        actions[first.slot] = nil
-        freeSlots.append(first.slot)
+        guard let first = heap.first, let action = actions[first.actionIndex] else { return nil }
+        actions[first.actionIndex] = nil
+        freeSlots.append(first.actionIndex)
         let last = heap.removeLast()
         if !heap.isEmpty { siftDown(last) }
         return (first.at, action)

@@ -12,49 +12,49 @@ import PatroniSupport
 /// ``Ticket``. The tickets of a frozen incarnation are completed when it thaws. When an incarnation dies, all of its
 /// tickets are abandoned at once. Its tasks then run to completion without any effect and with a fast-forwarded clock,
 /// so that their memory is released.
-final class Incarnation {
+final class SimulatedAgentProcess {
     let number: Int
-    let member: Int
+    let memberIndex: Int
     private(set) var agent: Agent?
     var isDead = false
     var isFrozen = false
     /// The results and messages that arrived while the agent was frozen. They are delivered when it thaws.
     private var deferredDeliveries: [() -> Void] = []
-    private var tickets = TicketTable()
+    private var pendingWaits = PendingWaitTable()
     /// The fast-forwarded clock that the tasks of a dead agent read while they run to completion.
     var timeAfterDeath = Moment(nanoseconds: 0)
-    var stepsAfterDeath = 0
-    let exits: AsyncStream<Void>
-    let exitContinuation: AsyncStream<Void>.Continuation
+    var taskYieldsAfterDeath = 0
+    let postmasterExits: AsyncStream<Void>
+    let postmasterExitContinuation: AsyncStream<Void>.Continuation
     /// The DCS server that this agent uses.
-    var link: DCSLink
+    var dcsLink: DCSLink
     /// The agent's watch on the DCS.
-    var watchStream = SimulatedStream()
+    var watchStream = SimulatedWatchStream()
     /// The timings that the agent's DCS client uses.
-    var timings = DCSTimings()
+    var dcsTimings = DCSTimings()
     /// The DCS client. It is closed when the incarnation dies, so that its tasks end.
     private var dcs: (any DCSClient)?
     /// The lease that the agent considers valid, on its own clock.
     var lease = Lease.none
     /// Whether the agent last observed the cluster in maintenance mode.
-    var isPaused = false
+    var isInMaintenanceMode = false
     /// The time of the agent's first decision, by which it had determined whether a server was running.
-    var firstDecision: Moment?
+    var firstDecisionTime: Moment?
     /// Whether the operator is stopping the agent.
     var isShutdownRequested = false
     /// Whether the agent has set `synchronous_standby_names` or read it from a running server. While this is false,
     /// starting PostgreSQL writes the value that the operator configured.
-    var hasSynchronousNames = false
+    var knowsSynchronousStandbyNames = false
     /// Whether this agent started PostgreSQL, as opposed to finding it running.
     var hasStartedServer = false
     /// The number of operator requests that this agent is executing.
     var operatorJobCount = 0
 
-    init(number: Int, member: Int) {
+    init(number: Int, memberIndex: Int) {
         self.number = number
-        self.member = member
-        link = DCSLink(member: member)
-        (exits, exitContinuation) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
+        self.memberIndex = memberIndex
+        dcsLink = DCSLink(member: memberIndex)
+        (postmasterExits, postmasterExitContinuation) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
     }
 
     func use(_ agent: Agent) { self.agent = agent }
@@ -63,16 +63,16 @@ final class Incarnation {
 
     // MARK: Tickets
 
-    func allocateTicketNumber() -> Int { tickets.newNumber() }
+    func allocateTicketNumber() -> Int { pendingWaits.allocateTicketNumber() }
 
-    func issue(_ number: Int, _ ticket: any AbandonableWait) { tickets.put(ticket, number) }
+    func registerWait(ticket number: Int, _ ticket: any AbandonableWait) { pendingWaits.put(ticket, number) }
 
     /// Removes and returns the pending wait with this ticket number, or returns nil if the wait was already completed
     /// or abandoned.
-    func redeem(_ number: Int) -> (any AbandonableWait)? { tickets.take(number) }
+    func takeWait(ticket number: Int) -> (any AbandonableWait)? { pendingWaits.take(number) }
 
     /// Runs the action immediately, or when a frozen incarnation thaws.
-    func deliver(_ action: @escaping () -> Void) {
+    func runOrDeferWhileFrozen(_ action: @escaping () -> Void) {
         if isFrozen { deferredDeliveries.append(action) } else { action() }
     }
 
@@ -89,8 +89,8 @@ final class Incarnation {
         isFrozen = false
         deferredDeliveries = []
         timeAfterDeath = now
-        exitContinuation.finish()
-        for ticket in tickets.takeAll() { ticket.abandon() }
+        postmasterExitContinuation.finish()
+        for ticket in pendingWaits.takeAll() { ticket.abandon() }
         if let dcs { Task { @Sendable in await dcs.close() } }
     }
 }
@@ -102,19 +102,19 @@ protocol AbandonableWait {
 
 /// An agent's pending waits, indexed by ticket number. Slots are reused, but ticket numbers always increase, so that a
 /// late result never completes a different wait.
-private struct TicketTable {
+private struct PendingWaitTable {
     private var slots: [(number: Int, ticket: (any AbandonableWait)?)] = []
-    private var free: [Int] = []
-    private var issued = 0
+    private var freeSlots: [Int] = []
+    private var issuedTicketCount = 0
 
     private static let slotBits = 16
 
     private static func slotIndex(_ number: Int) -> Int { number & (1 << slotBits - 1) }
 
-    mutating func newNumber() -> Int {
-        let place = free.popLast() ?? slots.count
-        issued += 1
-        let number = issued << Self.slotBits | place
+    mutating func allocateTicketNumber() -> Int {
+        let place = freeSlots.popLast() ?? slots.count
+        issuedTicketCount += 1
+        let number = issuedTicketCount << Self.slotBits | place
         if place < slots.count { slots[place].number = number } else { slots.append((number, nil)) }
         return number
     }
@@ -124,7 +124,7 @@ private struct TicketTable {
     mutating func take(_ number: Int) -> (any AbandonableWait)? {
         let place = Self.slotIndex(number)
         guard slots[place].number == number, let ticket = slots[place].ticket.take() else { return nil }
-        free.append(place)
+        freeSlots.append(place)
         return ticket
     }
 
@@ -144,10 +144,10 @@ struct SimulatedAlarm: AbandonableWait {
 }
 
 /// One suspended wait of an agent.
-struct Ticket<Value: Sendable>: AbandonableWait {
+struct PendingWait<Value: Sendable>: AbandonableWait {
     let continuation: UnsafeContinuation<Value, Never>
     /// The result that a dead agent receives.
-    let fallback: Value
+    let resultIfAbandoned: Value
 
-    func abandon() { continuation.resume(returning: fallback) }
+    func abandon() { continuation.resume(returning: resultIfAbandoned) }
 }

@@ -11,11 +11,11 @@ final class SimulatedConfigurationCache {
     private var layeredByKey: [String: LayeredConfiguration] = [:]
     /// The members' local configurations without dynamic settings, keyed by content. There are only a few distinct
     /// ones.
-    private var files: [String: EffectiveConfiguration] = [:]
+    private var localConfigurationsByKey: [String: EffectiveConfiguration] = [:]
     private let loader = ConfigurationLoader(path: nil, environment: [:])
-    private let pathContext = PathContext(home: "/nowhere", workingDirectory: "/nowhere")
+    private let pathContext = PathResolutionContext(home: "/nowhere", workingDirectory: "/nowhere")
 
-    func localConfigurationValues(_ plan: HistoryPlan, _ member: Int, tags: JSONObject) -> JSONObject {
+    func localConfigurationValues(_ plan: SimulationPlan, _ member: Int, tags: JSONObject) -> JSONObject {
         let name = SimulatedMember.name(member).text
         return [
             "scope": "model", "name": .string(name),
@@ -35,34 +35,34 @@ final class SimulatedConfigurationCache {
 
     /// Returns the member's layered configuration. `copy` is the dynamic configuration as saved in the member's data
     /// directory.
-    func configuration(_ plan: HistoryPlan, _ member: Int, tags: JSONObject, copy: JSONObject?) -> LayeredConfiguration?
+    func configuration(_ plan: SimulationPlan, _ member: Int, tags: JSONObject, copy: JSONObject?) -> LayeredConfiguration?
     {
         let key = "\(member) \(plan.dynamicConfiguration.text()) \(tags.text()) \(copy?.text() ?? "")"
         if let known = layeredByKey[key] { return known }
         let loaded = LocalConfiguration(values: localConfigurationValues(plan, member, tags: tags))
         let made = try? LayeredConfiguration(
             loader: loader, loaded: loaded, at: pathContext,
-            alone: file(plan, member, tags, loaded.values),
+            alone: localOnlyConfiguration(plan, member: member, tags: tags, values: loaded.values),
             findCopy: { _ in copy })
         if layeredByKey.count > 2000 { layeredByKey = [:] }
         layeredByKey[key] = made
         return made
     }
 
-    private func file(
-        _ plan: HistoryPlan, _ member: Int, _ tags: JSONObject, _ tree: JSONObject
+    private func localOnlyConfiguration(
+        _ plan: SimulationPlan, member: Int, tags: JSONObject, values tree: JSONObject
     ) -> EffectiveConfiguration? {
         let key = "\(member) \(tags.text())"
-        var file = files[key] ?? (try? EffectiveConfiguration(local: tree, dynamic: [:], at: pathContext))
-        files[key] = file
-        file?.agent.bootstrap?.dcs = plan.dynamicConfiguration
+        var file = localConfigurationsByKey[key] ?? (try? EffectiveConfiguration(local: tree, dynamic: [:], at: pathContext))
+        localConfigurationsByKey[key] = file
+        file?.agent.bootstrap?.initialDynamicConfiguration = plan.dynamicConfiguration
         return file
     }
 }
 
-extension World {
+extension SimulationWorld {
     func configuration(of index: Int) -> LayeredConfiguration? {
-        configurations.configuration(
-            plan, members[index].configuredAs, tags: members[index].tags, copy: members[index].savedConfiguration)
+        configurationCache.configuration(
+            plan, members[index].configurationOwnerIndex, tags: members[index].tags, copy: members[index].savedConfiguration)
     }
 }

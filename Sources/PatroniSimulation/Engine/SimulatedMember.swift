@@ -7,9 +7,9 @@ import PatroniSupport
 struct SimulatedMember {
     let index: Int
     /// The index of the member whose configuration file this host has. It differs from `index` on a clone.
-    var configuredAs: Int
-    var name: MemberName { Self.name(configuredAs) }
-    let isSpare: Bool
+    var configurationOwnerIndex: Int
+    var name: MemberName { Self.name(configurationOwnerIndex) }
+    let isReservedForClone: Bool
     /// The number of times that the host has been rebooted.
     var rebootCount = 0
     /// Whether this member's requests to its peers reach members of another cluster.
@@ -30,9 +30,9 @@ struct SimulatedMember {
     /// How long WAL replay takes before the next promotion completes.
     var replayDuration: Duration = .zero
     /// When the replay of the current promotion finishes.
-    var replayEnds: Moment?
+    var replayEndTime: Moment?
     /// The running agent.
-    var incarnation: Incarnation?
+    var incarnation: SimulatedAgentProcess?
     /// False after the operator has stopped the agent.
     var isAgentEnabled = true
     // The following properties count active faults instead of being Booleans, because faults can overlap.
@@ -42,7 +42,7 @@ struct SimulatedMember {
     /// The number of active faults that freeze only the PostgreSQL processes. `killedWhileFrozen` counts the freezes
     /// that ended early because the processes were killed.
     var processFreezeCount = 0
-    var killedWhileFrozen = 0
+    var freezesEndedByKillCount = 0
     var diskStallCount = 0
     /// Whether PostgreSQL has been killed while its processes are still blocked on the disk.
     var isKillPending = false
@@ -50,29 +50,29 @@ struct SimulatedMember {
     var fencerDeadline: Moment?
     /// Whether the fencer's deadline was removed because of maintenance mode. This is reset when the member gets a new
     /// lease or is fenced.
-    var isFencingLifted = false
+    var isFencingDisabledForMaintenance = false
     /// Whether the agent has suspended the PostgreSQL processes.
     var isSuspended = false
     /// When the agent is due to suspend PostgreSQL, as reported to the fencer.
     var suspensionDueAt: Moment?
     /// Whether the fencer has killed the postmaster but not its sessions. This happens only with a deliberately
     /// injected bug.
-    var isPartiallyFenced = false
+    var hasSessionsSurvivingFencing = false
     /// Whether the member's most recent agent process last saw the cluster in maintenance mode.
-    var wasPaused = false
+    var wasInMaintenanceMode = false
     /// The ID of the base backup that is running in the data directory.
     var baseBackupID: Int?
     /// The incarnation that started the base backup.
-    var baseBackupOwner: Int?
-    var lastRule = ""
+    var baseBackupIncarnationID: Int?
+    var lastDecisionRuleName = ""
 
     /// Whether the disk is stalled, so that operations on it do not complete.
     var isDiskStalled: Bool { diskStallCount > 0 }
 
-    init(_ index: Int, _ plan: HistoryPlan.MemberPlan) {
+    init(_ index: Int, _ plan: SimulationPlan.MemberPlan) {
         self.index = index
-        configuredAs = index
-        (isSpare, isAgentEnabled) = (plan.isSpare, !plan.isSpare)
+        configurationOwnerIndex = index
+        (isReservedForClone, isAgentEnabled) = (plan.isReservedForClone, !plan.isReservedForClone)
         clock = plan.clock
         tags = plan.tags
     }
@@ -84,33 +84,33 @@ struct SimulatedMember {
 /// A member's clocks relative to the simulation's global time.
 struct MemberClock {
     /// How fast the clock runs ahead, in parts per million.
-    var drift: Int64 = 0
+    var driftPartsPerMillion: Int64 = 0
     /// The initial value of the monotonic clock. Such a clock starts when its host boots, so the members' clocks are
     /// unrelated.
-    var origin: Int64 = 0
+    var initialMonotonicNanoseconds: Int64 = 0
     var wallOffset: Duration = .zero
 
-    private static let start: Int64 = 1_000_000_000_000
+    private static let simulationStartNanoseconds: Int64 = 1_000_000_000_000
 
-    func local(_ moment: Moment) -> Moment {
-        let passed = moment.nanoseconds - Self.start
-        return Moment(nanoseconds: origin + passed + passed * drift / 1_000_000)
+    func localTime(atGlobal moment: Moment) -> Moment {
+        let passed = moment.nanoseconds - Self.simulationStartNanoseconds
+        return Moment(nanoseconds: initialMonotonicNanoseconds + passed + passed * driftPartsPerMillion / 1_000_000)
     }
 
     /// Returns the earliest global time at which this clock shows at least `moment`.
-    func global(_ moment: Moment) -> Moment {
+    func globalTime(atLocal moment: Moment) -> Moment {
         // Cap the value at about one day, because no simulation run lasts longer.
-        let desired = min(moment.nanoseconds &- origin, 100_000_000_000_000)
+        let desired = min(moment.nanoseconds &- initialMonotonicNanoseconds, 100_000_000_000_000)
         var passed = desired
-        while drift != 0, abs(desired - (passed + passed * drift / 1_000_000)) > 1 {
-            passed += desired - (passed + passed * drift / 1_000_000)
+        while driftPartsPerMillion != 0, abs(desired - (passed + passed * driftPartsPerMillion / 1_000_000)) > 1 {
+            passed += desired - (passed + passed * driftPartsPerMillion / 1_000_000)
         }
-        while passed + passed * drift / 1_000_000 < desired { passed += 1 }
-        return Moment(nanoseconds: Self.start + passed)
+        while passed + passed * driftPartsPerMillion / 1_000_000 < desired { passed += 1 }
+        return Moment(nanoseconds: Self.simulationStartNanoseconds + passed)
     }
 
-    func wall(_ moment: Moment) -> WallTime {
-        let micros = (moment.nanoseconds - Self.start + wallOffset.inNanoseconds) / 1000
+    func wallTime(atGlobal moment: Moment) -> WallTime {
+        let micros = (moment.nanoseconds - Self.simulationStartNanoseconds + wallOffset.inNanoseconds) / 1000
         return WallTime(microseconds: 1_790_000_000_000_000 + micros)
     }
 }

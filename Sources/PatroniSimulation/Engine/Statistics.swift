@@ -1,13 +1,13 @@
 // Counts the events in simulation runs (histories), as a measure of their coverage.
 
-struct Statistics {
-    var histories = 0
+struct SimulationStatistics {
+    var runCount = 0
     var simulatedTime: Duration = .zero
-    var cycles = 0
+    var haCycleCount = 0
     var events = 0
     var executorJobs = 0
     var faults = 0
-    var commands = 0
+    var operatorCommandCount = 0
     var agentHalts = 0
     var baseBackups = 0
     var fencings = 0
@@ -16,14 +16,14 @@ struct Statistics {
     /// The longest time from the end of all faults until the cluster had a leader that all other members followed.
     var longestRecovery: Duration = .zero
 
-    mutating func add(_ other: Statistics) {
-        histories += other.histories
+    mutating func add(_ other: SimulationStatistics) {
+        runCount += other.runCount
         simulatedTime += other.simulatedTime
-        cycles += other.cycles
+        haCycleCount += other.haCycleCount
         events += other.events
         executorJobs += other.executorJobs
         faults += other.faults
-        commands += other.commands
+        operatorCommandCount += other.operatorCommandCount
         agentHalts += other.agentHalts
         baseBackups += other.baseBackups
         fencings += other.fencings

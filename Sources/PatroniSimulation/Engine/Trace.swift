@@ -8,15 +8,15 @@ enum TraceSource: Hashable {
     case dcs
     case fault
     case operatorCommand
-    case world
+    case simulator
 
-    fileprivate var number: UInt64 {
+    fileprivate var hashInput: UInt64 {
         switch self {
         case .member(let index): UInt64(index)
         case .dcs: 100
         case .fault: 101
         case .operatorCommand: 102
-        case .world: 103
+        case .simulator: 103
         }
     }
 }
@@ -27,20 +27,20 @@ struct Trace {
     /// Receives the readable log. If nil, no text is generated.
     var output: ((Moment, TraceSource, String) -> Void)?
 
-    private mutating func mix(_ value: UInt64) { hash = (hash ^ value) &* 0x0000_0100_0000_01B3 &+ (hash >> 29) }
+    private mutating func mixIntoHash(_ value: UInt64) { hash = (hash ^ value) &* 0x0000_0100_0000_01B3 &+ (hash >> 29) }
 
     /// Adds an event to the hash.
-    mutating func record(_ at: Moment, _ actor: TraceSource, _ what: StaticString, _ value: Int = 0) {
-        mix(UInt64(bitPattern: at.nanoseconds) &+ actor.number)
-        mix(UInt64(UInt(bitPattern: value)))
-        what.withUTF8Buffer { text in for byte in text { mix(UInt64(byte)) } }
+    mutating func addToHash(_ at: Moment, _ actor: TraceSource, _ what: StaticString, _ value: Int = 0) {
+        mixIntoHash(UInt64(bitPattern: at.nanoseconds) &+ actor.hashInput)
+        mixIntoHash(UInt64(UInt(bitPattern: value)))
+        what.withUTF8Buffer { text in for byte in text { mixIntoHash(UInt64(byte)) } }
     }
 
-    mutating func record(_ at: Moment, _ actor: TraceSource, named name: String) {
-        mix(UInt64(bitPattern: at.nanoseconds) &+ actor.number)
+    mutating func addToHash(_ at: Moment, _ actor: TraceSource, named name: String) {
+        mixIntoHash(UInt64(bitPattern: at.nanoseconds) &+ actor.hashInput)
         var bytes: UInt64 = 0
         for byte in name.utf8 { bytes = bytes &* 31 &+ UInt64(byte) }
-        mix(bytes)
+        mixIntoHash(bytes)
     }
 
     /// Adds a line to the readable log. It does not affect the hash.

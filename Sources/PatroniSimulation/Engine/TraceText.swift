@@ -9,12 +9,12 @@ extension FactRequest {
     var traceText: String {
         switch self {
         case .statusOfPeers: "statusOfPeers"
-        case .failsafe(let members, by: let deadline): "failsafe([\(Self.sortedText(members))], by: \(deadline))"
-        case .upstream(.nobody): "upstream(FollowTarget.nobody)"
-        case .upstream(.member(let name)): "upstream(FollowTarget.member(\(name)))"
-        case .upstream(.remote): "upstream(FollowTarget.remote)"
+        case .failsafeConsent(let members, by: let deadline): "failsafe([\(Self.sortedText(members))], by: \(deadline))"
+        case .upstreamSettingsCheck(.nobody): "upstream(FollowTarget.nobody)"
+        case .upstreamSettingsCheck(.member(let name)): "upstream(FollowTarget.member(\(name)))"
+        case .upstreamSettingsCheck(.remote): "upstream(FollowTarget.remote)"
         case .leaderReachability(let leader, let members): "whoHears(\(leader), \(members))"
-        case .liveness: "liveness"
+        case .ownPrimaryLiveness: "liveness"
         }
     }
 
@@ -58,7 +58,7 @@ extension InitializeKey {
 extension AgentExit {
     var traceText: String {
         switch self {
-        case .requested: "asked"
+        case .shutdownRequested: "asked"
         case .halted(let reason): "halted(\(reason.debugDescription))"
         }
     }

@@ -7,16 +7,16 @@ import PatroniLoop
 import PatroniPorts
 import PatroniSupport
 
-extension World {
+extension SimulationWorld {
     func startAgent(_ index: Int) {
         guard members[index].incarnation == nil, members[index].agentDownCount == 0, members[index].isAgentEnabled,
             let keeper = configuration(of: index)
         else { return }
-        let incarnation = Incarnation(number: incarnations.count, member: index)
+        let incarnation = SimulatedAgentProcess(number: incarnations.count, memberIndex: index)
         incarnations.append(incarnation)
         members[index].incarnation = incarnation
         incarnation.isFrozen = members[index].agentFreezeCount > 0
-        incarnation.isPaused = members[index].wasPaused
+        incarnation.isInMaintenanceMode = members[index].wasInMaintenanceMode
         let settings = keeper.cluster
         let time = SimulatedTime(world: self, incarnationID: incarnation.number)
         let first = StatusSnapshot(
@@ -30,10 +30,10 @@ extension World {
             peers: SimulatedPeers(world: self, incarnationID: incarnation.number), callbacks: SimulatedCallbacks(),
             logger: logger(index), status: StatusHolder(first),
             host: SimulatedHost(world: self, incarnationID: incarnation.number))
-        ports.witness = SimulatedAgentObserver(world: self, incarnationID: incarnation.number)
+        ports.observer = SimulatedAgentObserver(world: self, incarnationID: incarnation.number)
         ports.rules = plan.rules
         ports.instance = AgentInstance(
-            id: "\(incarnation.number)", origin: "\(index).\(members[index].rebootCount)", orderingTime: time.wallTime)
+            id: "\(incarnation.number)", hostBootAndDataDirectoryID: "\(index).\(members[index].rebootCount)", seniorityTimestamp: time.wallTime)
         ports.leaseGuard = SimulatedGuard(world: self, incarnationID: incarnation.number)
         if let spoil = plan.injectedBug {
             ports.dcs = FaultyDCS(inner: dcs, world: self, incarnationID: incarnation.number, bug: spoil)
@@ -41,14 +41,14 @@ extension World {
         }
         let agent = Agent(ports: ports, configuration: keeper)
         incarnation.use(agent)
-        trace.record(now, .member(index), "agent starts")
+        trace.addToHash(now, .member(index), "agent starts")
         trace.log(now, .member(index), "the agent starts")
         Task { @Sendable [number = incarnation.number] in
             do throws(StartFailure) {
-                if try await agent.connect() {
+                if try await agent.connectAndVerifyName() {
                     handleAgentExit(number, await agent.run())
                 } else {
-                    handleAgentExit(number, .requested)
+                    handleAgentExit(number, .shutdownRequested)
                 }
             } catch { handleAgentExit(number, .halted(error.description)) }
         }
@@ -58,49 +58,49 @@ extension World {
     private func handleAgentExit(_ number: Int, _ end: AgentExit) {
         let incarnation = incarnations[number]
         guard !incarnation.isDead else { return }
-        trace.record(now, .member(incarnation.member), "agent ended")
-        trace.log(now, .member(incarnation.member), "the agent has ended: \(end.traceText)")
+        trace.addToHash(now, .member(incarnation.memberIndex), "agent ended")
+        trace.log(now, .member(incarnation.memberIndex), "the agent has ended: \(end.traceText)")
         if case .halted = end { statistics.agentHalts += 1 }
         incarnation.die(at: localTime(of: incarnation))
-        members[incarnation.member].incarnation = nil
+        members[incarnation.memberIndex].incarnation = nil
         // The service manager restarts the agent, unless the operator has stopped it.
         switch end {
-        case .halted: after(.seconds(20)) { self.startAgent(incarnation.member) }
-        case .requested: after(.milliseconds(100)) { self.startAgent(incarnation.member) }
+        case .halted: schedule(after: .seconds(20)) { self.startAgent(incarnation.memberIndex) }
+        case .shutdownRequested: schedule(after: .milliseconds(100)) { self.startAgent(incarnation.memberIndex) }
         }
     }
 
     /// Simulates SIGKILL. The agent's child processes keep running, and nothing that it sends is received any more.
-    func kill(_ incarnation: Incarnation) {
+    func kill(_ incarnation: SimulatedAgentProcess) {
         guard !incarnation.isDead else { return }
-        trace.record(now, .member(incarnation.member), "agent dies")
-        trace.log(now, .member(incarnation.member), "the agent dies")
+        trace.addToHash(now, .member(incarnation.memberIndex), "agent dies")
+        trace.log(now, .member(incarnation.memberIndex), "the agent dies")
         incarnation.die(at: localTime(of: incarnation))
-        if members[incarnation.member].incarnation === incarnation { members[incarnation.member].incarnation = nil }
+        if members[incarnation.memberIndex].incarnation === incarnation { members[incarnation.memberIndex].incarnation = nil }
         if let agent = incarnation.agent { Task { @Sendable in await agent.requestShutdown() } }
     }
 
-    private func localTime(of incarnation: Incarnation) -> Moment { members[incarnation.member].clock.local(now) }
+    private func localTime(of incarnation: SimulatedAgentProcess) -> Moment { members[incarnation.memberIndex].clock.localTime(atGlobal: now) }
 
     /// Stops the agent gracefully, as systemd does.
     func stopAgent(_ index: Int, startAfter delay: Duration) {
         members[index].isAgentEnabled = false
         members[index].incarnation?.isShutdownRequested = true
         if let agent = members[index].incarnation?.agent { Task { @Sendable in await agent.requestShutdown() } }
-        after(delay) {
+        schedule(after: delay) {
             self.members[index].isAgentEnabled = true
             self.startAgent(index)
         }
     }
 
     func logger(_ index: Int) -> Logger {
-        guard trace.output != nil else { return Self.silent }
+        guard trace.output != nil else { return Self.silentLogger }
         var logger = Logger(label: "simulation") { _ in TraceLogHandler(world: self, member: index) }
         logger.logLevel = .info
         return logger
     }
 
-    private static let silent: Logger = {
+    private static let silentLogger: Logger = {
         var logger = Logger(label: "simulation") { _ in SwiftLogNoOpLogHandler() }
         logger.logLevel = .critical
         return logger
@@ -109,7 +109,7 @@ extension World {
 
 /// Forwards the agent's log messages to the trace.
 struct TraceLogHandler: LogHandler {
-    let world: World
+    let world: SimulationWorld
     let member: Int
     var logLevel = Logger.Level.info
     var metadata: Logger.Metadata = [:]

@@ -2,7 +2,7 @@
 
 import PatroniClusterModel
 
-extension World {
+extension SimulationWorld {
     func randomStartDuration(afterCrash isCrashed: Bool) -> Duration {
         // One crash recovery in ten takes a long time.
         if isCrashed, random.chance(10) { return random.duration(.seconds(10)...(.seconds(60))) }
@@ -23,12 +23,12 @@ extension World {
 
     /// Terminates the postmaster immediately and notifies its agent.
     func killServer(_ member: Int) {
-        guard fleet[ServerID(member)].hasPostmaster else { return }
-        fleet.kill(ServerID(member), at: now)
+        guard postgresServers[ServerID(member)].hasPostmaster else { return }
+        postgresServers.kill(ServerID(member), at: now)
         setSuspended(member, false)
         clearProcessFreezes(member)
-        trace.record(now, .member(member), "killed")
-        notifyAgentOfExit(member)
+        trace.addToHash(now, .member(member), "killed")
+        notifyAgentOfPostmasterExit(member)
     }
 
     /// Simulates SIGKILL. Processes that are blocked on a stalled disk exit only when the disk responds again, but they
@@ -37,10 +37,10 @@ extension World {
         if members[member].isDiskStalled { members[member].isKillPending = true } else { killServer(member) }
     }
 
-    func notifyAgentOfExit(_ member: Int) {
+    func notifyAgentOfPostmasterExit(_ member: Int) {
         guard let incarnation = members[member].incarnation, !incarnation.isDead else { return }
-        after(.milliseconds(2)) {
-            if !incarnation.isDead { incarnation.deliver { incarnation.exitContinuation.yield() } }
+        schedule(after: .milliseconds(2)) {
+            if !incarnation.isDead { incarnation.runOrDeferWhileFrozen { incarnation.postmasterExitContinuation.yield() } }
         }
     }
 
@@ -51,25 +51,25 @@ extension World {
         statistics.baseBackups += 1
         let number = statistics.baseBackups
         members[member].baseBackupID = number
-        members[member].baseBackupOwner = members[member].incarnation?.number
-        after(random.duration(.seconds(1)...(.seconds(12)))) {
+        members[member].baseBackupIncarnationID = members[member].incarnation?.number
+        schedule(after: random.duration(.seconds(1)...(.seconds(12)))) {
             guard self.members[member].baseBackupID == number else { return }
             self.members[member].baseBackupID = nil
-            guard !self.members[member].isDiskStalled else { return self.cleanUpFailedCopy(member) }
+            guard !self.members[member].isDiskStalled else { return self.cleanUpFailedBaseBackup(member) }
             do throws(ModelFailure) {
-                try self.fleet.finishCopy(on: ServerID(member), from: source, at: self.now)
-                self.trace.record(self.now, .member(member), "copied")
+                try self.postgresServers.finishBaseBackup(on: ServerID(member), from: source, at: self.now)
+                self.trace.addToHash(self.now, .member(member), "copied")
             } catch {
                 self.trace.log(self.now, .member(member), "the copy failed: \(error)")
-                self.cleanUpFailedCopy(member)
+                self.cleanUpFailedBaseBackup(member)
             }
         }
         return number
     }
 
     /// If pg_basebackup fails, it removes what it has written, even if its agent has died.
-    private func cleanUpFailedCopy(_ member: Int) {
-        if case .initialized = fleet.directory(of: ServerID(member)) { return }
-        try? fleet.removeData(on: ServerID(member), at: now)
+    private func cleanUpFailedBaseBackup(_ member: Int) {
+        if case .initialized = postgresServers.directory(of: ServerID(member)) { return }
+        try? postgresServers.removeData(on: ServerID(member), at: now)
     }
 }

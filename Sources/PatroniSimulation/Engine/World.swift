@@ -14,30 +14,30 @@ import PatroniSupport
 ///
 /// This is the only class that tasks share without compiler checks. The job queue in CSimulation runs all tasks of a
 /// simulation on one thread, so they never access this class concurrently.
-final class World: @unchecked Sendable {
-    let plan: HistoryPlan
-    let configurations: SimulatedConfigurationCache
+final class SimulationWorld: @unchecked Sendable {
+    let plan: SimulationPlan
+    let configurationCache: SimulatedConfigurationCache
     /// When the next DCS session expires, or nil if no alarm is set.
     var nextSessionExpiry: Moment?
     private(set) var now = Moment(nanoseconds: 1_000_000_000_000)
     var events = EventQueue()
     var trace = Trace()
-    var statistics = Statistics()
-    var violation: Violation?
+    var statistics = SimulationStatistics()
+    var violation: InvariantViolation?
     /// Whether the simulation run can end early because the rest of it would show nothing new.
-    var isOver = false
+    var canEndEarly = false
     /// The source of random delays for the network, disks and operators.
     var random: RandomSource
     var network: ModelNetwork
     var dcs: ModelDCS
-    var fleet: ModelFleet
+    var postgresServers: ModelPostgresServers
     var members: [SimulatedMember]
-    var incarnations: [Incarnation] = []
+    var incarnations: [SimulatedAgentProcess] = []
     var dcsFaults = ModelDCSFaults()
     /// The number of faults that have started and not ended.
     var activeFaults = 0
-    var site = RemoteSite()
-    var checks: InvariantChecker
+    var remoteSite = RemoteSite()
+    var invariantChecker: InvariantChecker
     /// Pending actions, such as starting a fault. Each action runs once, the next time that its trigger event occurs.
     var triggers: [(on: TriggerEvent, action: () -> Void)] = []
     let startMoment: Moment
@@ -49,22 +49,22 @@ final class World: @unchecked Sendable {
     var failsafeReplyHandlers: [Int: (FailsafeReply.Response) -> Void] = [:]
     var lastRequestID = 0
 
-    init(_ plan: HistoryPlan, configurations: SimulatedConfigurationCache) {
+    init(_ plan: SimulationPlan, configurationCache: SimulatedConfigurationCache) {
         self.plan = plan
-        self.configurations = configurations
+        self.configurationCache = configurationCache
         startMoment = now
         var source = RandomSource(seed: plan.seed)
-        source.usesTypicalValues = plan.usesTypicalValues
+        source.usesTypicalValues = plan.usesTypicalDurations
         random = source.fork()
         network = ModelNetwork(members: plan.members.count)
         dcs = ModelDCS()
-        let names = plan.members.indices.map(SimulatedMember.name) + (plan.hasRemote ? [RemoteSite.name] : [])
+        let names = plan.members.indices.map(SimulatedMember.name) + (plan.hasRemoteSite ? [RemoteSite.name] : [])
         var settings = ModelSettings()
-        if plan.isIdle { settings.writeRate = 0 }
-        settings.scansLocalWAL = plan.injectedBug != .votesWithReplayedLSN
-        fleet = ModelFleet(names.map { ($0, Endpoint(host: $0.text, port: 5432)) }, settings: settings)
+        if plan.isApplicationIdle { settings.writeRate = 0 }
+        settings.reportsEndOfLocalWAL = plan.injectedBug != .votesWithReplayedLSN
+        postgresServers = ModelPostgresServers(names.map { ($0, Endpoint(host: $0.text, port: 5432)) }, settings: settings)
         members = plan.members.indices.map { SimulatedMember($0, plan.members[$0]) }
-        checks = InvariantChecker(members: plan.members.count)
+        invariantChecker = InvariantChecker(members: plan.members.count)
     }
 
     // MARK: Running
@@ -73,14 +73,14 @@ final class World: @unchecked Sendable {
     func run() {
         csimulation_enter()
         defer { csimulation_leave() }
-        prepare()
-        settle()
+        schedulePlannedEvents()
+        runReadyTasksAndCheckInvariants()
         let end = plan.end(from: startMoment)
-        while takeStep(by: end) {}
-        if violation == nil { checks.checkFinalState(self) }
+        while processNextEvent(notAfter: end) {}
+        if violation == nil { invariantChecker.checkFinalState(self) }
         statistics.simulatedTime = now - startMoment
         for incarnation in incarnations where !incarnation.isDead { kill(incarnation) }
-        drain()
+        runReadyTasks()
         for incarnation in incarnations { incarnation.releaseAgent() }
         events.removeAll()
         triggers = []
@@ -91,25 +91,25 @@ final class World: @unchecked Sendable {
     }
 
     /// Processes the next event and all of its immediate effects. Returns false if there is no event before `end`.
-    func takeStep(by end: Moment) -> Bool {
-        guard violation == nil, !isOver, let next = events.nextEventTime, next <= end, let event = events.popFirst()
+    func processNextEvent(notAfter end: Moment) -> Bool {
+        guard violation == nil, !canEndEarly, let next = events.nextEventTime, next <= end, let event = events.popFirst()
         else {
             return false
         }
         now = event.at
         statistics.events += 1
         event.action()
-        settle()
+        runReadyTasksAndCheckInvariants()
         return true
     }
 
     /// Runs all tasks that are ready, then checks the invariants.
-    func settle() {
-        drain()
-        if violation == nil { checks.checkAfterStep(self) }
+    func runReadyTasksAndCheckInvariants() {
+        runReadyTasks()
+        if violation == nil { invariantChecker.checkAfterStep(self) }
     }
 
-    private func drain() {
+    private func runReadyTasks() {
         statistics.executorJobs += csimulation_run()
         while !deadAgentTasks.isEmpty {
             let waiting = deadAgentTasks
@@ -119,13 +119,13 @@ final class World: @unchecked Sendable {
         }
     }
 
-    func after(_ delay: Duration, _ action: @escaping () -> Void) { events.add(at: now + delay, action) }
-    func at(_ moment: Moment, _ action: @escaping () -> Void) { events.add(at: max(now, moment), action) }
+    func schedule(after delay: Duration, _ action: @escaping () -> Void) { events.add(at: now + delay, action) }
+    func schedule(at moment: Moment, _ action: @escaping () -> Void) { events.add(at: max(now, moment), action) }
 
     func recordViolation(_ invariant: Invariant, _ explanation: String) {
         guard violation == nil else { return }
-        violation = Violation(seed: plan.seed, at: now - startMoment, invariant: invariant, explanation: explanation)
-        trace.log(now, .world, "VIOLATION of invariant \(invariant.rawValue): \(explanation)")
+        violation = InvariantViolation(seed: plan.seed, at: now - startMoment, invariant: invariant, explanation: explanation)
+        trace.log(now, .simulator, "VIOLATION of invariant \(invariant.rawValue): \(explanation)")
     }
 
     /// Schedules the triggers that are waiting for this event.
@@ -136,67 +136,67 @@ final class World: @unchecked Sendable {
         triggers.removeAll { $0.on == what }
         // Schedule the triggered actions as separate events. They do not interrupt the agent, but they run before the
         // agent's next event.
-        for trigger in due { after(.zero, trigger.action) }
+        for trigger in due { schedule(after: .zero, trigger.action) }
     }
 
     // MARK: Suspending agents
 
     /// Suspends the agent until a result arrives. `begin` receives the ticket number to pass to ``complete(_:_:_:)``.
-    func wait<Value: Sendable>(_ incarnation: Incarnation, otherwise: Value, begin: (Int) -> Void) async -> Value {
+    func wait<Value: Sendable>(_ incarnation: SimulatedAgentProcess, otherwise: Value, begin: (Int) -> Void) async -> Value {
         if incarnation.isDead {
-            await stepDeadAgent(incarnation)
+            await yieldInDeadAgent(incarnation)
             return otherwise
         }
         let number = incarnation.allocateTicketNumber()
         return await withUnsafeContinuation { continuation in
-            incarnation.issue(number, Ticket(continuation: continuation, fallback: otherwise))
+            incarnation.registerWait(ticket: number, PendingWait(continuation: continuation, resultIfAbandoned: otherwise))
             begin(number)
         }
     }
 
     /// Like `wait`, but returns immediately if the task is cancelled.
-    func waitUnlessCancelled<Value: Sendable>(_ incarnation: Incarnation, otherwise: Value, begin: (Int) -> Void) async
+    func waitUnlessCancelled<Value: Sendable>(_ incarnation: SimulatedAgentProcess, otherwise: Value, begin: (Int) -> Void) async
         -> Value
     {
         if incarnation.isDead || Task.isCancelled {
-            await stepDeadAgent(incarnation)
+            await yieldInDeadAgent(incarnation)
             return otherwise
         }
         let (number, place) = (incarnation.allocateTicketNumber(), incarnation.number)
         return await withTaskCancellationHandler {
             await withUnsafeContinuation { continuation in
-                incarnation.issue(number, Ticket(continuation: continuation, fallback: otherwise))
+                incarnation.registerWait(ticket: number, PendingWait(continuation: continuation, resultIfAbandoned: otherwise))
                 begin(number)
             }
         } onCancel: {
-            incarnations[place].redeem(number)?.abandon()
+            incarnations[place].takeWait(ticket: number)?.abandon()
         }
     }
 
     /// Calls `ring` at `moment`. Returns a ticket number, which the caller can redeem to cancel the alarm.
-    func setAlarm(_ incarnation: Incarnation, at moment: Moment, _ ring: @escaping @Sendable () -> Void) -> Int {
+    func setAlarm(_ incarnation: SimulatedAgentProcess, at moment: Moment, _ ring: @escaping @Sendable () -> Void) -> Int {
         let number = incarnation.allocateTicketNumber()
-        incarnation.issue(number, SimulatedAlarm(ring: ring))
-        at(moment) { self.ring(incarnation, number) }
+        incarnation.registerWait(ticket: number, SimulatedAlarm(ring: ring))
+        schedule(at: moment) { self.fireAlarm(of: incarnation, ticket: number) }
         return number
     }
 
-    private func ring(_ incarnation: Incarnation, _ number: Int) {
-        if incarnation.isFrozen { return incarnation.deliver { self.ring(incarnation, number) } }
-        incarnation.redeem(number)?.abandon()
+    private func fireAlarm(of incarnation: SimulatedAgentProcess, ticket number: Int) {
+        if incarnation.isFrozen { return incarnation.runOrDeferWhileFrozen { self.fireAlarm(of: incarnation, ticket: number) } }
+        incarnation.takeWait(ticket: number)?.abandon()
     }
 
     /// Completes a wait with `value`, unless it has already ended.
-    func complete<Value: Sendable>(_ incarnation: Incarnation, _ number: Int, _ value: Value) {
-        if incarnation.isFrozen { return incarnation.deliver { self.complete(incarnation, number, value) } }
-        guard let ticket = incarnation.redeem(number) as? Ticket<Value> else { return }
+    func completeWait<Value: Sendable>(of incarnation: SimulatedAgentProcess, ticket number: Int, with value: Value) {
+        if incarnation.isFrozen { return incarnation.runOrDeferWhileFrozen { self.completeWait(of: incarnation, ticket: number, with: value) } }
+        guard let ticket = incarnation.takeWait(ticket: number) as? PendingWait<Value> else { return }
         ticket.continuation.resume(returning: value)
     }
 
     /// Yields once in a task of a dead agent, so that the task can run to completion and release its memory.
-    func stepDeadAgent(_ incarnation: Incarnation) async {
-        incarnation.stepsAfterDeath += 1
-        if incarnation.stepsAfterDeath > 20_000 {
+    func yieldInDeadAgent(_ incarnation: SimulatedAgentProcess) async {
+        incarnation.taskYieldsAfterDeath += 1
+        if incarnation.taskYieldsAfterDeath > 20_000 {
             // The agent is waiting for an event that only a live agent would cause, so leave it suspended.
             await withUnsafeContinuation { (_: UnsafeContinuation<Void, Never>) in }
         }
@@ -206,16 +206,16 @@ final class World: @unchecked Sendable {
     }
 
     /// Suspends the agent until the global time `moment`, or until its task is cancelled.
-    func sleep(_ incarnation: Incarnation, until moment: Moment) async {
+    func sleep(_ incarnation: SimulatedAgentProcess, until moment: Moment) async {
         await waitUnlessCancelled(incarnation, otherwise: ()) { number in
-            at(moment) { self.complete(incarnation, number, ()) }
+            schedule(at: moment) { self.completeWait(of: incarnation, ticket: number, with: ()) }
         }
     }
 
     /// Suspends the agent for `delay` while the rest of the simulation continues.
-    func suspend(_ incarnation: Incarnation, _ delay: Duration) async {
+    func suspend(_ incarnation: SimulatedAgentProcess, _ delay: Duration) async {
         await wait(incarnation, otherwise: ()) { number in
-            after(delay) { self.complete(incarnation, number, ()) }
+            schedule(after: delay) { self.completeWait(of: incarnation, ticket: number, with: ()) }
         }
     }
 }
@@ -228,11 +228,11 @@ enum TriggerEvent: Hashable {
     case promoted(Int)
     case leaderLockReleased(Int)
     case stopRequested(Int)
-    case syncWritten(Int)
+    case syncKeyWritten(Int)
     /// A write that adds a name to `/sync` has reached the DCS.
     case syncStandbyAdded(Int)
     case standbyNamesSet(Int)
     /// Commits wait for fewer or different synchronous standbys than before.
-    case standbyNamesLoosened(Int)
+    case synchronousStandbyDropped(Int)
     case serverStarted(Int)
 }

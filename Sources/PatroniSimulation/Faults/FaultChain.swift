@@ -14,30 +14,30 @@ struct FaultChain {
     var links: [Link]
 
     struct Link {
-        var wait: Wait
+        var startCondition: StartCondition
         var fault: Fault
         var duration: Duration
     }
 
-    enum Wait {
+    enum StartCondition {
         /// The fault starts this long after the previous fault in the chain started.
-        case delay(Duration)
+        case afterPreviousFault(Duration)
         /// The fault starts this long after the event.
-        case until(TriggerEvent, Duration)
+        case afterEvent(TriggerEvent, Duration)
     }
 }
 
 extension FaultChain.Link {
     /// Creates a fault that starts `delay` after the previous fault in the chain started.
     init(_ fault: Fault, after delay: Duration = .zero, for span: Duration) {
-        self.init(wait: .delay(delay), fault: fault, duration: span)
+        self.init(startCondition: .afterPreviousFault(delay), fault: fault, duration: span)
     }
 
     /// Returns the link with member indexes in place of roles.
     func resolvingRoles(_ member: (Int) -> Int) -> Self {
         var link = self
         link.fault = fault.resolvingRoles(member)
-        if case .until(let happening, let delay) = wait { link.wait = .until(happening.resolvingRoles(member), delay) }
+        if case .afterEvent(let happening, let delay) = startCondition { link.startCondition = .afterEvent(happening.resolvingRoles(member), delay) }
         return link
     }
 }
@@ -51,7 +51,7 @@ extension Fault {
         case .serverFreeze(let role): .serverFreeze(member(role))
         case .nodeCrash(let role): .nodeCrash(member(role))
         case .nodeFreeze(let role): .nodeFreeze(member(role))
-        case .isolation(let role): .isolation(member(role))
+        case .networkIsolation(let role): .networkIsolation(member(role))
         case .oneWayPartition(let from, let to): .oneWayPartition(from: member(from), to: member(to))
         case .dcsPartition(let role): .dcsPartition(member(role))
         case .noResponsesFromDCS(let role): .noResponsesFromDCS(member(role))
@@ -60,10 +60,10 @@ extension Fault {
         case .slowNetwork(let role, let extra): .slowNetwork(member(role), extra)
         case .lostRequests(let role, let percent): .lostRequests(member(role), percent: percent)
         case .lostResponses(let role, let percent): .lostResponses(member(role), percent: percent)
-        case .delayedWrites(let role, let extra): .delayedWrites(member(role), extra)
-        case .dcsOutage, .slowDCS, .hungDCSServer, .remotePartition, .dcsRestore: self
-        case .clone(let role, let offline): .clone(member(role), offline: offline)
-        case .reusedAddresses(let role): .reusedAddresses(member(role))
+        case .delayedDCSWrites(let role, let extra): .delayedDCSWrites(member(role), extra)
+        case .dcsOutage, .slowDCS, .hungDCSServer, .remoteSitePartition, .dcsRestore: self
+        case .clonedHost(let role, let offline): .clonedHost(member(role), offline: offline)
+        case .otherClusterAtPeerAddresses(let role): .otherClusterAtPeerAddresses(member(role))
         case .stalledReplay(let role): .stalledReplay(member(role))
         case .stalledDisk(let role): .stalledDisk(member(role))
         case .refusedLogin(let role): .refusedLogin(member(role))
@@ -81,10 +81,10 @@ extension TriggerEvent {
         case .promoted(let role): .promoted(member(role))
         case .leaderLockReleased(let role): .leaderLockReleased(member(role))
         case .stopRequested(let role): .stopRequested(member(role))
-        case .syncWritten(let role): .syncWritten(member(role))
+        case .syncKeyWritten(let role): .syncKeyWritten(member(role))
         case .syncStandbyAdded(let role): .syncStandbyAdded(member(role))
         case .standbyNamesSet(let role): .standbyNamesSet(member(role))
-        case .standbyNamesLoosened(let role): .standbyNamesLoosened(member(role))
+        case .synchronousStandbyDropped(let role): .synchronousStandbyDropped(member(role))
         case .serverStarted(let role): .serverStarted(member(role))
         }
     }
@@ -93,24 +93,24 @@ extension TriggerEvent {
 extension FaultChain {
     /// Generates a random fault chain that suits the cluster settings. Returns nil if this simulation run gets no
     /// chain.
-    static func draw(_ source: inout RandomSource, _ dynamic: JSONObject, busy: Duration) -> FaultChain? {
+    static func random(using source: inout RandomSource, dynamicConfiguration dynamic: JSONObject, latestStart: Duration) -> FaultChain? {
         guard source.chance(30) else { return nil }
         let isSynchronous = dynamic["synchronous_mode"] != nil
         let links =
             isSynchronous && source.chance(80)
-            ? drawSynchronous(&source)
-            : dynamic["failsafe_mode"] != nil && source.chance(80) ? drawFailsafe(&source) : drawForAnyMode(&source)
-        return FaultChain(start: source.duration(.seconds(40)...busy), links: links)
+            ? randomLinksForSynchronousMode(&source)
+            : dynamic["failsafe_mode"] != nil && source.chance(80) ? randomLinksForFailsafeMode(&source) : randomLinksForAnyMode(&source)
+        return FaultChain(start: source.duration(.seconds(40)...latestStart), links: links)
     }
 
     private static func unreachabilityFault(_ source: inout RandomSource, _ role: Int) -> Fault {
         source.pick([
-            .dcsPartition(role), .noResponsesFromDCS(role), .isolation(role), .nodeCrash(role), .nodeFreeze(role),
+            .dcsPartition(role), .noResponsesFromDCS(role), .networkIsolation(role), .nodeCrash(role), .nodeFreeze(role),
         ])
     }
 
-    private static func drawForAnyMode(_ source: inout RandomSource) -> [Link] {
-        switch source.below(3) {
+    private static func randomLinksForAnyMode(_ source: inout RandomSource) -> [Link] {
+        switch source.integer(below: 3) {
         case 0:
             // The primary's PostgreSQL freezes, and there is no other fault.
             return [Link(.serverFreeze(0), for: source.duration(.seconds(60)...(.seconds(200))))]
@@ -120,36 +120,36 @@ extension FaultChain {
             return [
                 Link(unreachabilityFault(&source, 0), for: source.duration(.seconds(20)...(.seconds(90)))),
                 Link(
-                    wait: .until(moment, source.duration(.zero...(.seconds(1)))),
+                    startCondition: .afterEvent(moment, source.duration(.zero...(.seconds(1)))),
                     fault: unreachabilityFault(&source, 1),
                     duration: source.duration(.seconds(20)...(.seconds(90)))),
             ]
-        default: return drawCrashAndRestart(&source)
+        default: return randomCrashAndRestartLinks(&source)
         }
     }
 
     /// The primary crashes, restarts and then becomes unreachable.
-    private static func drawCrashAndRestart(_ source: inout RandomSource) -> [Link] {
+    private static func randomCrashAndRestartLinks(_ source: inout RandomSource) -> [Link] {
         [
             Link(.serverCrash(0), for: .seconds(1)),
             Link(
-                wait: .until(.serverStarted(0), source.duration(.zero...(.seconds(2)))),
+                startCondition: .afterEvent(.serverStarted(0), source.duration(.zero...(.seconds(2)))),
                 fault: unreachabilityFault(&source, 0),
                 duration: source.duration(.seconds(30)...(.seconds(100)))),
         ]
     }
 
-    private static func drawSynchronous(_ source: inout RandomSource) -> [Link] {
+    private static func randomLinksForSynchronousMode(_ source: inout RandomSource) -> [Link] {
         let long = Duration.seconds(30)...(.seconds(100))
-        let gone: Fault = source.pick([.nodeCrash(1), .nodeCrash(1), .isolation(1)])
-        switch source.below(4) {
+        let gone: Fault = source.pick([.nodeCrash(1), .nodeCrash(1), .networkIsolation(1)])
+        switch source.integer(below: 4) {
         case 0:
             // A synchronous standby is lost, and the primary fails as soon as its commits no longer wait for that
             // standby.
             return [
                 Link(gone, for: source.duration(.seconds(15)...(.seconds(60)))),
                 Link(
-                    wait: .until(.standbyNamesLoosened(0), .zero), fault: unreachabilityFault(&source, 0),
+                    startCondition: .afterEvent(.synchronousStandbyDropped(0), .zero), fault: unreachabilityFault(&source, 0),
                     duration: source.duration(long)),
             ]
         case 1:
@@ -160,24 +160,24 @@ extension FaultChain {
                     .nodeCrash(1), after: source.duration(.seconds(2)...(.seconds(20))),
                     for: source.duration(.seconds(60)...(.seconds(150)))),
                 Link(
-                    wait: .until(.syncStandbyAdded(0), source.duration(.zero...(.seconds(1)))),
+                    startCondition: .afterEvent(.syncStandbyAdded(0), source.duration(.zero...(.seconds(1)))),
                     fault: unreachabilityFault(&source, 0),
                     duration: source.duration(long)),
             ]
-        case 2: return drawCrashAndRestart(&source)
+        case 2: return randomCrashAndRestartLinks(&source)
         default:
             // The primary's write that adds a new synchronous standby to `/sync` is delayed, and takes effect long
             // after that standby has failed too.
             return [
                 Link(.nodeCrash(1), for: source.duration(.seconds(60)...(.seconds(150)))),
                 Link(
-                    wait: .until(.standbyNamesSet(0), .zero),
-                    fault: .delayedWrites(0, source.duration(.seconds(5)...(.seconds(25)))), duration: .seconds(3)),
+                    startCondition: .afterEvent(.standbyNamesSet(0), .zero),
+                    fault: .delayedDCSWrites(0, source.duration(.seconds(5)...(.seconds(25)))), duration: .seconds(3)),
                 Link(
                     .nodeCrash(2), after: source.duration(.milliseconds(200)...(.seconds(4))),
                     for: source.duration(.seconds(30)...(.seconds(80)))),
                 Link(
-                    wait: .until(.syncStandbyAdded(0), .zero), fault: unreachabilityFault(&source, 0),
+                    startCondition: .afterEvent(.syncStandbyAdded(0), .zero), fault: unreachabilityFault(&source, 0),
                     duration: source.duration(long)),
             ]
         }
@@ -185,7 +185,7 @@ extension FaultChain {
 
     /// Generates a fault chain for clusters with sealed failover, in which replicas take over without waiting for the
     /// leader lock to expire.
-    static func drawSealing(_ source: inout RandomSource, busy: Duration) -> FaultChain {
+    static func randomForSealedFailover(using source: inout RandomSource, latestStart: Duration) -> FaultChain {
         let long = source.duration(.seconds(30)...(.seconds(100)))
         let links =
             source.chance(50)
@@ -201,47 +201,47 @@ extension FaultChain {
                 // members declare it failed.
                 Link(source.pick([.agentFreeze(0), .agentCrash(0)]), for: long),
                 Link(
-                    .isolation(0), after: source.duration(.zero...(.milliseconds(500))),
+                    .networkIsolation(0), after: source.duration(.zero...(.milliseconds(500))),
                     for: source.duration(.seconds(2)...(.milliseconds(3500)))),
             ]
-        return FaultChain(start: source.duration(.seconds(40)...busy), links: links)
+        return FaultChain(start: source.duration(.seconds(40)...latestStart), links: links)
     }
 
     /// Generates a one-way partition: the primary's messages reach the replicas, but it receives no responses. The
     /// primary is then fully isolated at about the time when the replicas' heartbeat promises (not to take over)
     /// expire.
-    static func drawOneWayPartition(_ source: inout RandomSource, busy: Duration) -> FaultChain {
+    static func randomOneWayPartition(using source: inout RandomSource, latestStart: Duration) -> FaultChain {
         let span = source.duration(.seconds(2)...(.seconds(8)))
         return FaultChain(
-            start: source.duration(.seconds(40)...busy),
+            start: source.duration(.seconds(40)...latestStart),
             links: [
                 Link(.noMessagesFromPeers(0), for: span + .seconds(1)),
-                Link(.isolation(0), after: span, for: source.duration(.seconds(10)...(.seconds(60)))),
+                Link(.networkIsolation(0), after: span, for: source.duration(.seconds(10)...(.seconds(60)))),
             ])
     }
 
     /// Generates a fault chain in which one DCS server keeps responding although it has lost quorum. The chain often
     /// isolates the primary from the other members too, because they do not take over while they receive its
     /// heartbeats.
-    static func drawHungServer(_ source: inout RandomSource, busy: Duration) -> FaultChain {
+    static func randomHungDCSServer(using source: inout RandomSource, latestStart: Duration) -> FaultChain {
         let (isLeaders, span) = (source.chance(80), source.duration(.seconds(40)...(.seconds(200))))
         let hang = Fault.hungDCSServer(ofLeader: isLeaders, led: source.chance(60))
         var links = [Link(hang, for: span)]
         if isLeaders, source.chance(70) {
             links.append(Link(.peerPartition(0), after: source.duration(.zero...(.seconds(20))), for: span))
         }
-        return FaultChain(start: source.duration(.seconds(40)...busy), links: links)
+        return FaultChain(start: source.duration(.seconds(40)...latestStart), links: links)
     }
 
     /// The DCS is down, the primary continues in failsafe mode with the other members' consent, and then the members
     /// lose contact.
-    private static func drawFailsafe(_ source: inout RandomSource) -> [Link] {
+    private static func randomLinksForFailsafeMode(_ source: inout RandomSource) -> [Link] {
         let outage = source.duration(.seconds(20)...(.seconds(120)))
         let rest = max(.seconds(1), outage - .seconds(10))
         let second: Fault = source.pick([
             .peerPartition(0), .peerPartition(1), .oneWayPartition(from: 0, to: 1), .oneWayPartition(from: 1, to: 0),
             .agentFreeze(0),
-            .nodeFreeze(0), .agentCrash(0), .slowNetwork(0, .seconds(2)), .isolation(0),
+            .nodeFreeze(0), .agentCrash(0), .slowNetwork(0, .seconds(2)), .networkIsolation(0),
         ])
         return [
             Link(.dcsOutage(isForgiving: source.chance(50)), for: outage),
@@ -251,11 +251,11 @@ extension FaultChain {
     }
 }
 
-extension World {
+extension SimulationWorld {
     /// Starts a fault chain. The chain's roles (leader, next leader, others) are resolved to members at this moment.
     func begin(_ chain: FaultChain) {
         let leader = members.firstIndex { $0.name == dcs.cluster.leader?.name } ?? 0
-        let others = members.indices.filter { $0 != leader && !members[$0].isSpare }
+        let others = members.indices.filter { $0 != leader && !members[$0].isReservedForClone }
         let sync = dcs.cluster.sync
         let parts =
             [leader] + others.filter { sync.hasStandby(members[$0].name) }
@@ -270,11 +270,11 @@ extension World {
             self.start(PlannedFault(fault: link.fault, start: self.now - self.startMoment, duration: link.duration))
             self.scheduleLinks(links.dropFirst())
         }
-        switch link.wait {
-        case .delay(.zero): inject()
-        case .delay(let delay): after(delay, inject)
-        case .until(let happening, let delay):
-            triggers.append((happening, { delay == .zero ? inject() : self.after(delay, inject) }))
+        switch link.startCondition {
+        case .afterPreviousFault(.zero): inject()
+        case .afterPreviousFault(let delay): schedule(after: delay, inject)
+        case .afterEvent(let happening, let delay):
+            triggers.append((happening, { delay == .zero ? inject() : self.schedule(after: delay, inject) }))
         }
     }
 }

@@ -5,16 +5,16 @@ import PatroniSupport
 
 /// The plan of one simulation run, which is called a history. The plan is generated before the run starts, so that it
 /// can be printed beforehand and minimized afterwards.
-struct HistoryPlan {
+struct SimulationPlan {
     struct MemberPlan {
         var clock = MemberClock()
         var tags = JSONObject()
         /// Whether the host is powered off until it boots from a copy of another member's disk.
-        var isSpare = false
+        var isReservedForClone = false
     }
 
     var seed: UInt64
-    var mode: HistoryMode
+    var mode: SimulationMode
     var members: [MemberPlan]
     /// The initial dynamic configuration (`bootstrap.dcs`).
     var dynamicConfiguration: JSONObject
@@ -24,37 +24,37 @@ struct HistoryPlan {
     var faults: [PlannedFault]
     var commands: [PlannedCommand]
     /// Faults that depend on each other.
-    var chain: FaultChain?
+    var faultChain: FaultChain?
     /// Faults of the DCS servers that depend on each other.
-    var dcsChain: FaultChain?
+    var dcsFaultChain: FaultChain?
     /// A cloned host, a reused address, a restored DCS or a restart with unreplayed WAL.
-    var incident: FaultChain?
+    var incidentFaultChain: FaultChain?
     /// Whether a cloned host keeps running after the original host has lost the leader lock.
-    var keepsClone = false
+    var keepsClonedHostRunning = false
     /// Whether the application writes nothing, so that the leader has no new LSN to publish.
-    var isIdle = false
+    var isApplicationIdle = false
     /// Whether there is a second site to replicate from.
-    var hasRemote = false
+    var hasRemoteSite = false
     /// Whether all durations are typical values instead of random ones.
-    var usesTypicalValues = false
+    var usesTypicalDurations = false
     /// Whether all agents start simultaneously.
-    var startsTogether = false
+    var startsAgentsSimultaneously = false
     /// The time from which there are no faults.
     var faultsEnd: Duration
     /// The time from which the cluster must be healthy.
     var recoveryDeadline: Duration
     /// The total length of the simulation run. The cluster must stay healthy from `recoveryDeadline` until the end,
     /// which tests the long quiet periods of real clusters.
-    var length: Duration
+    var totalDuration: Duration
     /// The simulation run ends early once the cluster has been healthy for this long. If nil, it runs to its full
     /// length.
-    var earlyExitAfter: Duration?
+    var healthyTimeBeforeEarlyExit: Duration?
     /// The agents' decision rules. Tests remove some of them.
     var rules = Rules.tables
     /// A deliberate bug in the agent's I/O, PostgreSQL or the DCS, as opposed to a removed decision rule.
     var injectedBug: InjectedBug?
 
-    func end(from begin: Moment) -> Moment { begin + length }
+    func end(from begin: Moment) -> Moment { begin + totalDuration }
 
     /// How long a cluster is allowed to take to recover: one `ttl` for the last lease to expire, a long crash recovery,
     /// a base backup or a rewind, and a few HA cycles in between.
@@ -62,28 +62,28 @@ struct HistoryPlan {
 }
 
 /// The kind of simulation run to generate.
-enum HistoryMode: String, CaseIterable {
+enum SimulationMode: String, CaseIterable {
     /// All kinds of faults, chosen by the seed.
     case mixed
     /// Like `mixed`, but with the same number of faults in less simulated time. This suits testing many seeds, because
     /// quiet minutes cost as much to simulate as busy ones.
-    case brief
+    case mixedInShorterTime = "brief"
     case asynchronous
     case synchronous
     case quorum
     case failsafe
-    case pause
+    case maintenanceMode = "pause"
     /// The cluster replicates from another site for a while, or from the beginning.
-    case standby
+    case standbyCluster = "standby"
     /// Sealed failover is enabled, so replicas can take over before the leader lock expires. Faults are timed to hit
     /// that takeover.
-    case sealing
+    case sealedFailover = "sealing"
     /// Like `sealing`, but with asynchronous replication (`sealed_failover: always`).
-    case successors
+    case asyncSealedFailover = "successors"
     /// Like `brief`, but each run also has one operational incident, such as a cloned host or a restored DCS.
-    case incidents
+    case operationalIncidents = "incidents"
     /// There are no faults.
-    case calm
+    case noFaults = "calm"
 }
 
 /// A fault with its start and duration.
@@ -109,7 +109,7 @@ enum Fault: Hashable {
     case serverFreeze(Int)
     case nodeCrash(Int)
     case nodeFreeze(Int)
-    case isolation(Int)
+    case networkIsolation(Int)
     case oneWayPartition(from: Int, to: Int)
     case dcsPartition(Int)
     /// The member's requests reach the DCS, but the responses are lost.
@@ -121,7 +121,7 @@ enum Fault: Hashable {
     case lostRequests(Int, percent: Int)
     case lostResponses(Int, percent: Int)
     /// The member's conditional writes take this much longer than its other requests.
-    case delayedWrites(Int, Duration)
+    case delayedDCSWrites(Int, Duration)
     /// If `isForgiving` is true, every session gets its full TTL again when the outage ends, as in etcd.
     case dcsOutage(isForgiving: Bool)
     case slowDCS(Duration)
@@ -134,16 +134,16 @@ enum Fault: Hashable {
     /// A promotion replays WAL for this long before PostgreSQL accepts writes.
     case longReplay(Int, Duration)
     /// A copy of the member's host boots, and reaches the DCS after `offline`.
-    case clone(Int, offline: Duration)
+    case clonedHost(Int, offline: Duration)
     /// The member is isolated, and members of another cluster respond at the addresses of its peers.
-    case reusedAddresses(Int)
+    case otherClusterAtPeerAddresses(Int)
     /// A backup of the DCS is taken when the fault begins. When the fault ends, the DCS has an outage and is restored
     /// from that backup.
     case dcsRestore(DCSRestore)
     /// The replica receives WAL but does not replay it, also after a restart.
     case stalledReplay(Int)
     /// No member can reach the other site.
-    case remotePartition
+    case remoteSitePartition
 }
 
 /// The commands that a simulated operator can issue.
@@ -155,7 +155,7 @@ enum OperatorCommand: Hashable {
     case pause
     case resume
     case configure(JSONObject)
-    case tag(Int, JSONObject)
+    case setTags(Int, JSONObject)
     /// The agent is stopped gracefully and restarted after a delay.
     case stopAgent(Int, startAfter: Duration)
     /// The standby cluster becomes independent.

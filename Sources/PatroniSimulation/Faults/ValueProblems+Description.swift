@@ -12,7 +12,7 @@ extension Fault {
         case .serverFreeze(let member): "\(name(member))'s PostgreSQL stands still"
         case .nodeCrash(let member): "crash of \(name(member))'s machine"
         case .nodeFreeze(let member): "\(name(member))'s machine stands still"
-        case .isolation(let member): "\(name(member)) is cut off from everybody"
+        case .networkIsolation(let member): "\(name(member)) is cut off from everybody"
         case .oneWayPartition(let from, let to): "nothing arrives from \(name(from)) at \(name(to))"
         case .dcsPartition(let member): "\(name(member)) is cut off from the store"
         case .noResponsesFromDCS(let member): "no answer of the store arrives at \(name(member))"
@@ -23,7 +23,7 @@ extension Fault {
             "\(percent) % of \(name(member))'s requests to the store are lost"
         case .lostResponses(let member, let percent):
             "\(percent) % of the store's answers to \(name(member)) are lost"
-        case .delayedWrites(let member, let extra):
+        case .delayedDCSWrites(let member, let extra):
             "\(name(member))'s conditional writes travel \(extra.inSeconds) s"
         case .dcsOutage(let isForgiving):
             "the store is out\(isForgiving ? ", and will give every session its time again" : "")"
@@ -33,12 +33,12 @@ extension Fault {
         case .stalledDisk(let member): "\(name(member))'s disk stands still"
         case .refusedLogin(let member): "\(name(member))'s PostgreSQL refuses its agent's login"
         case .longReplay(let member, let span): "\(name(member))'s PostgreSQL has \(span.inSeconds) s to replay"
-        case .clone(let member, let offline):
+        case .clonedHost(let member, let offline):
             "a clone of \(name(member))'s host runs" + (offline > .zero ? ", offline for \(offline.inSeconds) s" : "")
-        case .reusedAddresses(let member): "\(name(member)) reaches another cluster at its peers' addresses"
+        case .otherClusterAtPeerAddresses(let member): "\(name(member)) reaches another cluster at its peers' addresses"
         case .dcsRestore: "a backup of the DCS ages"
         case .stalledReplay(let member): "\(name(member))'s replay stalls"
-        case .remotePartition: "the remote site is cut off"
+        case .remoteSitePartition: "the remote site is cut off"
         }
     }
 }
@@ -53,7 +53,7 @@ extension OperatorCommand {
         case .pause: "pause"
         case .resume: "resume"
         case .configure(let values): "configure \(values.text())"
-        case .tag(let member, let tags): "tags of \(name(member)): \(tags.text())"
+        case .setTags(let member, let tags): "tags of \(name(member)): \(tags.text())"
         case .stopAgent(let member, let delay): "\(name(member))'s agent is stopped for \(delay.inSeconds) s"
         case .promoteCluster: "promote-cluster"
         case .demoteCluster(let toRemote): "demote-cluster, \(toRemote ? "to the other site" : "to an archive")"

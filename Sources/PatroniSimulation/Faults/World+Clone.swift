@@ -3,14 +3,14 @@
 import PatroniClusterModel
 import PatroniSupport
 
-extension World {
+extension SimulationWorld {
     /// Boots the spare host from a copy of the leader's disk. Both hosts then have the same member name, but requests
     /// and replication connections for that name reach only the original.
     func bootClone(of original: Int, offline: Duration) {
-        guard let spare = members.firstIndex(where: \.isSpare), dcs.cluster.leaderName == members[original].name,
-            fleet[ServerID(original)].files != nil
+        guard let spare = members.firstIndex(where: \.isReservedForClone), dcs.cluster.leaderName == members[original].name,
+            postgresServers[ServerID(original)].files != nil
         else { return }
-        fleet.copyDisk(of: ServerID(original), to: ServerID(spare), at: now)
+        postgresServers.copyDisk(of: ServerID(original), to: ServerID(spare), at: now)
         members[spare].copyDisk(of: members[original])
         start(PlannedFault(fault: .dcsPartition(spare), start: now - startMoment, duration: offline))
         startAgent(spare)
@@ -20,14 +20,14 @@ extension World {
     /// A clone that replaced a failed member would amount to a restore from a snapshot, for which no commit is
     /// guaranteed.
     func powerOffClone() {
-        guard let spare = members.firstIndex(where: { $0.isSpare && $0.isAgentEnabled }) else { return }
+        guard let spare = members.firstIndex(where: { $0.isReservedForClone && $0.isAgentEnabled }) else { return }
         members[spare].isAgentEnabled = false
         if let life = members[spare].incarnation { kill(life) }
         killServer(spare)
     }
 }
 
-extension ModelFleet {
+extension ModelPostgresServers {
     fileprivate mutating func copyDisk(of original: ServerID, to copy: ServerID, at moment: Moment) {
         advance(to: moment)
         servers[copy.index].files = servers[original.index].files
@@ -38,7 +38,7 @@ extension SimulatedMember {
     /// Copies the original member's configuration and persistent state. The lease file is not copied, because it is
     /// valid for only one boot of one host.
     fileprivate mutating func copyDisk(of original: SimulatedMember) {
-        (configuredAs, tags, seal) = (original.index, original.tags, original.seal)
+        (configurationOwnerIndex, tags, seal) = (original.index, original.tags, original.seal)
         (savedConfiguration, hasHadOtherMembers) = (original.savedConfiguration, original.hasHadOtherMembers)
         isAgentEnabled = true
     }

@@ -3,23 +3,23 @@
 import PatroniClusterModel
 import PatroniSupport
 
-extension World {
+extension SimulationWorld {
     /// Schedules all events that the agents do not cause.
-    func prepare() {
+    func schedulePlannedEvents() {
         for index in members.indices {
-            at(startMoment + (plan.startsTogether ? .zero : .milliseconds(index * 150))) { self.startAgent(index) }
+            schedule(at: startMoment + (plan.startsAgentsSimultaneously ? .zero : .milliseconds(index * 150))) { self.startAgent(index) }
         }
-        if plan.hasRemote { startRemote() }
-        for planned in plan.faults { at(startMoment + planned.start) { self.arm(planned) } }
-        for chain in [plan.chain, plan.dcsChain, plan.incident].compactMap(\.self) {
-            at(startMoment + chain.start) { self.begin(chain) }
+        if plan.hasRemoteSite { startRemote() }
+        for planned in plan.faults { schedule(at: startMoment + planned.start) { self.startOrAwaitTrigger(planned) } }
+        for chain in [plan.faultChain, plan.dcsFaultChain, plan.incidentFaultChain].compactMap(\.self) {
+            schedule(at: startMoment + chain.start) { self.begin(chain) }
         }
-        for planned in plan.commands { at(startMoment + planned.at) { self.execute(planned.command) } }
-        at(startMoment + plan.faultsEnd) { self.restoreNormalOperation() }
-        at(startMoment + plan.recoveryDeadline) { self.checks.checkFinalState(self) }
+        for planned in plan.commands { schedule(at: startMoment + planned.at) { self.execute(planned.command) } }
+        schedule(at: startMoment + plan.faultsEnd) { self.restoreNormalOperation() }
+        schedule(at: startMoment + plan.recoveryDeadline) { self.invariantChecker.checkFinalState(self) }
     }
 
-    private func arm(_ planned: PlannedFault) {
+    private func startOrAwaitTrigger(_ planned: PlannedFault) {
         guard let ambush = planned.trigger else { return start(planned) }
         triggers.append((ambush, { self.start(planned) }))
     }
@@ -29,11 +29,11 @@ extension World {
         let lasts = min(planned.duration, startMoment + plan.faultsEnd - now)
         guard lasts > .zero else { return }
         statistics.faults += 1
-        trace.record(now, .fault, "fault", statistics.faults)
+        trace.addToHash(now, .fault, "fault", statistics.faults)
         trace.log(now, .fault, "\(describe(planned.fault)) for \(lasts.inSeconds) s")
         activeFaults += 1
         set(planned.fault, isOn: true)
-        after(lasts) {
+        schedule(after: lasts) {
             self.activeFaults -= 1
             self.trace.log(self.now, .fault, "\(self.describe(planned.fault)) is over")
             self.set(planned.fault, isOn: false)
@@ -51,10 +51,10 @@ extension World {
             setAgentDown(member, isOn)
             setUnreachable(member, isOn)
         case .nodeFreeze(let member):
-            if !isOn { wakeFencer(member) }
+            if !isOn { runFencerAfterHostFreeze(member) }
             setAgentFrozen(member, isOn)
             setServerFrozen(member, isOn)
-        case .isolation(let member): setUnreachable(member, isOn)
+        case .networkIsolation(let member): setUnreachable(member, isOn)
         case .oneWayPartition(let from, let to): setBlocked([(.member(from), .member(to))], isOn)
         case .dcsPartition(let member): setBlocked(dcsLinks(member), isOn)
         case .noResponsesFromDCS(let member): setBlocked([(.dcs, .member(member))], isOn)
@@ -62,23 +62,23 @@ extension World {
         case .noMessagesFromPeers(let member):
             setBlocked(peerLinks(member).filter { $0.1 == .member(member) }, isOn)
         case .slowNetwork(let member, let extra): addNetworkDelay(member, isOn ? extra : .zero - extra)
-        case .lostRequests(let member, let percent): dcsFaults.lostRequests[member] = isOn ? percent : nil
-        case .lostResponses(let member, let percent): dcsFaults.lostResponses[member] = isOn ? percent : nil
-        case .delayedWrites(let member, let extra): dcsFaults.delayedWrites[member] = isOn ? extra : nil
-        case .dcsOutage(let isForgiving): setOutage(isOn, isForgiving)
-        case .slowDCS(let delay): dcsFaults.delay += isOn ? delay : .zero - delay
-        case .hungDCSServer(let ofLeader, let led): setHung(fault, ofLeader: ofLeader, led: led, isOn)
+        case .lostRequests(let member, let percent): dcsFaults.requestLossPercentByMember[member] = isOn ? percent : nil
+        case .lostResponses(let member, let percent): dcsFaults.responseLossPercentByMember[member] = isOn ? percent : nil
+        case .delayedDCSWrites(let member, let extra): dcsFaults.writeDelayByMember[member] = isOn ? extra : nil
+        case .dcsOutage(let isForgiving): setDCSOutage(isOn: isOn, renewsSessions: isForgiving)
+        case .slowDCS(let delay): dcsFaults.extraLatency += isOn ? delay : .zero - delay
+        case .hungDCSServer(let ofLeader, let led): setDCSServerHung(fault, usedByLeader: ofLeader, wasRaftLeader: led, isOn: isOn)
         case .stalledDisk(let member): setDiskStalled(member, isOn)
         case .refusedLogin(let member): members[member].loginFaultCount += isOn ? 1 : -1
         case .longReplay(let member, let span): members[member].replayDuration = isOn ? span : .zero
-        case .clone(let member, let offline):
+        case .clonedHost(let member, let offline):
             if isOn { bootClone(of: member, offline: offline) } else { powerOffClone() }
-        case .reusedAddresses(let member):
+        case .otherClusterAtPeerAddresses(let member):
             members[member].reachesOtherCluster = isOn
             setUnreachable(member, isOn)
         case .dcsRestore(let restore): if isOn { dcsFaults.backup = dcs } else { restoreDCS(restore) }
-        case .stalledReplay(let member): fleet.setReplayStalled(isOn, ServerID(member), at: now)
-        case .remotePartition: setBlocked(members.indices.flatMap(remoteLinks), isOn)
+        case .stalledReplay(let member): postgresServers.setReplayStalled(isOn, ServerID(member), at: now)
+        case .remoteSitePartition: setBlocked(members.indices.flatMap(remoteLinks), isOn)
         }
     }
 
@@ -91,7 +91,7 @@ extension World {
         if isOn, let incarnation = members[member].incarnation {
             kill(incarnation)
         } else if members[member].agentDownCount == 0 {
-            after(random.duration(.milliseconds(100)...(.seconds(2)))) { self.startAgent(member) }
+            schedule(after: random.duration(.milliseconds(100)...(.seconds(2)))) { self.startAgent(member) }
         }
     }
 
@@ -104,8 +104,8 @@ extension World {
     /// Freezes only the current postmaster and its children. Killing them ends the fault, and the next server's
     /// processes run normally.
     private func setProcessesFrozen(_ member: Int, _ isOn: Bool) {
-        if !isOn, members[member].killedWhileFrozen > 0 {
-            members[member].killedWhileFrozen -= 1
+        if !isOn, members[member].freezesEndedByKillCount > 0 {
+            members[member].freezesEndedByKillCount -= 1
             return
         }
         members[member].processFreezeCount += isOn ? 1 : -1
@@ -115,7 +115,7 @@ extension World {
     func clearProcessFreezes(_ member: Int) {
         while members[member].processFreezeCount > 0 {
             members[member].processFreezeCount -= 1
-            members[member].killedWhileFrozen += 1
+            members[member].freezesEndedByKillCount += 1
             setServerFrozen(member, false)
         }
     }
@@ -129,7 +129,7 @@ extension World {
 
     private func setServerFrozen(_ member: Int, _ isOn: Bool) {
         members[member].serverFreezeCount += isOn ? 1 : -1
-        fleet.setFrozen(members[member].serverFreezeCount > 0, ServerID(member), at: now)
+        postgresServers.setFrozen(members[member].serverFreezeCount > 0, ServerID(member), at: now)
     }
 
     private func setDiskStalled(_ member: Int, _ isOn: Bool) {
@@ -138,7 +138,7 @@ extension World {
             members[member].isKillPending = false
             killServer(member)
         }
-        fleet.setDiskStalled(members[member].isDiskStalled, ServerID(member), at: now)
+        postgresServers.setDiskStalled(members[member].isDiskStalled, ServerID(member), at: now)
     }
 
     private func crashNode(_ member: Int) {
@@ -147,7 +147,7 @@ extension World {
         // The base backup dies with the host, and the operator removes the incomplete copy.
         if members[member].baseBackupID != nil {
             members[member].baseBackupID = nil
-            try? fleet.removeData(on: ServerID(member), at: now)
+            try? postgresServers.removeData(on: ServerID(member), at: now)
         }
     }
 
@@ -172,38 +172,38 @@ extension World {
 
     private func setBlocked(_ ways: [(NetworkNode, NetworkNode)], _ isOn: Bool) {
         for (from, to) in ways {
-            if isOn { network.block(from, to) } else { network.unblock(from, to) }
-            applyLink(from, to)
+            if isOn { network.block(from: from, to: to) } else { network.unblock(from: from, to: to) }
+            updateReplicationLink(from: from, to: to)
         }
-        if !isOn { resumeWatches() }
+        if !isOn { closeStuckWatches() }
     }
 
     private func addNetworkDelay(_ member: Int, _ extra: Duration) {
         for (from, to) in peerLinks(member) + dcsLinks(member) {
-            network.slow(from, to, by: extra)
-            applyLink(from, to)
+            network.addDelay(from: from, to: to, by: extra)
+            updateReplicationLink(from: from, to: to)
         }
     }
 
-    private func applyLink(_ from: NetworkNode, _ to: NetworkNode) {
+    private func updateReplicationLink(from: NetworkNode, to: NetworkNode) {
         guard let source = server(at: from), let target = server(at: to) else { return }
-        fleet.setLink(
-            from: source, to: target, isOpen: network.isOpen(from, to),
-            latency: .milliseconds(1) + network.delay(from, to), at: now)
+        postgresServers.setLink(
+            from: source, to: target, isOpen: network.isOpen(from: from, to: to),
+            latency: .milliseconds(1) + network.delay(from: from, to: to), at: now)
     }
 
     private func server(at node: NetworkNode) -> ServerID? {
         switch node {
         case .member(let index): ServerID(index)
-        case .remote: remote
+        case .remoteSite: remoteSiteServer
         case .dcs: nil
         }
     }
 
     // MARK: DCS
 
-    func setOutage(_ isOn: Bool, _ isForgiving: Bool) {
-        dcsFaults.outages += isOn ? 1 : -1
+    func setDCSOutage(isOn: Bool, renewsSessions isForgiving: Bool) {
+        dcsFaults.activeOutageCount += isOn ? 1 : -1
         guard !isOn, !dcsFaults.isDown else {
             for member in members { member.incarnation?.watchStream.isStuck = true }
             return
@@ -212,13 +212,13 @@ extension World {
         dcsFaults.bufferedRequests = []
         if isForgiving {
             // The DCS servers elect a new leader.
-            dcsFaults.term += 1
-            dcs.extendAll(at: now)
+            dcsFaults.raftTerm += 1
+            dcs.renewAllSessions(at: now)
         } else {
             for request in held { request() }
         }
         mutateDCS { _ in }
-        resumeWatches()
+        closeStuckWatches()
     }
 
     // MARK: End of all faults
@@ -226,18 +226,18 @@ extension World {
     /// Reverts tags and maintenance mode, as the operator would after all faults have ended.
     private func restoreNormalOperation() {
         triggers = []
-        trace.record(now, .world, "healed")
-        trace.log(now, .world, "from now on everything works")
+        trace.addToHash(now, .simulator, "healed")
+        trace.log(now, .simulator, "from now on everything works")
         for index in members.indices {
-            if !members[index].tags.isEmpty, !members[index].isSpare { setTags(index, [:]) }
+            if !members[index].tags.isEmpty, !members[index].isReservedForClone { setTags(index, [:]) }
             if members[index].incarnation == nil { startAgent(index) }
         }
         // End maintenance mode 1 ms later, because a DCS outage that ends at the same time might be processed after
         // this event.
-        after(.milliseconds(1)) { self.patchConfiguration(["pause": nil]) }
+        schedule(after: .milliseconds(1)) { self.patchConfiguration(["pause": nil]) }
         // Wait 20 s before removing an abandoned bootstrap claim, so that agents that have just restarted can write
         // their state to the DCS first.
-        after(.seconds(20)) { self.removeAbandonedInitializeKey() }
-        checks.beginConvergenceChecks(self)
+        schedule(after: .seconds(20)) { self.removeAbandonedInitializeKey() }
+        invariantChecker.beginConvergenceChecks(self)
     }
 }

@@ -7,10 +7,10 @@ import PatroniLoop
 import PatroniPorts
 import PatroniSupport
 
-extension World {
+extension SimulationWorld {
     func execute(_ command: OperatorCommand) {
-        statistics.commands += 1
-        trace.record(now, .operatorCommand, "command", statistics.commands)
+        statistics.operatorCommandCount += 1
+        trace.addToHash(now, .operatorCommand, "command", statistics.operatorCommandCount)
         trace.log(now, .operatorCommand, describe(command))
         switch command {
         case .switchover(let candidate): requestFailover(from: dcs.cluster.leader?.name, to: candidate)
@@ -20,7 +20,7 @@ extension World {
         case .pause: patchConfiguration(["pause": true])
         case .resume: patchConfiguration(["pause": nil])
         case .configure(let values): patchConfiguration(values)
-        case .tag(let member, let tags): setTags(member, tags)
+        case .setTags(let member, let tags): setTags(member, tags)
         case .stopAgent(let member, let delay): stopAgent(member, startAfter: delay)
         case .promoteCluster: promoteCluster()
         case .demoteCluster(let toRemote): demoteCluster(toRemote: toRemote)
@@ -36,7 +36,7 @@ extension World {
         if dcs.cluster.configuration?.values["pause"] == true, name == nil { return }
         let request = FailoverRequest(leader: leader, candidate: name)
         mutateDCS { $0.put(ClusterKey.failover, request.json.text()) }
-        if leader == nil, let candidate { checks.recordManualFailover(to: candidate) }
+        if leader == nil, let candidate { invariantChecker.recordManualFailover(to: candidate) }
     }
 
     func patchConfiguration(_ values: JSONObject) {
@@ -76,10 +76,10 @@ extension World {
     func removeAbandonedInitializeKey() {
         guard dcs.cluster.initialize == .inProgress, !dcsFaults.isDown,
             !dcs.cluster.members.contains(where: { $0.state == .initializing }),
-            members.allSatisfy({ $0.baseBackupID == nil && fleet.directory(of: ServerID($0.index)) == .empty })
+            members.allSatisfy({ $0.baseBackupID == nil && postgresServers.directory(of: ServerID($0.index)) == .empty })
         else { return }
-        statistics.commands += 1
-        trace.record(now, .operatorCommand, "remove")
+        statistics.operatorCommandCount += 1
+        trace.addToHash(now, .operatorCommand, "remove")
         trace.log(now, .operatorCommand, "remove: nobody creates the cluster any more")
         mutateDCS { $0.deleteAll() }
     }

@@ -18,15 +18,15 @@ struct RemoteSite {
         case primary
         /// The second site's server replicates from the simulated cluster's primary and is about to take over as
         /// primary.
-        case successor
+        case replicaAwaitingPromotion
     }
 
     var role = SiteRole.primary
 }
 
-extension World {
+extension SimulationWorld {
     /// The server of the second site, or nil if there is none.
-    var remote: ServerID? { plan.hasRemote ? ServerID(members.count) : nil }
+    var remoteSiteServer: ServerID? { plan.hasRemoteSite ? ServerID(members.count) : nil }
 
     /// The `standby_cluster` section of the dynamic configuration, or nil if the cluster is independent.
     var standbyCluster: StandbyClusterSource? {
@@ -34,14 +34,14 @@ extension World {
     }
 
     func remoteLinks(_ member: Int) -> [(NetworkNode, NetworkNode)] {
-        plan.hasRemote ? [(.member(member), .remote), (.remote, .member(member))] : []
+        plan.hasRemoteSite ? [(.member(member), .remoteSite), (.remoteSite, .member(member))] : []
     }
 
     func startRemote() {
-        guard let remote else { return }
-        try? fleet.createDatabase(on: remote, at: now)
-        try? fleet.start(remote, as: .primary, takes: .zero, at: now)
-        fleet.advance(to: now + .milliseconds(1))
+        guard let remoteSiteServer else { return }
+        try? postgresServers.createDatabase(on: remoteSiteServer, at: now)
+        try? postgresServers.start(remoteSiteServer, as: .primary, takes: .zero, at: now)
+        postgresServers.advance(to: now + .milliseconds(1))
     }
 
     // MARK: Site switchover
@@ -56,37 +56,37 @@ extension World {
     func demoteCluster(toRemote: Bool) {
         guard standbyCluster == nil else { return }
         guard toRemote else { return patchConfiguration(["standby_cluster": .object(RemoteSite.archiveOnlySection)]) }
-        guard let remote, site.role == .primary, let leader = leadingPrimary else { return }
-        fleet.kill(remote, at: now)
+        guard let remoteSiteServer, remoteSite.role == .primary, let leader = primaryWithLeaderLock else { return }
+        postgresServers.kill(remoteSiteServer, at: now)
         do throws(ModelFailure) {
-            try fleet.removeData(on: remote, at: now)
-            try fleet.beginCopy(on: remote, at: now)
-            try fleet.finishCopy(on: remote, from: leader, at: now)
-            try fleet.start(remote, as: .standby(of: leader), takes: .seconds(1), at: now)
+            try postgresServers.removeData(on: remoteSiteServer, at: now)
+            try postgresServers.beginBaseBackup(on: remoteSiteServer, at: now)
+            try postgresServers.finishBaseBackup(on: remoteSiteServer, from: leader, at: now)
+            try postgresServers.start(remoteSiteServer, as: .standby(of: leader), takes: .seconds(1), at: now)
         } catch { return trace.log(now, .operatorCommand, "the other site is not ready: \(error)") }
-        site.role = .successor
+        remoteSite.role = .replicaAwaitingPromotion
         advanceSiteSwitchover()
     }
 
     /// The primary that holds the leader lock.
-    private var leadingPrimary: ServerID? {
-        fleet.advance(to: now)
-        return dcs.cluster.leader.flatMap { fleet.server(named: $0.name) }.flatMap {
-            fleet.acceptsWrites(on: $0) ? $0 : nil
+    private var primaryWithLeaderLock: ServerID? {
+        postgresServers.advance(to: now)
+        return dcs.cluster.leader.flatMap { postgresServers.server(named: $0.name) }.flatMap {
+            postgresServers.acceptsWrites(on: $0) ? $0 : nil
         }
     }
 
     /// Advances the site switchover every few seconds, until the second site is promoted or the time is up.
     private func advanceSiteSwitchover() {
-        after(.seconds(3)) {
-            guard let remote = self.remote, self.site.role == .successor else { return }
+        schedule(after: .seconds(3)) {
+            guard let remote = self.remoteSiteServer, self.remoteSite.role == .replicaAwaitingPromotion else { return }
             if self.now > self.startMoment + self.plan.faultsEnd { return self.promoteRemote(remote) }
-            if let leader = self.leadingPrimary, self.standbyCluster == nil {
-                self.fleet.follow(leader, on: remote, at: self.now)
+            if let leader = self.primaryWithLeaderLock, self.standbyCluster == nil {
+                self.postgresServers.follow(leader, on: remote, at: self.now)
                 if self.isStreaming(remote) {
                     self.patchConfiguration(["standby_cluster": .object(RemoteSite.standbyClusterSection)])
                 }
-            } else if self.standbyCluster != nil, self.isDemoted {
+            } else if self.standbyCluster != nil, self.isClusterDemoted {
                 return self.promoteRemote(remote)
             }
             self.advanceSiteSwitchover()
@@ -94,22 +94,22 @@ extension World {
     }
 
     private func isStreaming(_ server: ServerID) -> Bool {
-        fleet.status(of: server).running?.isStreaming == true
+        postgresServers.status(of: server).running?.isStreaming == true
     }
 
     /// The condition that `demote-cluster` waits for: the leader is in recovery, and no member is a primary.
-    private var isDemoted: Bool {
-        guard let leader = dcs.cluster.leader.flatMap({ fleet.server(named: $0.name) }) else { return false }
-        return fleet[leader].phase == .standby && !members.contains { fleet.acceptsWrites(on: ServerID($0.index)) }
+    private var isClusterDemoted: Bool {
+        guard let leader = dcs.cluster.leader.flatMap({ postgresServers.server(named: $0.name) }) else { return false }
+        return postgresServers[leader].phase == .standby && !members.contains { postgresServers.acceptsWrites(on: ServerID($0.index)) }
     }
 
     private func promoteRemote(_ remote: ServerID) {
-        site.role = .primary
-        trace.record(now, .operatorCommand, "remote leads")
+        remoteSite.role = .primary
+        trace.addToHash(now, .operatorCommand, "remote leads")
         trace.log(now, .operatorCommand, "the other site is promoted")
-        let claim = TimelineClaim(currentTimeline: fleet[remote].newestTimeline, in: nil, wasStandbyCluster: true)
+        let claim = TimelineIDReservation(currentTimeline: postgresServers[remote].newestTimeline, in: nil, wasStandbyCluster: true)
         do throws(ModelFailure) {
-            try fleet.promote(remote, to: claim.newTimeline, takes: .milliseconds(200), at: now)
+            try postgresServers.promote(remote, to: claim.newTimeline, takes: .milliseconds(200), at: now)
         } catch {
             trace.log(now, .operatorCommand, "the other site can't be promoted: \(error)")
         }

@@ -8,8 +8,8 @@ import PatroniSupport
 
 /// Forwards every call to the simulated DCS, except where the bug applies.
 struct FaultyDCS: DCSClient {
-    let inner: PathDCS
-    let world: World
+    let inner: PathBasedDCSClient
+    let world: SimulationWorld
     let incarnationID: Int
     let bug: InjectedBug
 
@@ -17,19 +17,19 @@ struct FaultyDCS: DCSClient {
     var capabilities: DCSCapabilities { inner.capabilities }
     var changes: AsyncStream<DCSChange> { inner.changes }
 
-    private var member: Int { world.incarnations[incarnationID].member }
+    private var member: Int { world.incarnations[incarnationID].memberIndex }
     private var name: MemberName { world.members[member].name }
 
     // MARK: Injected bugs
 
-    private func unknownAsGranted(_ outcome: LeaderLockResponse) -> LeaderLockResponse {
+    private func treatingUnknownAsGranted(_ outcome: LeaderLockResponse) -> LeaderLockResponse {
         if bug == .timeoutTreatedAsSuccess, case .unknown = outcome {
-            return .held(for: world.incarnations[incarnationID].timings.ttl)
+            return .held(for: world.incarnations[incarnationID].dcsTimings.ttl)
         }
         return outcome
     }
 
-    private func unknownAsConflict(_ outcome: WriteOutcome) -> WriteOutcome {
+    private func treatingUnknownAsConflict(_ outcome: WriteOutcome) -> WriteOutcome {
         if bug == .timeoutTreatedAsRejection, case .unknown = outcome { return .conflict }
         return outcome
     }
@@ -39,7 +39,7 @@ struct FaultyDCS: DCSClient {
     }
 
     func renewLeader(reporting status: ClusterStatus?, by deadline: Moment) async -> LeaderLockResponse {
-        unknownAsGranted(await inner.renewLeader(reporting: status, by: deadline))
+        treatingUnknownAsGranted(await inner.renewLeader(reporting: status, by: deadline))
     }
 
     func writeSync(_ state: SyncState, ifVersion: KeyVersion?, by deadline: Moment) async -> WriteOutcome {
@@ -49,19 +49,19 @@ struct FaultyDCS: DCSClient {
         if bug == .keepsRemovedStandbyInSync, isShrinking { return .written(ifVersion) }
         if bug == .keepsOldSyncKey, !isOurs, !old.isEmpty, ifVersion != nil { return .written(ifVersion) }
         if bug == .dropsStandbyBeforeSyncKey, isShrinking {
-            let names = SynchronousNames.all(state.standbys).text
-            try? world.fleet.setSynchronousNames(names, on: ServerID(member), at: world.now)
-            world.fireTriggers(.standbyNamesLoosened(member))
+            let names = SynchronousNames.waitingForAll(of: state.standbys).settingValue
+            try? world.postgresServers.setSynchronousNames(names, on: ServerID(member), at: world.now)
+            world.fireTriggers(.synchronousStandbyDropped(member))
             await world.suspend(world.incarnations[incarnationID], .milliseconds(20))
         }
-        return unknownAsConflict(await inner.writeSync(state, ifVersion: ifVersion, by: deadline))
+        return treatingUnknownAsConflict(await inner.writeSync(state, ifVersion: ifVersion, by: deadline))
     }
 
     func releaseLeader(position: LSN?, by deadline: Moment) async -> WriteOutcome {
-        guard bug == .strayRelease else { return await inner.releaseLeader(position: position, by: deadline) }
+        guard bug == .delayedLockReleaseDeletesNewLock else { return await inner.releaseLeader(position: position, by: deadline) }
         let (world, name) = (world, name)
-        world.after(world.random.duration(.milliseconds(5)...(.seconds(4)))) {
-            world.mutateDCS { $0.freeLeaderKey(of: name) }
+        world.schedule(after: world.random.duration(.milliseconds(5)...(.seconds(4)))) {
+            world.mutateDCS { $0.deleteLeaderKey(ifHeldBy: name) }
         }
         return .unknown(SimulatedKeyServer.timeoutFailure)
     }
@@ -73,7 +73,7 @@ struct FaultyDCS: DCSClient {
     func writeSuccessors(_ list: TakeoverList, ifVersion: KeyVersion?, by deadline: Moment) async -> WriteOutcome {
         let old = world.dcs.cluster.successors
         let isShrinking = old.isLed(by: name) && list.standbys.count < old.standbys.count
-        if bug == .dropsSuccessorsAlone, isShrinking {
+        if bug == .dropsSuccessorWithoutDCSWrite, isShrinking {
             // Delay the fake response. Otherwise the leader would loop without simulated time passing, because it
             // repeats the write for as long as the DCS shows the old successor list.
             await world.suspend(world.incarnations[incarnationID], .milliseconds(20))
@@ -85,7 +85,7 @@ struct FaultyDCS: DCSClient {
     func takeOver(
         from leader: MemberName, writing successors: TakeoverList, ifVersion: KeyVersion, by deadline: Moment
     ) async -> LeaderLockResponse {
-        let version = bug == .succeedsOnAnyList ? world.dcs.cluster.successors.version ?? ifVersion : ifVersion
+        let version = bug == .takesOverOnOutdatedSuccessorList ? world.dcs.cluster.successors.version ?? ifVersion : ifVersion
         return await inner.takeOver(from: leader, writing: successors, ifVersion: version, by: deadline)
     }
 
@@ -125,13 +125,13 @@ struct FaultyDCS: DCSClient {
         await inner.writeFailsafe(members, by: deadline)
     }
     func writeFailover(_ request: FailoverRequest?, ifVersion: KeyVersion?, by deadline: Moment) async -> WriteOutcome {
-        unknownAsConflict(await inner.writeFailover(request, ifVersion: ifVersion, by: deadline))
+        treatingUnknownAsConflict(await inner.writeFailover(request, ifVersion: ifVersion, by: deadline))
     }
     func writeConfiguration(_ values: JSONObject, ifVersion: KeyVersion?, by deadline: Moment) async -> WriteOutcome {
-        unknownAsConflict(await inner.writeConfiguration(values, ifVersion: ifVersion, by: deadline))
+        treatingUnknownAsConflict(await inner.writeConfiguration(values, ifVersion: ifVersion, by: deadline))
     }
     func restoreConfiguration(_ values: JSONObject, by deadline: Moment) async -> WriteOutcome {
-        unknownAsConflict(await inner.restoreConfiguration(values, by: deadline))
+        treatingUnknownAsConflict(await inner.restoreConfiguration(values, by: deadline))
     }
     func writeInitialize(_ identifier: SystemIdentifier, by deadline: Moment) async -> WriteOutcome {
         await inner.writeInitialize(identifier, by: deadline)

@@ -27,13 +27,13 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
     func synchronousStatus(by deadline: Moment) async -> SynchronousStatus? {
         var status = await inner.synchronousStatus(by: deadline)
         // Report the primary's LSN as zero, so that every replica appears to have caught up.
-        if bug == .confirmedTooEarly { status?.position = .zero }
+        if bug == .treatsReplicaAsCaughtUpTooEarly { status?.endOfWAL = .zero }
         return status
     }
 
-    func setSynchronousNames(_ names: SynchronousStandbyNames, by deadline: Moment) async throws(JobFailure) {
-        let isRunning = inner.world.fleet[inner.id].hasPostmaster
-        let names = bug == .restartsWithoutStandbyNames && !isRunning ? .managed(nil) : names
+    func setSynchronousNames(_ names: SynchronousStandbyNamesSource, by deadline: Moment) async throws(JobFailure) {
+        let isRunning = inner.world.postgresServers[inner.id].hasPostmaster
+        let names = bug == .restartsWithoutStandbyNames && !isRunning ? .managedByAgent(nil) : names
         try await inner.setSynchronousNames(names, by: deadline)
     }
 
@@ -45,36 +45,36 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
     }
 
     func shutdownCheckpoint(by deadline: Moment) async -> ShutdownCheckpoint? {
-        if bug == .releasesLockBeforeStop, inner.world.fleet.acceptsWrites(on: inner.id) {
+        if bug == .releasesLockBeforeStop, inner.world.postgresServers.acceptsWrites(on: inner.id) {
             return ShutdownCheckpoint(location: LSN(1))
         }
         return await inner.shutdownCheckpoint(by: deadline)
     }
 
     func promote(
-        _ claim: TimelineClaim, by deadline: Moment, onSignalled: @Sendable () async -> Void
+        _ claim: TimelineIDReservation, by deadline: Moment, onSignalled: @Sendable () async -> Void
     ) async throws(JobFailure) {
-        if bug == .raceNeverEnds, let since = inner.world.checks.leaderSince, inner.world.now - since > .seconds(60) {
+        if bug == .reusesStaleElectionObservations, let since = inner.world.invariantChecker.leaderSince, inner.world.now - since > .seconds(60) {
             let name = inner.world.members[inner.member].name
-            inner.world.mutateDCS { $0.freeLeaderKey(of: name) }
+            inner.world.mutateDCS { $0.deleteLeaderKey(ifHeldBy: name) }
             throw JobFailure("somebody has led since the members were asked")
         }
         guard bug == .promotesLate || bug == .ignoresCancellation else {
             return try await inner.promote(claim, by: deadline, onSignalled: onSignalled)
         }
         if bug == .promotesLate { _ = await inner.cancellableDelay(.seconds(5)...(.seconds(60))) }
-        try await withUnlimitedPermission { () throws(JobFailure) in
+        try await withUncancellableJobToken { () throws(JobFailure) in
             try await inner.promote(claim, by: deadline + .seconds(60), onSignalled: onSignalled)
         }
     }
 
     func start(_ start: StartupRole, timeout: Duration) async throws(JobFailure) {
         guard bug == .ignoresCancellation else { return try await inner.start(start, timeout: timeout) }
-        try await withUnlimitedPermission { () throws(JobFailure) in try await inner.start(start, timeout: timeout) }
+        try await withUncancellableJobToken { () throws(JobFailure) in try await inner.start(start, timeout: timeout) }
     }
 
     /// Runs `body` with a job token that is never cancelled and never expires.
-    private func withUnlimitedPermission(_ body: () async throws(JobFailure) -> Void) async throws(JobFailure) {
+    private func withUncancellableJobToken(_ body: () async throws(JobFailure) -> Void) async throws(JobFailure) {
         let result = await JobToken.$current.withValue(JobToken()) { await Result.of(body) }
         try result.get()
     }
@@ -82,13 +82,13 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
     func suspend() async { if bug != .neverSuspendsPrimary { await inner.suspend() } }
     func resume(before end: Moment?) async -> Bool { await inner.resume(before: end) }
 
-    func stopReceiver(by deadline: Moment) async throws(JobFailure) {
+    func stopWALReceiver(by deadline: Moment) async throws(JobFailure) {
         let (world, id) = (inner.world, inner.id)
-        let upstream = world.fleet[id].upstream
-        if bug == .sealLeaks { return }
-        try await inner.stopReceiver(by: deadline)
-        guard bug == .sealBreaks else { return }
-        world.after(.milliseconds(100)) { world.fleet.follow(upstream, on: id, at: world.now) }
+        let upstream = world.postgresServers[id].upstream
+        if bug == .receivesWALAfterSealing { return }
+        try await inner.stopWALReceiver(by: deadline)
+        guard bug == .followsOldLeaderAfterSealing else { return }
+        world.schedule(after: .milliseconds(100)) { world.postgresServers.follow(upstream, on: id, at: world.now) }
     }
 
     func observe(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerObservation {
@@ -99,10 +99,10 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
 
     // MARK: unchanged operations
 
-    func read(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerReading {
-        await inner.read(leaderTimeline: leaderTimeline, by: deadline)
+    func readStatusForRESTAPI(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerStatusQueryResult {
+        await inner.readStatusForRESTAPI(leaderTimeline: leaderTimeline, by: deadline)
     }
-    func checkLiveness(by deadline: Moment) async -> Liveness { await inner.checkLiveness(by: deadline) }
+    func checkLiveness(by deadline: Moment) async -> PrimaryLiveness { await inner.checkLiveness(by: deadline) }
     func probeWrite(_ kind: WriteProbeKind, by deadline: Moment) async -> WriteReport? {
         await inner.probeWrite(kind, by: deadline)
     }
@@ -114,15 +114,15 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
     }
     func checkpoint(by deadline: Moment) async throws(JobFailure) { try await inner.checkpoint(by: deadline) }
     func hasRunningProcesses() async -> Bool { await inner.hasRunningProcesses() }
-    func compare(with upstream: Upstream, by deadline: Moment) async -> UpstreamState {
-        await inner.compare(with: upstream, by: deadline)
+    func compareRecoverySettings(with upstream: Upstream, by deadline: Moment) async -> RecoverySettingsStatus {
+        await inner.compareRecoverySettings(with: upstream, by: deadline)
     }
     func follow(_ upstream: Upstream, restart: Bool) async throws(JobFailure) {
         try await inner.follow(upstream, restart: restart)
     }
     func resumeReplay(by deadline: Moment) async { await inner.resumeReplay(by: deadline) }
-    func wakeReceiver() async { await inner.wakeReceiver() }
-    func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamObstacle? {
+    func reconnectWALReceiverNow() async { await inner.reconnectWALReceiverNow() }
+    func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamingFailure? {
         await inner.streamObstacle(from: upstream, by: deadline)
     }
 }

@@ -12,14 +12,14 @@ extension Mutation {
             // promotion.
             "promotes-late": [
                 Link(.nodeCrash(0), for: long),
-                Link(wait: .until(.leaderLockAcquired(1), .seconds(1)), fault: .agentFreeze(1), duration: .seconds(95)),
-                Link(wait: .until(.promotionSignalled(1), .zero), fault: .agentFreeze(1), duration: .seconds(10)),
+                Link(startCondition: .afterEvent(.leaderLockAcquired(1), .seconds(1)), fault: .agentFreeze(1), duration: .seconds(95)),
+                Link(startCondition: .afterEvent(.promotionSignalled(1), .zero), fault: .agentFreeze(1), duration: .seconds(10)),
             ],
             // The primary reconnects to a standby that has sealed (promised to receive no more WAL from it), while the
             // other standby takes over.
             "seal-leaks": [
                 Link(.agentFreeze(0), for: long), Link(.oneWayPartition(from: 0, to: 1), for: long),
-                Link(.isolation(0), for: .milliseconds(2600)),
+                Link(.networkIsolation(0), for: .milliseconds(2600)),
                 Link(.slowNetwork(1, .milliseconds(200)), for: .seconds(10)),
             ],
             // The only remaining replica is the one that is lagging.

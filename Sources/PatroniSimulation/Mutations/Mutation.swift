@@ -9,9 +9,9 @@ package struct Mutation: Sendable {
     /// The description of the bug for the table in docs/dev/simulator.md.
     let summary: String
     /// The kind of simulation run that reveals the bug.
-    let mode: HistoryMode
+    let mode: SimulationMode
     /// The bug is detected if one of these invariants is violated.
-    let invariants: Set<Invariant>
+    let detectingInvariants: Set<Invariant>
     /// The number of seeds within which the bug must be detected.
     let seedLimit: Int
     let kind: Kind
@@ -23,29 +23,29 @@ package struct Mutation: Sendable {
     }
 
     init(
-        _ name: String, _ summary: String, _ mode: HistoryMode, _ invariants: Set<Invariant>, within seedLimit: Int,
+        _ name: String, _ summary: String, _ mode: SimulationMode, _ detectingInvariants: Set<Invariant>, within seedLimit: Int,
         _ kind: Kind
     ) {
         self.name = name
         self.summary = summary
         self.mode = mode
-        self.invariants = invariants
+        self.detectingInvariants = detectingInvariants
         self.seedLimit = seedLimit
         self.kind = kind
     }
 
     /// Returns the plan for a seed without the bug.
-    func cleanPlan(seed: UInt64) -> HistoryPlan {
-        var plan = HistoryPlan(seed: seed, mode: mode)
-        if let links = Self.targetedFaults[name] { plan.chain = FaultChain(start: .seconds(45), links: links) }
+    func planWithoutBug(seed: UInt64) -> SimulationPlan {
+        var plan = SimulationPlan(seed: seed, mode: mode)
+        if let links = Self.targetedFaults[name] { plan.faultChain = FaultChain(start: .seconds(45), links: links) }
         return plan
     }
 
     /// Returns the plan for a seed with the bug.
-    func plan(seed: UInt64) -> HistoryPlan {
-        var plan = cleanPlan(seed: seed)
+    func planWithBug(seed: UInt64) -> SimulationPlan {
+        var plan = planWithoutBug(seed: seed)
         switch kind {
-        case .withoutRules(let names): plan.rules = plan.rules.map { $0.without(names) }
+        case .withoutRules(let names): plan.rules = plan.rules.map { $0.removingRules(named: names) }
         case .injectedBug(let spoil): plan.injectedBug = spoil
         }
         return plan
@@ -70,7 +70,7 @@ enum InjectedBug: Sendable, Equatable {
     /// PostgreSQL stops waiting for a synchronous standby before it is removed from `/sync`.
     case dropsStandbyBeforeSyncKey
     /// A replica is treated as caught up too early.
-    case confirmedTooEarly
+    case treatsReplicaAsCaughtUpTooEarly
     /// The new primary leaves `/sync` as its predecessor wrote it.
     case keepsOldSyncKey
     /// A restarted primary does not wait for synchronous standbys.
@@ -83,40 +83,40 @@ enum InjectedBug: Sendable, Equatable {
     case timeoutTreatedAsConsent
     /// In failsafe mode, a member consents to the primary continuing, but does not record its promise to stay out of
     /// the leader race.
-    case forgetsItsPromise
+    case forgetsFailsafePromise
     /// The promotion happens long after the leader key was checked.
     case promotesLate
     /// The fencer receives a deadline that is later than the expiry of the lease.
     case fencerDeadlineTooLate
     /// The fencer kills the postmaster but not its sessions.
-    case sparesSessions
+    case fencerSparesSessions
     /// A start or promotion proceeds although it was cancelled or its lease has expired.
     case ignoresCancellation
     /// A member that lost the bootstrap race bootstraps a cluster anyway.
     case bootstrapsAfterLosingRace
     /// The observations that decided an election never expire, so a leader mistakes its own later status reports for
     /// those of another leader.
-    case raceNeverEnds
+    case reusesStaleElectionObservations
     /// A release of the leader lock is abandoned in transit, and it deletes the key whenever it arrives.
-    case strayRelease
+    case delayedLockReleaseDeletesNewLock
     /// A standby continues to receive WAL after it has sealed, that is, promised to receive no more WAL from the old
     /// leader.
-    case sealLeaks
+    case receivesWALAfterSealing
     /// A standby that has sealed follows the old leader again without a newer `/sync`.
-    case sealBreaks
+    case followsOldLeaderAfterSealing
     /// A primary continues to accept writes after its replicas' heartbeat promises (not to take over) have expired.
     case neverSuspendsPrimary
     /// Replicas start a sealed failover based on a version of `/sync` that the leader does not rely on.
     case sealsOnAnySyncVersion
     /// A leader stops waiting for an unreachable successor (a replica that is allowed to take over early) before the
     /// DCS has accepted the updated successor list.
-    case dropsSuccessorsAlone
+    case dropsSuccessorWithoutDCSWrite
     /// A replica takes over although the leader has written a newer successor list since the replica stopped receiving
     /// WAL.
-    case succeedsOnAnyList
+    case takesOverOnOutdatedSuccessorList
     /// The fencer's deadline reflects only the lease. It ignores that replicas can take over earlier, when their
     /// heartbeat promises expire.
-    case fencesByLeaseAlone
+    case fencerIgnoresHeartbeatPromises
     /// A new agent mistakes a running server for a stopped one.
     case missesRunningServer
     /// A leader trusts the single DCS server that responds to it, regardless of the quorum.
@@ -129,7 +129,7 @@ enum InjectedBug: Sendable, Equatable {
 
 extension Mutation {
     package static let all: [Mutation] =
-        race + leading + synchronous + sealing + successors + paused + rejoining + dcs + incidents
+        leaderRaceMutations + leadershipMutations + synchronousReplicationMutations + sealedFailoverMutations + asyncSealedFailoverMutations + maintenanceModeMutations + rejoinMutations + dcsServerMutations + incidentMutations
 
     /// The names of the mutations that no known simulation run detects, either because another mechanism compensates
     /// for the bug or because no run has the harmful timing. These mutations are no evidence of the simulator's
@@ -144,7 +144,7 @@ extension Mutation {
     /// The mutations that the simulator must detect.
     package static let detectable = all.filter { !undetected.contains($0.name) }
 
-    private static let race: [Mutation] = [
+    private static let leaderRaceMutations: [Mutation] = [
         Mutation(
             "race-without-positions", "An election doesn't compare positions.", .quorum, [.noLostCommits],
             within: 2000,
@@ -156,14 +156,14 @@ extension Mutation {
             "race-without-sync-key", "Any member may lead, synchronous or not.", .synchronous, [.noLostCommits],
             within: 500, .withoutRules(["leader-race/not-synchronous"])),
         Mutation(
-            "race-without-timelines", "An older timeline than the recorded one will do.", .asynchronous, [.noForks],
+            "race-without-timelines", "An older timeline than the recorded one will do.", .asynchronous, [.noTimelineForks],
             within: 2000, .withoutRules(["leader-race/older-timeline", "leader-race/older-primary"])),
         Mutation(
             "creates-anyway", "The loser of the race to create the cluster creates it all the same.", .asynchronous,
             [.consistentDCSKeys, .clusterRecovers], within: 500, .injectedBug(.bootstrapsAfterLosingRace)),
     ]
 
-    private static let leading: [Mutation] = [
+    private static let leadershipMutations: [Mutation] = [
         Mutation(
             "writes-on-without-store", "A primary whose lease ends goes on while the store is silent.", .asynchronous,
             [.oneWriter], within: 500, .withoutRules(["store-silent/lease-ends", "store-silent/free-the-hands"])),
@@ -183,10 +183,10 @@ extension Mutation {
             .injectedBug(.timeoutTreatedAsConsent)),
         Mutation(
             "forgets-its-promise", "In failsafe mode a member agrees, and races all the same.", .failsafe, [.oneWriter],
-            within: 500, .injectedBug(.forgetsItsPromise)),
+            within: 500, .injectedBug(.forgetsFailsafePromise)),
         Mutation(
             "stray-release", "An abandoned release frees a key that was won since.",
-            .asynchronous, [.oneWriter], within: 2000, .injectedBug(.strayRelease)),
+            .asynchronous, [.oneWriter], within: 2000, .injectedBug(.delayedLockReleaseDeletesNewLock)),
         Mutation(
             "promotes-late", "The promotion happens long after the key was checked.", .asynchronous,
             [.oneWriter, .noMixedWAL],
@@ -196,7 +196,7 @@ extension Mutation {
             [.oneWriter], within: 2000, .injectedBug(.fencerDeadlineTooLate)),
         Mutation(
             "spares-sessions", "The fencer ends the postmaster only, and sessions go on writing.", .asynchronous,
-            [.oneWriter], within: 2000, .injectedBug(.sparesSessions)),
+            [.oneWriter], within: 2000, .injectedBug(.fencerSparesSessions)),
         Mutation(
             "misses-found-server", "A new agent takes the server that it finds running for stopped.", .asynchronous,
             [.oneWriter], within: 2000, .injectedBug(.missesRunningServer)),
@@ -206,7 +206,7 @@ extension Mutation {
             within: 5000, .injectedBug(.ignoresCancellation)),
     ]
 
-    private static let synchronous: [Mutation] = [
+    private static let synchronousReplicationMutations: [Mutation] = [
         Mutation(
             "forgets-to-shrink", "A standby that commits no longer wait for stays in /sync.", .synchronous,
             [.noLostCommits],
@@ -216,7 +216,7 @@ extension Mutation {
             [.noLostCommits], within: 5000, .injectedBug(.dropsStandbyBeforeSyncKey)),
         Mutation(
             "confirmed-too-early", "A standby gets into /sync before it has caught up.", .synchronous,
-            [.noLostCommits], within: 2000, .injectedBug(.confirmedTooEarly)),
+            [.noLostCommits], within: 2000, .injectedBug(.treatsReplicaAsCaughtUpTooEarly)),
         Mutation(
             "keeps-old-sync-key", "The new primary leaves /sync as its predecessor wrote it.", .synchronous,
             [.noLostCommits, .consistentDCSKeys], within: 2000, .injectedBug(.keepsOldSyncKey)),
@@ -231,13 +231,13 @@ extension Mutation {
             [.noLostCommits, .consistentDCSKeys], within: 5000, .injectedBug(.timeoutTreatedAsRejection)),
     ]
 
-    private static let sealing: [Mutation] = [
+    private static let sealedFailoverMutations: [Mutation] = [
         Mutation(
             "seal-leaks", "A standby that has sealed goes on receiving and confirming.", .quorum, [.noLostCommits],
-            within: 5000, .injectedBug(.sealLeaks)),
+            within: 5000, .injectedBug(.receivesWALAfterSealing)),
         Mutation(
             "seal-breaks", "A standby that has sealed follows the old leader again without a newer /sync.", .quorum,
-            [.noLostCommits], within: 5000, .injectedBug(.sealBreaks)),
+            [.noLostCommits], within: 5000, .injectedBug(.followsOldLeaderAfterSealing)),
         Mutation(
             "one-seal-too-few", "One standby takes over alone where two are needed.", .quorum, [.noLostCommits],
             within: 5000, .withoutRules(["sealed-failover/too-few-seals"])),
@@ -249,25 +249,25 @@ extension Mutation {
             [.oneWriter], within: 2000, .injectedBug(.neverSuspendsPrimary)),
         Mutation(
             "seals-on-anything", "Standbys seal on a version of /sync on which the leader doesn't count on them.",
-            .sealing, [.oneWriter], within: 2000, .injectedBug(.sealsOnAnySyncVersion)),
+            .sealedFailover, [.oneWriter], within: 2000, .injectedBug(.sealsOnAnySyncVersion)),
     ]
 
-    private static let paused: [Mutation] = [
+    private static let maintenanceModeMutations: [Mutation] = [
         Mutation(
-            "promotes-in-pause", "Maintenance mode does not keep members from leading.", .pause,
+            "promotes-in-pause", "Maintenance mode does not keep members from leading.", .maintenanceMode,
             [.maintenanceModeRespected],
             within: 500, .withoutRules(["leader-race/paused-standby", "holding-the-lock/paused-standby"])),
         Mutation(
-            "starts-in-pause", "What the operator stopped in maintenance mode is started.", .pause,
+            "starts-in-pause", "What the operator stopped in maintenance mode is started.", .maintenanceMode,
             [.maintenanceModeRespected],
             within: 500, .withoutRules(["recovery/paused", "recovery/paused-leader"])),
         Mutation(
-            "demotes-in-pause", "A primary steps down in maintenance mode.", .pause, [.maintenanceModeRespected],
+            "demotes-in-pause", "A primary steps down in maintenance mode.", .maintenanceMode, [.maintenanceModeRespected],
             within: 500,
             .withoutRules(["store-silent/paused", "keeping-the-leader-key/paused"])),
     ]
 
-    private static let rejoining: [Mutation] = [
+    private static let rejoinMutations: [Mutation] = [
         Mutation(
             "no-comparison", "A former primary follows without a look at where the WAL parts.", .asynchronous,
             [.clusterRecovers], within: 200, .withoutRules(["recovery/compare", "following/compare"])),
@@ -282,28 +282,28 @@ extension Mutation {
             [.frozenLeaderStepsDown],
             within: 2000, .withoutRules(["not-answering/give-way"])),
         Mutation(
-            "race-never-ends", "A standby leader takes what it has reported itself for another leader's.", .standby,
-            [.standbyLeader], within: 200, .injectedBug(.raceNeverEnds)),
+            "race-never-ends", "A standby leader takes what it has reported itself for another leader's.", .standbyCluster,
+            [.standbyLeaderGetsPromoted], within: 200, .injectedBug(.reusesStaleElectionObservations)),
     ]
 
     /// Mutations of sealed failover with asynchronous replication.
-    private static let successors: [Mutation] = [
+    private static let asyncSealedFailoverMutations: [Mutation] = [
         Mutation(
             "drops-successors-alone", "A leader goes on without a silent successor that the store still lists.",
-            .successors, [.oneWriter], within: 2000, .injectedBug(.dropsSuccessorsAlone)),
+            .asyncSealedFailover, [.oneWriter], within: 2000, .injectedBug(.dropsSuccessorWithoutDCSWrite)),
         Mutation(
-            "succeeds-on-any-list", "A successor takes over although the leader has written a newer list.", .successors,
-            [.oneWriter], within: 2000, .injectedBug(.succeedsOnAnyList)),
+            "succeeds-on-any-list", "A successor takes over although the leader has written a newer list.", .asyncSealedFailover,
+            [.oneWriter], within: 2000, .injectedBug(.takesOverOnOutdatedSuccessorList)),
         Mutation(
             "fences-by-lease-alone", "The fencer lets a primary without an agent outlive its successors' promises.",
-            .successors, [.oneWriter], within: 2000, .injectedBug(.fencesByLeaseAlone)),
+            .asyncSealedFailover, [.oneWriter], within: 2000, .injectedBug(.fencerIgnoresHeartbeatPromises)),
         Mutation(
-            "successor-far-behind", "A successor takes over whatever it lacks.", .successors, [.boundedLoss],
+            "successor-far-behind", "A successor takes over whatever it lacks.", .asyncSealedFailover, [.boundedDataLoss],
             within: 2000, .withoutRules(["sealed-failover/too-far-behind"])),
     ]
 
     /// Mutations in the handling of individual DCS servers.
-    private static let dcs: [Mutation] = [
+    private static let dcsServerMutations: [Mutation] = [
         Mutation(
             "hears-one-server",
             "A leader takes a renewal for good that one server of the store has answered, whatever the majority says.",

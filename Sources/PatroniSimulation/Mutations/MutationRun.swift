@@ -23,10 +23,10 @@ package struct MutationResult: Sendable {
 extension Mutation {
     /// Runs simulations with this mutation until one of the expected invariants is violated. `known` is a seed that has
     /// revealed the bug before, and is tried first. No other seed is started after `end`.
-    package func run(limit: Int? = nil, known: UInt64? = nil, until end: Moment? = nil) -> MutationResult {
+    package func findRevealingSeed(limit: Int? = nil, knownSeed: UInt64? = nil, until end: Moment? = nil) -> MutationResult {
         let blueprints = SimulatedConfigurationCache()
-        if let known, let invariant = violatedInvariant(known, blueprints) {
-            return MutationResult(mutation: self, finding: .caught(seed: known, invariant.rawValue))
+        if let knownSeed, let invariant = violatedInvariant(knownSeed, blueprints) {
+            return MutationResult(mutation: self, finding: .caught(seed: knownSeed, invariant.rawValue))
         }
         for seed in 1...UInt64(max(1, limit ?? self.seedLimit)) {
             if let end, SystemTime().now >= end { return MutationResult(mutation: self, finding: .timedOut) }
@@ -39,10 +39,10 @@ extension Mutation {
     /// Returns the invariant that is violated when this seed is run with the mutation, or nil if the seed does not
     /// reveal the bug.
     private func violatedInvariant(_ seed: UInt64, _ blueprints: SimulatedConfigurationCache) -> Invariant? {
-        guard let violation = History.run(plan(seed: seed), configurations: blueprints).violation,
-            invariants.contains(violation.invariant),
+        guard let violation = SimulationRun.run(planWithBug(seed: seed), configurations: blueprints).violation,
+            detectingInvariants.contains(violation.invariant),
             // Ignore a seed that also fails without the mutation, because the violation then has another cause.
-            History.run(cleanPlan(seed: seed), configurations: blueprints).violation == nil
+            SimulationRun.run(planWithoutBug(seed: seed), configurations: blueprints).violation == nil
         else { return nil }
         return violation.invariant
     }

@@ -4,8 +4,8 @@ import PatroniPlatform
 import SystemPackage
 
 struct MutationTable {
-    private static let begin = "<!-- mutations: written by make mutations -->\n"
-    private static let end = "<!-- end of mutations -->"
+    private static let beginMarker = "<!-- mutations: written by make mutations -->\n"
+    private static let endMarker = "<!-- end of mutations -->"
 
     struct MissingMarkers: Error, CustomStringConvertible {
         let path: FilePath
@@ -16,11 +16,11 @@ struct MutationTable {
     private let textBeforeTable: Substring
     private let textAfterTable: Substring
     /// The seed that revealed each mutation, by mutation name.
-    let seeds: [String: UInt64]
+    let revealingSeedsByMutation: [String: UInt64]
 
     init(in path: FilePath) throws {
         let text = try FileReading.text(path)
-        guard let begin = text.firstRange(of: Self.begin), let end = text.firstRange(of: Self.end) else {
+        guard let begin = text.firstRange(of: Self.beginMarker), let end = text.firstRange(of: Self.endMarker) else {
             throw MissingMarkers(path: path)
         }
         self.path = path
@@ -28,7 +28,7 @@ struct MutationTable {
         let rows = text[begin.upperBound..<end.lowerBound].split(separator: "\n").map {
             $0.split(separator: "|").map { $0.filter { $0 != " " && $0 != "`" } }
         }
-        seeds = Dictionary(
+        revealingSeedsByMutation = Dictionary(
             rows.compactMap { row in
                 guard row.count == 6, let seed = UInt64(row[4]) else { return nil }
                 return (row[0], seed)
@@ -37,11 +37,11 @@ struct MutationTable {
 
     /// Replaces the results in the table.
     func write(_ results: [MutationResult]) throws {
-        let table = ([Self.head] + results.map(\.row)).joined(separator: "\n")
+        let table = ([Self.headerRows] + results.map(\.row)).joined(separator: "\n")
         try AtomicFile.write(path, textBeforeTable + table + "\n" + textAfterTable, mode: 0o644)
     }
 
-    private static let head = """
+    private static let headerRows = """
         | mutation | what is wrong | mode | caught by invariant | first seed that shows it | limit |
         |---|---|---|---|---|---|
         """

@@ -28,13 +28,13 @@ struct MutationsCommand: ParsableCommand {
     }
 
     func run() throws {
-        let known = try known.map { try MutationTable(in: FilePath($0)).seeds } ?? [:]
+        let known = try known.map { try MutationTable(in: FilePath($0)).revealingSeedsByMutation } ?? [:]
         let table = try write.map { try MutationTable(in: FilePath($0)) }
         let end = budget.map { SystemTime().now + $0.duration }
         let mutations = (all ? Mutation.all : Mutation.detectable).filter { only.map($0.name.contains) ?? true }
         let work = MutationQueue(mutations)
-        try HistoryThreads.run(jobs) { [limit] in
-            work.process { $0.run(limit: limit, known: known[$0.name], until: end) }
+        try SimulationThreads.run(jobs) { [limit] in
+            work.process { $0.findRevealingSeed(limit: limit, knownSeed: known[$0.name], until: end) }
         }
         let results = work.results
         func names(_ finding: MutationResult.Finding) -> String {

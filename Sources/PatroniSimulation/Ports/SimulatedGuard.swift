@@ -7,7 +7,7 @@ import PatroniPorts
 import PatroniSupport
 
 struct SimulatedGuard: LeaseGuard {
-    let world: World
+    let world: SimulationWorld
     let incarnationID: Int
 
     func allowWrites(until end: Moment?) {
@@ -15,45 +15,45 @@ struct SimulatedGuard: LeaseGuard {
         guard !own.isDead else { return }
         let late: Duration = world.plan.injectedBug == .fencerDeadlineTooLate ? .seconds(15) : .zero
         var end = end
-        if world.plan.injectedBug == .fencesByLeaseAlone, end != nil, case .held(let lease) = own.lease { end = lease }
-        let clock = world.members[own.member].clock
+        if world.plan.injectedBug == .fencerIgnoresHeartbeatPromises, end != nil, case .held(let lease) = own.lease { end = lease }
+        let clock = world.members[own.memberIndex].clock
         world.allowWrites(
-            own.member, until: end.map { clock.global($0 - Fencing.margin) + late },
-            byLease: own.lease.isValid(at: clock.local(world.now)))
+            own.memberIndex, until: end.map { clock.globalTime(atLocal: $0 - Fencing.marginBeforeLeaseExpiry) + late },
+            byLease: own.lease.isValid(at: clock.localTime(atGlobal: world.now)))
     }
 
     func setSuspensionDeadline(_ moment: Moment?) {
         let own = world.incarnations[incarnationID]
         guard !own.isDead else { return }
-        world.members[own.member].suspensionDueAt = moment.map { world.members[own.member].clock.global($0) }
+        world.members[own.memberIndex].suspensionDueAt = moment.map { world.members[own.memberIndex].clock.globalTime(atLocal: $0) }
     }
 
     var hasFencer: Bool { world.plan.hasFencer }
     var promotionObstacle: String? { nil }
     func takeFencingEvent() -> FencingEvent? { nil }
     var stepDownReason: String? { nil }
-    var summary: String? { nil }
+    var statusSummary: String? { nil }
 
     // The simulator does not model a watchdog device.
     func setWatchdogDeadline(_ end: Moment?) {}
     func apply(_ watchdog: WatchdogSettings, _ settings: ClusterSettings) {}
 }
 
-extension World {
+extension SimulationWorld {
     fileprivate func allowWrites(_ member: Int, until end: Moment?, byLease: Bool) {
         // In maintenance mode a primary is never fenced. The invariant checks do not count this primary as a second
         // writer until it gets a new lease, or until the end of the one HA cycle in which it can renew an expired
         // lease.
-        if end == nil, members[member].wasPaused { members[member].isFencingLifted = true }
-        if end != nil, byLease { members[member].isFencingLifted = false }
+        if end == nil, members[member].wasInMaintenanceMode { members[member].isFencingDisabledForMaintenance = true }
+        if end != nil, byLease { members[member].isFencingDisabledForMaintenance = false }
         guard members[member].fencerDeadline != end else { return }
         members[member].fencerDeadline = end
-        if let end { at(end) { self.handleFencerDeadline(member, end) } }
+        if let end { schedule(at: end) { self.handleFencerDeadline(member, end) } }
     }
 
     /// Runs the fencer after the whole host was frozen. If writes should have been suspended in the meantime, another
     /// member might be the leader by now.
-    func wakeFencer(_ member: Int) {
+    func runFencerAfterHostFreeze(_ member: Int) {
         guard plan.hasFencer, let moment = members[member].suspensionDueAt, now > moment + .milliseconds(500) else {
             return
         }
@@ -63,12 +63,12 @@ extension World {
 
     private func handleFencerDeadline(_ member: Int, _ deadline: Moment) {
         guard members[member].fencerDeadline == deadline else { return }
-        members[member].isFencingLifted = false
-        if plan.injectedBug == .sparesSessions, !members[member].isPartiallyFenced {
+        members[member].isFencingDisabledForMaintenance = false
+        if plan.injectedBug == .fencerSparesSessions, !members[member].hasSessionsSurvivingFencing {
             // Only the postmaster has been killed, so connected sessions continue to write for a while.
-            members[member].isPartiallyFenced = true
-            return after(.seconds(10)) {
-                self.members[member].isPartiallyFenced = false
+            members[member].hasSessionsSurvivingFencing = true
+            return schedule(after: .seconds(10)) {
+                self.members[member].hasSessionsSurvivingFencing = false
                 if self.members[member].fencerDeadline == deadline { self.fence(member) }
             }
         }
@@ -76,14 +76,14 @@ extension World {
     }
 
     private func fence(_ member: Int) {
-        fleet.advance(to: now)
+        postgresServers.advance(to: now)
         // With `fencer.mode: off` a fencer exists only while a promotion is pending.
-        guard plan.hasFencer || fleet[ServerID(member)].phase.isPromoting else { return }
-        guard fleet.acceptsWrites(on: ServerID(member)) || fleet[ServerID(member)].phase.isBecomingPrimary else {
+        guard plan.hasFencer || postgresServers[ServerID(member)].phase.isPromoting else { return }
+        guard postgresServers.acceptsWrites(on: ServerID(member)) || postgresServers[ServerID(member)].phase.isBecomingPrimary else {
             return
         }
         statistics.fencings += 1
-        trace.record(now, .member(member), "fenced")
+        trace.addToHash(now, .member(member), "fenced")
         trace.log(now, .member(member), "the fencer kills PostgreSQL")
         sendSIGKILL(member)
     }

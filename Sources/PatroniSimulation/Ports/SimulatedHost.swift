@@ -10,16 +10,16 @@ import PatroniSupport
 import SystemPackage
 
 struct SimulatedHost: AgentHost {
-    let world: World
+    let world: SimulationWorld
     let incarnationID: Int
 
     /// Returns the member's local configuration with the current tags.
     func load(_ loader: ConfigurationLoader) async throws(ConfigurationError) -> LocalConfiguration {
         let own = world.incarnations[incarnationID]
         await world.suspend(own, .milliseconds(2))
-        let member = world.members[own.member]
+        let member = world.members[own.memberIndex]
         return LocalConfiguration(
-            values: world.configurations.localConfigurationValues(world.plan, member.configuredAs, tags: member.tags))
+            values: world.configurationCache.localConfigurationValues(world.plan, member.configurationOwnerIndex, tags: member.tags))
     }
 
     func saveDynamicConfiguration(
@@ -35,34 +35,34 @@ struct SimulatedHost: AgentHost {
     }
 
     func loadSeal(of member: MemberName, in directory: FilePath) async -> Seal? {
-        world.members[world.incarnations[incarnationID].member].seal
+        world.members[world.incarnations[incarnationID].memberIndex].seal
     }
 
-    func recordOtherMembers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> String? {
+    func recordClusterHasHadOtherMembers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> String? {
         await write { $0.hasHadOtherMembers = true }
     }
 
     func hasHadOtherMembers(in directory: FilePath) async -> Bool {
-        world.members[world.incarnations[incarnationID].member].hasHadOtherMembers
+        world.members[world.incarnations[incarnationID].memberIndex].hasHadOtherMembers
     }
 
     /// Persists the lease for the next agent, on the member's own clock.
     func save(_ note: PersistedLease?, in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> Bool
     {
         let own = world.incarnations[incarnationID]
-        if own.isDead || world.members[own.member].isDiskStalled { return false }
-        world.members[own.member].persistedLease = note
+        if own.isDead || world.members[own.memberIndex].isDiskStalled { return false }
+        world.members[own.memberIndex].persistedLease = note
         return true
     }
 
     func loadLease(of member: MemberName, in directory: FilePath) async -> PersistedLease? {
-        world.members[world.incarnations[incarnationID].member].persistedLease
+        world.members[world.incarnations[incarnationID].memberIndex].persistedLease
     }
 
     // The simulator does not model log files, a service manager or credentials.
     func configureLog(_ options: LogOptions) {}
     var logBacklog: LogBacklog { LogBacklog() }
-    func enter(_ phase: ServicePhase) {}
+    func notifyServiceManager(of phase: ServicePhase) {}
     func updateCredentials(_ configuration: AgentConfiguration) {}
 
     /// Simulates writing a file in the data directory. Returns an error message on failure.
@@ -70,8 +70,8 @@ struct SimulatedHost: AgentHost {
         let own = world.incarnations[incarnationID]
         await world.suspend(own, .milliseconds(3))
         if own.isDead { return "the agent is gone" }
-        if world.members[own.member].isDiskStalled { return "the disk does not answer" }
-        change(&world.members[own.member])
+        if world.members[own.memberIndex].isDiskStalled { return "the disk does not answer" }
+        change(&world.members[own.memberIndex])
         return nil
     }
 }
@@ -89,34 +89,34 @@ struct SimulatedCallbacks: RoleCallbacks {
 
 /// Records the agent's decisions and its view of the lease.
 struct SimulatedAgentObserver: AgentObserver {
-    let world: World
+    let world: SimulationWorld
     let incarnationID: Int
 
     func didDecide(_ verdict: RuleVerdict, in cycle: DecisionCycle) {
         let own = world.incarnations[incarnationID]
         guard !own.isDead else { return }
-        own.firstDecision = own.firstDecision ?? world.now
-        own.isPaused = cycle.observation.settings.isPaused
-        world.members[own.member].wasPaused = own.isPaused
-        if verdict.decision.isEndOfCycle { world.statistics.cycles += 1 }
-        world.trace.record(world.now, .member(own.member), named: verdict.rule)
-        world.checks.checkDecision(world, own, verdict, cycle)
+        own.firstDecisionTime = own.firstDecisionTime ?? world.now
+        own.isInMaintenanceMode = cycle.observation.settings.isPaused
+        world.members[own.memberIndex].wasInMaintenanceMode = own.isInMaintenanceMode
+        if verdict.decision.isEndOfCycle { world.statistics.haCycleCount += 1 }
+        world.trace.addToHash(world.now, .member(own.memberIndex), named: verdict.ruleName)
+        world.invariantChecker.checkDecision(world, own, verdict, cycle)
         if world.trace.output != nil { logDecision(verdict, own, cycle) }
     }
 
-    private func logDecision(_ verdict: RuleVerdict, _ own: Incarnation, _ cycle: DecisionCycle) {
-        let isNewRule = world.members[own.member].lastRule != verdict.rule
+    private func logDecision(_ verdict: RuleVerdict, _ own: SimulatedAgentProcess, _ cycle: DecisionCycle) {
+        let isNewRule = world.members[own.memberIndex].lastDecisionRuleName != verdict.ruleName
         if case .act(.renewLeaderLock, _) = verdict.decision { return }
-        if verdict.decision.isEndOfCycle { world.members[own.member].lastRule = verdict.rule }
+        if verdict.decision.isEndOfCycle { world.members[own.memberIndex].lastDecisionRuleName = verdict.ruleName }
         guard isNewRule else { return }
         let text =
             switch verdict.decision {
             case .fetch(let request): "asks: \(request.traceText)"
-            case .act(let action, let reason): "\(action.text): \(reason.text(cycle.observation.me))"
-            case .settled(let reason, _): reason.text(cycle.observation.me)
-            case .halt(let reason), .withdraw(let reason): "HALT: \(reason.text(cycle.observation.me))"
+            case .act(let action, let reason): "\(action.text): \(reason.logLine(for: cycle.observation.me))"
+            case .endCycle(let reason, _): reason.logLine(for: cycle.observation.me)
+            case .exitAgent(let reason), .exitLeavingPostgresUntouched(let reason): "HALT: \(reason.logLine(for: cycle.observation.me))"
             }
-        world.trace.log(world.now, .member(own.member), "[\(verdict.rule)] \(text)")
+        world.trace.log(world.now, .member(own.memberIndex), "[\(verdict.ruleName)] \(text)")
     }
 
     func didUpdateLease(to lease: Lease) {
@@ -129,7 +129,7 @@ struct SimulatedAgentObserver: AgentObserver {
 extension Decision {
     var isEndOfCycle: Bool {
         switch self {
-        case .settled, .halt, .withdraw: true
+        case .endCycle, .exitAgent, .exitLeavingPostgresUntouched: true
         case .fetch, .act: false
         }
     }

@@ -7,15 +7,15 @@ import PatroniSupport
 
 /// The DCS servers as seen from one member.
 struct SimulatedKeyServer: KeyServer {
-    let world: World
+    let world: SimulationWorld
     let incarnationID: Int
 
     let dcsType = "etcd3"
     let capabilities = DCSCapabilities.transactions
     let supportsCacheValidation = true
-    var serverSwitchCount: Int { incarnation.link.serverSwitchCount }
-    var term: Int { trustsSingleServer ? 0 : incarnation.link.electionCount }
-    var incarnation: Incarnation { world.incarnations[incarnationID] }
+    var serverSwitchCount: Int { incarnation.dcsLink.serverSwitchCount }
+    var dcsLeaderTerm: Int { trustsSingleServer ? 0 : incarnation.dcsLink.electionCount }
+    var incarnation: SimulatedAgentProcess { world.incarnations[incarnationID] }
 
     /// Whether this run has the injected bug that makes the client trust any single DCS server without a quorum.
     private var trustsSingleServer: Bool { world.plan.injectedBug == .trustsSingleDCSServer }
@@ -30,48 +30,48 @@ struct SimulatedKeyServer: KeyServer {
         _ operation: @escaping (inout ModelDCS, Moment) -> Value
     ) async throws(DCSError) -> ModelDCSResponse<Value> {
         let own = incarnation
-        let end = world.members[own.member].clock.global(deadline)
-        if audience == .quorum, world.isHung(own.link.server) { await timeOutAndSwitchServer(own, by: end) }
-        let server = own.link.server
+        let end = world.members[own.memberIndex].clock.globalTime(atLocal: deadline)
+        if audience == .quorum, world.isHung(own.dcsLink.serverIndex) { await timeOutAndSwitchServer(own, by: end) }
+        let server = own.dcsLink.serverIndex
         // If the task is cancelled, it stops waiting for the response, but the request might still reach the DCS.
         let response: ModelDCSResponse<Value>? = await world.waitUnlessCancelled(own, otherwise: nil) { number in
-            world.sendToDCS(from: own.member, by: end, detour: detour) { [world] arrived in
-                guard arrived else { return world.complete(own, number, ModelDCSResponse<Value>?.none) }
+            world.sendToDCS(from: own.memberIndex, by: end, detour: detour) { [world] arrived in
+                guard arrived else { return world.completeWait(of: own, ticket: number, with: ModelDCSResponse<Value>?.none) }
                 let response = world.response(of: server, for: audience, operation)
-                world.sendFromDCS(to: own.member, by: end) { arrived in
-                    world.complete(own, number, arrived ? ModelDCSResponse<Value>?.some(response) : nil)
+                world.sendFromDCS(to: own.memberIndex, by: end) { arrived in
+                    world.completeWait(of: own, ticket: number, with: arrived ? ModelDCSResponse<Value>?.some(response) : nil)
                 }
             }
         }
         guard let response else { throw Self.timeoutFailure }
-        own.link.observeTerm(response.term)
+        own.dcsLink.observeTerm(response.term)
         return response
     }
 
     /// Waits for a quorum response that never arrives, and then switches to another server.
-    private func timeOutAndSwitchServer(_ own: Incarnation, by end: Moment) async {
-        let server = own.link.server
+    private func timeOutAndSwitchServer(_ own: SimulatedAgentProcess, by end: Moment) async {
+        let server = own.dcsLink.serverIndex
         let attemptDeadline = min(end, world.now + max(.seconds(1), (end - world.now) / DCSLink.serverCount))
         await world.sleep(own, until: attemptDeadline)
-        if !Task.isCancelled { own.link.switchServer(from: server) }
+        if !Task.isCancelled { own.dcsLink.switchServer(from: server) }
     }
 
     // MARK: Sessions
 
     func createSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> SessionGrant {
         try await request(by: deadline) { dcs, now in
-            SessionGrant(id: dcs.grant(ttl, at: now), validity: ttl, revision: nil)
+            SessionGrant(id: dcs.grantSession(ttl, at: now), validity: ttl, revision: nil)
         }.value
     }
 
     func renewSession(
         _ id: String, isUrgent: Bool, by deadline: Moment
     ) async throws(DCSError) -> SessionGrant? {
-        let response = try await request(.leader, by: deadline) { dcs, now in
+        let response = try await request(.raftLeader, by: deadline) { dcs, now in
             (ttl: dcs.keepAlive(id, at: now), leads: dcs.cluster.leader?.session == id)
         }
         if response.value.ttl != nil, response.value.leads {
-            world.fireTriggers(.leaderLockRenewed(incarnation.member))
+            world.fireTriggers(.leaderLockRenewed(incarnation.memberIndex))
         }
         return response.value.ttl.map { SessionGrant(id: id, validity: $0, revision: response.revision) }
     }
@@ -89,23 +89,23 @@ struct SimulatedKeyServer: KeyServer {
     }
 
     func write(_ write: KeyWrite, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeyWriteResult {
-        let (world, member) = (world, incarnation.member)
+        let (world, member) = (world, incarnation.memberIndex)
         let isDelayable = [ClusterKey.failover, ClusterKey.configuration, ClusterKey.sync, ClusterKey.successors]
             .contains(
-                write.key)
+                write.conditionKey)
         defer { fireTriggers(write) }
         let written = try await request(
-            by: deadline, detour: isDelayable ? world.dcsFaults.delayedWrites[member] ?? .zero : .zero
+            by: deadline, detour: isDelayable ? world.dcsFaults.writeDelayByMember[member] ?? .zero : .zero
         ) {
             dcs, _ in
             let old = dcs.cluster.sync
             let written = dcs.write(write)
-            if write.key == ClusterKey.sync, !dcs.cluster.sync.standbys.allSatisfy(old.hasStandby) {
+            if write.conditionKey == ClusterKey.sync, !dcs.cluster.sync.standbys.allSatisfy(old.hasStandby) {
                 world.fireTriggers(.syncStandbyAdded(member))
             }
             return written
         }.value
-        if case .done = written, case .put(ClusterKey.leader, _, _)? = write.operations.first {
+        if case .applied = written, case .put(ClusterKey.leader, _, _)? = write.operations.first {
             world.fireTriggers(.leaderLockAcquired(member))
         }
         return written
@@ -113,11 +113,11 @@ struct SimulatedKeyServer: KeyServer {
 
     /// Starts the faults that are waiting for this kind of DCS write, whether or not the write's response arrives.
     private func fireTriggers(_ write: KeyWrite) {
-        if write.key == ClusterKey.sync || write.key == ClusterKey.successors {
-            world.fireTriggers(.syncWritten(incarnation.member))
+        if write.conditionKey == ClusterKey.sync || write.conditionKey == ClusterKey.successors {
+            world.fireTriggers(.syncKeyWritten(incarnation.memberIndex))
         }
         if write.operations.last == .delete(ClusterKey.leader) {
-            world.fireTriggers(.leaderLockReleased(incarnation.member))
+            world.fireTriggers(.leaderLockReleased(incarnation.memberIndex))
         }
     }
 
@@ -127,10 +127,10 @@ struct SimulatedKeyServer: KeyServer {
         from revision: Int64, attempt: Int, by deadline: Moment, _ take: (KeyWatchMessage) -> Bool
     ) async throws(DCSError) {
         let (world, own) = (world, incarnation)
-        let server = own.link.server
+        let server = own.dcsLink.serverIndex
         let number = try await request(.anyServer, by: deadline) { dcs, _ in
             let number = own.watchStream.begin(at: server)
-            world.send([.created, .events(dcs.events(from: revision))], to: own)
+            world.send([.established, .events(dcs.events(from: revision))], to: own)
             return number
         }.value
         while let message = await world.nextMessage(own, of: number) { if !take(message) { return } }
@@ -139,17 +139,17 @@ struct SimulatedKeyServer: KeyServer {
 
     // MARK: Lifecycle
 
-    func applyTimings(_ timings: DCSTimings) async { incarnation.timings = timings }
+    func applyTimings(_ timings: DCSTimings) async { incarnation.dcsTimings = timings }
     func close() async {}
 }
 
 /// The server side of a member's watch, and the messages in transit to the client.
-struct SimulatedStream {
+struct SimulatedWatchStream {
     /// The sequence number of the stream. Messages of earlier streams are not read.
-    private(set) var number = 0
+    private(set) var sequenceNumber = 0
     private(set) var isOpen = false
     /// The DCS server that serves the stream.
-    private(set) var server = 0
+    private(set) var dcsServerIndex = 0
     /// Whether a watch message could not be sent. Later messages cannot overtake it, so the connection hangs until it
     /// breaks.
     var isStuck = false
@@ -157,54 +157,54 @@ struct SimulatedStream {
     var lastArrival = Moment(nanoseconds: 0)
     private var inbox: [KeyWatchMessage] = []
     /// The ticket number of the task that is waiting for the next message, if there is one.
-    private var reader: Int?
+    private var waitingReaderTicket: Int?
 
     mutating func begin(at server: Int) -> Int {
-        number += 1
-        self.server = server
-        (isOpen, isStuck, inbox, reader) = (true, false, [], nil)
-        return number
+        sequenceNumber += 1
+        self.dcsServerIndex = server
+        (isOpen, isStuck, inbox, waitingReaderTicket) = (true, false, [], nil)
+        return sequenceNumber
     }
 
     /// Queues the messages. Returns the ticket number of the task that is waiting for a message, so that the caller can
     /// wake it.
     mutating func receive(_ messages: [KeyWatchMessage]) -> Int? {
         inbox += messages
-        return reader.take()
+        return waitingReaderTicket.take()
     }
 
     /// Closes the connection. Returns the ticket number of the task that is waiting for a message, so that the caller
     /// can wake it.
     mutating func end() -> Int? {
         isOpen = false
-        return reader.take()
+        return waitingReaderTicket.take()
     }
 
     mutating func next() -> KeyWatchMessage? { inbox.isEmpty ? nil : inbox.removeFirst() }
-    mutating func registerReader(_ ticket: Int) { reader = ticket }
+    mutating func registerReader(_ ticket: Int) { waitingReaderTicket = ticket }
 }
 
-extension World {
+extension SimulationWorld {
     /// Sends messages on one stream, preserving their order.
-    func send(_ messages: [KeyWatchMessage], to life: Incarnation) {
-        guard network.isOpen(.dcs, .member(life.member)), !life.watchStream.isStuck else {
+    func send(_ messages: [KeyWatchMessage], to life: SimulatedAgentProcess) {
+        guard network.isOpen(from: .dcs, to: .member(life.memberIndex)), !life.watchStream.isStuck else {
             life.watchStream.isStuck = true
             return
         }
-        let number = life.watchStream.number
+        let number = life.watchStream.sequenceNumber
         life.watchStream.lastArrival = max(
-            life.watchStream.lastArrival, now + oneWayLatency(.dcs, .member(life.member)))
-        at(life.watchStream.lastArrival) {
-            life.deliver {
-                guard !life.isDead, life.watchStream.number == number else { return }
-                if let ticket = life.watchStream.receive(messages) { self.complete(life, ticket, ()) }
+            life.watchStream.lastArrival, now + oneWayLatency(from: .dcs, to: .member(life.memberIndex)))
+        schedule(at: life.watchStream.lastArrival) {
+            life.runOrDeferWhileFrozen {
+                guard !life.isDead, life.watchStream.sequenceNumber == number else { return }
+                if let ticket = life.watchStream.receive(messages) { self.completeWait(of: life, ticket: ticket, with: ()) }
             }
         }
     }
 
     /// Returns the next message, or nil if the stream has ended.
-    func nextMessage(_ life: Incarnation, of number: Int) async -> KeyWatchMessage? {
-        while !life.isDead, !Task.isCancelled, life.watchStream.number == number {
+    func nextMessage(_ life: SimulatedAgentProcess, of number: Int) async -> KeyWatchMessage? {
+        while !life.isDead, !Task.isCancelled, life.watchStream.sequenceNumber == number {
             if let message = life.watchStream.next() { return message }
             guard life.watchStream.isOpen else { return nil }
             await waitUnlessCancelled(life, otherwise: ()) { life.watchStream.registerReader($0) }
@@ -213,16 +213,16 @@ extension World {
     }
 
     /// Closes hanging watch connections that can be re-established, so that their clients reconnect.
-    func resumeWatches() {
+    func closeStuckWatches() {
         for member in members {
             guard let life = member.incarnation, !life.isDead, life.watchStream.isStuck, !dcsFaults.isDown,
-                !isHung(life.watchStream.server),
-                network.isOpen(.dcs, .member(member.index)), network.isOpen(.member(member.index), .dcs)
+                !isHung(life.watchStream.dcsServerIndex),
+                network.isOpen(from: .dcs, to: .member(member.index)), network.isOpen(from: .member(member.index), to: .dcs)
             else { continue }
-            let number = life.watchStream.number
-            after(random.duration(.milliseconds(10)...(.seconds(1)))) {
-                guard !life.isDead, life.watchStream.number == number else { return }
-                life.deliver { if let ticket = life.watchStream.end() { self.complete(life, ticket, ()) } }
+            let number = life.watchStream.sequenceNumber
+            schedule(after: random.duration(.milliseconds(10)...(.seconds(1)))) {
+                guard !life.isDead, life.watchStream.sequenceNumber == number else { return }
+                life.runOrDeferWhileFrozen { if let ticket = life.watchStream.end() { self.completeWait(of: life, ticket: ticket, with: ()) } }
             }
         }
     }

@@ -7,10 +7,10 @@ import PatroniPorts
 import PatroniSupport
 
 struct SimulatedPeers: PeerClient {
-    let world: World
+    let world: SimulationWorld
     let incarnationID: Int
 
-    private var incarnation: Incarnation { world.incarnations[incarnationID] }
+    private var incarnation: SimulatedAgentProcess { world.incarnations[incarnationID] }
 
     func status(of targets: [Member], by deadline: Moment) async -> [PeerStatus] {
         let own = incarnation
@@ -20,22 +20,22 @@ struct SimulatedPeers: PeerClient {
             let response = PeerResponse(isInRecovery: true, position: LSN(1), timeline: nil)
             return targets.map { PeerStatus(name: $0.name, response: response) }
         }
-        let end = world.members[own.member].clock.global(deadline)
+        let end = world.members[own.memberIndex].clock.globalTime(atLocal: deadline)
         let heard = await world.wait(own, otherwise: unanswered) { number in
-            let poll = Poll(unanswered)
-            world.at(end) { world.complete(own, number, poll.results) }
+            let poll = ResponseCollector(unanswered)
+            world.schedule(at: end) { world.completeWait(of: own, ticket: number, with: poll.results) }
             for (place, member) in targets.enumerated() {
-                world.requestStatus(own.member, member.name) { response in
+                world.requestStatus(from: own.memberIndex, to: member.name) { response in
                     poll.results[place].response = response
                     poll.pending.remove(place)
-                    if poll.pending.isEmpty { world.complete(own, number, poll.results) }
+                    if poll.pending.isEmpty { world.completeWait(of: own, ticket: number, with: poll.results) }
                 }
             }
         }
         let words = heard.map { peer in
             "\(peer.name) \(peer.response.map { "at \($0.position.map { "\($0)" } ?? "no position")" } ?? "is silent")"
         }
-        world.trace.log(world.now, .member(own.member), "hears: \(words.joined(separator: ", "))")
+        world.trace.log(world.now, .member(own.memberIndex), "hears: \(words.joined(separator: ", "))")
         return heard
     }
 
@@ -43,7 +43,7 @@ struct SimulatedPeers: PeerClient {
     func requestFailsafeConsent(
         _ notice: FailsafeRequest, to circle: [MemberName: String], by deadline: Moment
     ) async -> [FailsafeReply] {
-        if world.plan.injectedBug == .forgetsItsPromise { return await consentWithoutPromise(of: circle, by: deadline) }
+        if world.plan.injectedBug == .forgetsFailsafePromise { return await consentWithoutPromise(of: circle, by: deadline) }
         let own = incarnation
         let names = circle.keys.sorted()
         let silence: FailsafeReply.Response =
@@ -54,15 +54,15 @@ struct SimulatedPeers: PeerClient {
         if await isAnsweredByOtherCluster(names) {
             return names.map { FailsafeReply(name: $0, response: .accepted(nil, for: nil)) }
         }
-        let end = world.members[own.member].clock.global(deadline)
+        let end = world.members[own.memberIndex].clock.globalTime(atLocal: deadline)
         return await world.wait(own, otherwise: unanswered) { number in
-            let poll = Poll(unanswered)
-            world.at(end) { world.complete(own, number, poll.results) }
+            let poll = ResponseCollector(unanswered)
+            world.schedule(at: end) { world.completeWait(of: own, ticket: number, with: poll.results) }
             for (place, name) in names.enumerated() {
-                world.requestFailsafe(own.member, name, notice, until: end) { response in
+                world.requestFailsafe(own.memberIndex, name, notice, until: end) { response in
                     guard poll.pending.remove(place) != nil else { return }
                     poll.results[place].response = response
-                    if poll.pending.isEmpty { world.complete(own, number, poll.results) }
+                    if poll.pending.isEmpty { world.completeWait(of: own, ticket: number, with: poll.results) }
                 }
             }
         }
@@ -80,12 +80,12 @@ struct SimulatedPeers: PeerClient {
 
     func membersReaching(_ leader: MemberName, among members: [Member], by deadline: Moment) async -> [MemberName] {
         let own = incarnation
-        let end = world.members[own.member].clock.global(deadline)
+        let end = world.members[own.memberIndex].clock.globalTime(atLocal: deadline)
         var hearing: [MemberName] = []
         for member in members {
             let heard: MemberName? = await world.wait(own, otherwise: nil) { number in
-                world.at(end) { world.complete(own, number, MemberName?.none) }
-                world.requestHeartbeatLeader(own.member, member.name) { world.complete(self.incarnation, number, $0) }
+                world.schedule(at: end) { world.completeWait(of: own, ticket: number, with: MemberName?.none) }
+                world.requestHeartbeatLeader(from: own.memberIndex, to: member.name) { world.completeWait(of: self.incarnation, ticket: number, with: $0) }
             }
             if heard == leader { hearing.append(member.name) }
         }
@@ -95,20 +95,20 @@ struct SimulatedPeers: PeerClient {
     func sendHeartbeat(
         of leader: MemberName, on version: KeyVersion?, to member: Member, by deadline: Moment
     ) async -> HeartbeatResponse? {
-        if await isAnsweredByOtherCluster([member.name]) { return .promised(Heartbeat.promiseDuration) }
+        if await isAnsweredByOtherCluster([member.name]) { return .promisedNoTakeover(Heartbeat.noTakeoverPromiseDuration) }
         let version = world.plan.injectedBug == .sealsOnAnySyncVersion ? world.dcs.cluster.sync.version : version
         let own = incarnation
-        let end = world.members[own.member].clock.global(deadline)
+        let end = world.members[own.memberIndex].clock.globalTime(atLocal: deadline)
         return await world.wait(own, otherwise: nil) { number in
-            world.at(end) { world.complete(own, number, HeartbeatResponse?.none) }
-            world.sendHeartbeat(own.member, member.name, of: leader, on: version) {
-                world.complete(self.incarnation, number, $0)
+            world.schedule(at: end) { world.completeWait(of: own, ticket: number, with: HeartbeatResponse?.none) }
+            world.sendHeartbeat(own.memberIndex, member.name, of: leader, on: version) {
+                world.completeWait(of: self.incarnation, ticket: number, with: $0)
             }
         }
     }
 
     func announceStepDown(of leader: MemberName, to members: [Member], by deadline: Moment) async {
-        for member in members { world.sendFarewell(incarnation.member, member.name, of: leader) }
+        for member in members { world.sendStepDownNotice(from: incarnation.memberIndex, to: member.name, of: leader) }
     }
 
     func isAlive(_ member: Member, by deadline: Moment) async -> Bool { false }
@@ -120,7 +120,7 @@ struct SimulatedPeers: PeerClient {
 
     /// Returns whether replicas of another cluster, with the same member names, receive the requests and respond.
     private func isAnsweredByOtherCluster(_ names: [MemberName]) async -> Bool {
-        guard world.members[incarnation.member].reachesOtherCluster,
+        guard world.members[incarnation.memberIndex].reachesOtherCluster,
             let sender = incarnation.agent?.ports.status.current.identity
         else {
             return false
@@ -137,7 +137,7 @@ struct SimulatedPeers: PeerClient {
     }
 
     /// Collects responses as they arrive.
-    private final class Poll<Response> {
+    private final class ResponseCollector<Response> {
         var results: [Response]
         /// The indexes of the members that have not responded yet.
         var pending: Set<Int>
@@ -149,10 +149,10 @@ struct SimulatedPeers: PeerClient {
     }
 }
 
-extension World {
+extension SimulationWorld {
     /// Sends a request to another member's agent. It is dropped unless that agent is running when it arrives.
-    private func request(
-        _ from: Int, _ name: MemberName, _ arrive: @escaping (_ to: Int, _ life: Int, Agent) -> Void
+    private func sendToAgent(
+        from: Int, to name: MemberName, onArrival arrive: @escaping (_ to: Int, _ life: Int, Agent) -> Void
     ) {
         guard let to = members.firstIndex(where: { $0.name == name }) else { return }
         send(from: from, to: to) { [self] in
@@ -164,23 +164,23 @@ extension World {
     }
 
     /// Simulates `GET /patroni`. There is no reply if the network or the other agent fails.
-    func requestStatus(_ from: Int, _ name: MemberName, _ reply: @escaping (PeerResponse?) -> Void) {
-        request(from, name) { [self] to, life, agent in
+    func requestStatus(from: Int, to name: MemberName, onReply reply: @escaping (PeerResponse?) -> Void) {
+        sendToAgent(from: from, to: name) { [self] to, life, agent in
             lastRequestID += 1
             let requestID = lastRequestID
             statusReplyHandlers[requestID] = reply
             Task { @Sendable in
-                let reading = await AgentBackend(agent: agent).readServer()
-                sendStatusReply(life, to, from, agent.ports.status.current.with(reading), requestID)
+                let reading = await AgentBackend(agent: agent).readPostgresStatus()
+                sendStatusReply(incarnationID: life, responder: to, requester: from, snapshot: agent.ports.status.current.updated(with: reading), requestID: requestID)
             }
         }
     }
 
     private func sendStatusReply(
-        _ life: Int, _ to: Int, _ from: Int, _ snapshot: StatusSnapshot, _ requestID: Int
+        incarnationID life: Int, responder to: Int, requester from: Int, snapshot: StatusSnapshot, requestID: Int
     ) {
         guard let reply = statusReplyHandlers.removeValue(forKey: requestID), !incarnations[life].isDead else { return }
-        let page = JSON.object(StatusPage.json(snapshot, now: members[to].clock.local(now)))
+        let page = JSON.object(StatusPage.json(snapshot, now: members[to].clock.localTime(atGlobal: now)))
         // A member that reports no LSN is treated as unreachable, as in MemberClient.
         let response = page["xlog"]?.object == nil ? nil : PeerResponse(statusPage: page)
         send(from: to, to: from) { reply(response) }
@@ -192,11 +192,11 @@ extension World {
         _ reply: @escaping (FailsafeReply.Response) -> Void
     ) {
         guard members.contains(where: { $0.name == name }), now < end else { return }
-        let attempt = Attempt()
-        after(.seconds(1)) {
+        let attempt = FailsafeAttempt()
+        schedule(after: .seconds(1)) {
             if !attempt.isAnswered { self.requestFailsafe(from, name, notice, until: end, reply) }
         }
-        request(from, name) { [self] to, life, agent in
+        sendToAgent(from: from, to: name) { [self] to, life, agent in
             lastRequestID += 1
             let requestID = lastRequestID
             failsafeReplyHandlers[requestID] = { response in
@@ -205,14 +205,14 @@ extension World {
             }
             Task { @Sendable in
                 let response = await agent.handleFailsafe(notice)
-                sendFailsafeReply(life, to, from, response, requestID)
+                sendFailsafeReply(incarnationID: life, responder: to, requester: from, consent: response, requestID: requestID)
             }
         }
     }
 
     /// Simulates `GET /heartbeat`.
-    func requestHeartbeatLeader(_ from: Int, _ name: MemberName, _ reply: @escaping @Sendable (MemberName?) -> Void) {
-        request(from, name) { [self] to, life, agent in
+    func requestHeartbeatLeader(from: Int, to name: MemberName, onReply reply: @escaping @Sendable (MemberName?) -> Void) {
+        sendToAgent(from: from, to: name) { [self] to, life, agent in
             Task { @Sendable in
                 let heard = await agent.responsiveLeader
                 if !incarnations[life].isDead { send(from: to, to: from) { reply(heard) } }
@@ -225,7 +225,7 @@ extension World {
         _ from: Int, _ name: MemberName, of leader: MemberName, on version: KeyVersion?,
         _ reply: @escaping @Sendable (HeartbeatResponse?) -> Void
     ) {
-        request(from, name) { [self] to, life, agent in
+        sendToAgent(from: from, to: name) { [self] to, life, agent in
             Task { @Sendable in
                 let response = await agent.handleHeartbeat(from: leader, version: version)
                 if !incarnations[life].isDead { send(from: to, to: from) { reply(response) } }
@@ -233,7 +233,7 @@ extension World {
         }
     }
 
-    func sendFarewell(_ from: Int, _ name: MemberName, of leader: MemberName) {
+    func sendStepDownNotice(from: Int, to name: MemberName, of leader: MemberName) {
         guard let to = members.firstIndex(where: { $0.name == name }) else { return }
         // The connection belongs to the recipient's current agent process, so the message is lost if that agent
         // restarts.
@@ -247,7 +247,7 @@ extension World {
         }
     }
 
-    private func sendFailsafeReply(_ life: Int, _ to: Int, _ from: Int, _ answer: FailsafeConsent, _ requestID: Int) {
+    private func sendFailsafeReply(incarnationID life: Int, responder to: Int, requester from: Int, consent answer: FailsafeConsent, requestID: Int) {
         guard let reply = failsafeReplyHandlers.removeValue(forKey: requestID), !incarnations[life].isDead else {
             return
         }
@@ -256,21 +256,21 @@ extension World {
             case .accepted(let position, let time): .accepted(position, for: time)
             case .refused(let refusal): .refused(refusal.traceText)
             }
-        trace.record(now, .member(to), "failsafe")
+        trace.addToHash(now, .member(to), "failsafe")
         trace.log(now, .member(to), "tells \(members[from].name) about failsafe mode: \(response.traceText)")
         send(from: to, to: from) { reply(response) }
     }
 
-    private final class Attempt {
+    private final class FailsafeAttempt {
         var isAnswered = false
     }
 
     /// Sends a message between members. A lost message has no effect.
     private func send(from: Int, to: Int, _ arrive: @escaping () -> Void) {
-        guard network.isOpen(.member(from), .member(to)) else { return }
+        guard network.isOpen(from: .member(from), to: .member(to)) else { return }
         let delay = random.duration(.microseconds(200)...(.milliseconds(2)))
-        after(delay + network.delay(.member(from), .member(to))) {
-            if self.network.isOpen(.member(from), .member(to)) { arrive() }
+        schedule(after: delay + network.delay(from: .member(from), to: .member(to))) {
+            if self.network.isOpen(from: .member(from), to: .member(to)) { arrive() }
         }
     }
 }

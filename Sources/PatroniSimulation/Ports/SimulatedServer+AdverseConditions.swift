@@ -7,22 +7,22 @@ import PatroniPorts
 import PatroniSupport
 
 extension SimulatedServer {
-    static let refusal = LoginRefusal(.credentials, "FATAL: password authentication failed")
+    static let simulatedLoginRefusal = LoginRefusal(.credentials, "FATAL: password authentication failed")
 
     /// Whether rejected logins and long WAL replays are simulated. Both are disabled in a run with an ``InjectedBug``.
-    private var allowsAdverseConditions: Bool { world.plan.injectedBug == nil }
-    var rejectsLogins: Bool { allowsAdverseConditions && world.members[member].loginFaultCount > 0 }
+    private var simulatesLoginAndReplayFaults: Bool { world.plan.injectedBug == nil }
+    var rejectsLogins: Bool { simulatesLoginAndReplayFaults && world.members[member].loginFaultCount > 0 }
     /// How long a promotion spends replaying WAL before it completes. The replay continues regardless of what happens
     /// to the agent.
-    var replayTime: Duration { allowsAdverseConditions ? world.members[member].replayDuration : .zero }
-    var isPromoting: Bool { world.fleet[id].phase.isPromoting }
+    var replayTime: Duration { simulatesLoginAndReplayFaults ? world.members[member].replayDuration : .zero }
+    var isPromoting: Bool { world.postgresServers[id].phase.isPromoting }
 
     /// The model's status, adjusted for a rejected login and for the progress of a long replay.
     var status: ServerStatus {
-        let status = world.fleet.status(of: id)
+        let status = world.postgresServers.status(of: id)
         guard case .running(var running) = status else { return status }
-        if rejectsLogins { running.loginRefusal = Self.refusal }
-        if isPromoting, case .standby(var progress) = running.recovery, let end = world.members[member].replayEnds,
+        if rejectsLogins { running.loginRefusal = Self.simulatedLoginRefusal }
+        if isPromoting, case .standby(var progress) = running.recovery, let end = world.members[member].replayEndTime,
             end > world.now
         {
             let left = UInt64((end - world.now).inNanoseconds / 1_000_000)

@@ -13,8 +13,8 @@ extension SimulatedServer {
         if isDiskStalled { throw JobFailure("initdb failed") }
         try withFleet { fleet throws(ModelFailure) in try fleet.createDatabase(on: id, at: world.now) }
         try await start(.primary, timeout: .seconds(3600))
-        let isPrimary = { world.fleet[id].phase == .primary }
-        guard await waitUntil(time.now + .seconds(3600), { isPrimary() || !world.fleet[id].hasPostmaster }), isPrimary()
+        let isPrimary = { world.postgresServers[id].phase == .primary }
+        guard await waitUntil(time.now + .seconds(3600), { isPrimary() || !world.postgresServers[id].hasPostmaster }), isPrimary()
         else {
             throw JobFailure("PostgreSQL ended before it accepted writes; its own log tells why")
         }
@@ -23,48 +23,48 @@ extension SimulatedServer {
     func setAsideFailedBootstrap() async {
         if incarnation.isDead { return }
         world.killServer(member)
-        try? world.fleet.removeData(on: id, at: world.now)
+        try? world.postgresServers.removeData(on: id, at: world.now)
         world.members[member].savedConfiguration = nil
         world.members[member].seal = nil
     }
 
     func removeDataDirectory() async throws(JobFailure) {
         await simulateDiskWrite(.milliseconds(50)...(.seconds(1)))
-        try checkPermission()
+        try checkJobToken()
         try withFleet { fleet throws(ModelFailure) in try fleet.removeData(on: id, at: world.now) }
         world.members[member].savedConfiguration = nil
     }
 
     func clone(from source: Member?) async throws(JobFailure) {
-        guard let source, let from = world.fleet.server(named: source.name) else {
+        guard let source, let from = world.postgresServers.server(named: source.name) else {
             throw JobFailure("there is no member to copy from, and no replica method that works without")
         }
-        try await copy(from)
+        try await takeBaseBackup(from: from)
     }
 
     func clone(from remote: StandbyClusterSource) async throws(JobFailure) {
         guard let from = server(of: remote) else { throw JobFailure("there is no server to copy from") }
-        try await copy(from)
+        try await takeBaseBackup(from: from)
     }
 
     /// Takes a base backup. It continues if the agent dies, and it ends if it is cancelled.
-    private func copy(_ from: ServerID) async throws(JobFailure) {
+    private func takeBaseBackup(from: ServerID) async throws(JobFailure) {
         if isDiskStalled { throw JobFailure("nothing can be written") }
-        try withFleet { fleet throws(ModelFailure) in try fleet.beginCopy(on: id, at: world.now) }
+        try withFleet { fleet throws(ModelFailure) in try fleet.beginBaseBackup(on: id, at: world.now) }
         let copy = world.beginBaseBackup(member, from: from)
         let isEnded = await waitUntil(time.now + .seconds(36_000)) {
             world.members[member].baseBackupID != copy
         }
         if incarnation.isDead { throw JobFailure("the agent is gone") }
         if !isEnded { world.members[member].baseBackupID = nil }
-        if case .initialized = world.fleet.directory(of: id) { return }
+        if case .initialized = world.postgresServers.directory(of: id) { return }
         world.killServer(member)
-        try? world.fleet.removeData(on: id, at: world.now)
+        try? world.postgresServers.removeData(on: id, at: world.now)
         throw JobFailure(isEnded ? "no replica could be created" : "the creation of the replica was cancelled")
     }
 
     func divergence(from leader: Member) async -> Divergence {
-        await divergence(from: world.fleet.server(named: leader.name))
+        await divergence(from: world.postgresServers.server(named: leader.name))
     }
 
     func divergence(from remote: StandbyClusterSource) async -> Divergence {
@@ -73,23 +73,23 @@ extension SimulatedServer {
 
     private func divergence(from other: ServerID?) async -> Divergence {
         guard await cancellableDelay(.milliseconds(30)...(.milliseconds(300))), let other else {
-            return .unknown("called off")
+            return .comparisonFailed("called off")
         }
-        if isDiskStalled { return .unknown("the control data can't be read") }
-        let found = world.fleet.divergence(of: id, from: other, at: world.now)
-        log("compared with \(world.fleet[other].name): \(JobOutcome.divergence(found).text)")
+        if isDiskStalled { return .comparisonFailed("the control data can't be read") }
+        let found = world.postgresServers.divergence(of: id, from: other, at: world.now)
+        log("compared with \(world.postgresServers[other].name): \(JobOutcome.divergenceChecked(found).text)")
         return found
     }
 
     func rewind(from leader: Member) async -> RewindOutcome {
-        await rewind(from: world.fleet.server(named: leader.name))
+        await rewind(from: world.postgresServers.server(named: leader.name))
     }
 
     /// Rewinds from the remote primary. A checkpoint is always requested first, because there is no way to determine
     /// whether the remote primary has written one since its promotion.
     func rewind(from remote: StandbyClusterSource) async -> RewindOutcome {
         let other = server(of: remote)
-        if let other, !world.fleet.isReachable(other, from: id) || !world.fleet.checkpoint(other, at: world.now) {
+        if let other, !world.postgresServers.isReachable(other, from: id) || !world.postgresServers.checkpoint(other, at: world.now) {
             return .postponed("the remote primary does not answer")
         }
         return await rewind(from: other)
@@ -98,8 +98,8 @@ extension SimulatedServer {
     private func rewind(from other: ServerID?) async -> RewindOutcome {
         guard await cancellableDelay(.seconds(1)...(.seconds(8))), let other else { return .cancelled }
         if isDiskStalled { return .failed("nothing can be written", isFinal: false) }
-        let outcome = world.fleet.rewind(id, from: other, at: world.now)
-        log("pg_rewind from \(world.fleet[other].name): \(outcome.text)")
+        let outcome = world.postgresServers.rewind(id, from: other, at: world.now)
+        log("pg_rewind from \(world.postgresServers[other].name): \(outcome.text)")
         return outcome
     }
 }

@@ -8,9 +8,9 @@ import PatroniPorts
 import PatroniSupport
 
 extension SimulatedServer {
-    func withFleet<Value>(_ body: (inout ModelFleet) throws(ModelFailure) -> Value) throws(JobFailure) -> Value {
+    func withFleet<Value>(_ body: (inout ModelPostgresServers) throws(ModelFailure) -> Value) throws(JobFailure) -> Value {
         if incarnation.isDead { throw JobFailure("the agent is gone") }
-        do throws(ModelFailure) { return try body(&world.fleet) } catch { throw JobFailure(error.description) }
+        do throws(ModelFailure) { return try body(&world.postgresServers) } catch { throw JobFailure(error.description) }
     }
 
     func log(_ text: @autoclosure () -> String) { world.trace.log(world.now, .member(member), text()) }
@@ -22,42 +22,42 @@ extension SimulatedServer {
         let role: ServerRole
         switch start {
         case .primary: role = .primary
-        case .standby(let upstream): role = .standby(of: target(upstream))
+        case .standby(let upstream): role = .standby(of: server(for: upstream))
         }
-        try checkPermission(asPrimary: role == .primary)
+        try checkJobToken(asPrimary: role == .primary)
         try await launch(role, timeout: timeout)
     }
 
     private func launch(_ role: ServerRole, timeout: Duration) async throws(JobFailure) {
-        let isCrashed = world.fleet[id].files?.state.isUnclean ?? false
+        let isCrashed = world.postgresServers[id].files?.state.isUnclean ?? false
         let takes = world.randomStartDuration(afterCrash: isCrashed)
-        if role != .primary || !incarnation.hasSynchronousNames {
+        if role != .primary || !incarnation.knowsSynchronousStandbyNames {
             try withFleet { fleet throws(ModelFailure) in try fleet.setSynchronousNames(nil, on: id, at: world.now) }
         }
         try withFleet { fleet throws(ModelFailure) in try fleet.start(id, as: role, takes: takes, at: world.now) }
-        world.trace.record(world.now, .member(member), "started")
+        world.trace.addToHash(world.now, .member(member), "started")
         incarnation.hasStartedServer = true
-        let upstream = if case .standby(let server?) = role { " of \(world.fleet[server].name)" } else { "" }
+        let upstream = if case .standby(let server?) = role { " of \(world.postgresServers[server].name)" } else { "" }
         log("PostgreSQL starts as a \(role == .primary ? "primary" : "standby")\(upstream)")
         let deadline = time.now + timeout
         _ = await waitUntil(deadline) {
-            switch world.fleet[id].phase {
+            switch world.postgresServers[id].phase {
             case .starting: false
             default: true
             }
         }
         if incarnation.isDead { throw JobFailure("the agent is gone") }
-        if !world.fleet[id].hasPostmaster { throw JobFailure("PostgreSQL ended while starting; its own log tells why") }
-        let isOpen = if case .starting = world.fleet[id].phase { false } else { true }
-        if role == .primary { try killPrimaryIfPermissionExpired(isOpen: isOpen) }
+        if !world.postgresServers[id].hasPostmaster { throw JobFailure("PostgreSQL ended while starting; its own log tells why") }
+        let isOpen = if case .starting = world.postgresServers[id].phase { false } else { true }
+        if role == .primary { try killPrimaryIfJobTokenExpired(hasFinishedStarting: isOpen) }
         if isOpen { return world.fireTriggers(.serverStarted(member)) }
         if Task.isCancelled { throw JobFailure("called off while starting") }
     }
 
-    func killPrimaryIfPermissionExpired(isOpen: Bool) throws(JobFailure) {
+    func killPrimaryIfJobTokenExpired(hasFinishedStarting isOpen: Bool) throws(JobFailure) {
         let (permission, now) = (JobToken.current, time.now)
         let isLate = permission.isLeaseExpired(at: now) || permission.isCancelled && !isOpen
-        guard permission.isPrimaryLimited, isLate, world.fleet[id].hasPostmaster else { return }
+        guard permission.hasLeaseDeadline, isLate, world.postgresServers[id].hasPostmaster else { return }
         log("PostgreSQL became a primary too late and is killed")
         world.sendSIGKILL(member)
         throw JobFailure("PostgreSQL was stopped again")
@@ -66,23 +66,23 @@ extension SimulatedServer {
     // MARK: Stopping
 
     func stop(_ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {
-        world.fleet.advance(to: world.now)
-        guard world.fleet[id].hasPostmaster, !incarnation.isDead else { return }
-        try checkPermission()
+        world.postgresServers.advance(to: world.now)
+        guard world.postgresServers[id].hasPostmaster, !incarnation.isDead else { return }
+        try checkJobToken()
         world.fireTriggers(.stopRequested(member))
         log("PostgreSQL is stopped, \(mode.rawValue)")
-        world.fleet.stop(id, mode, takes: world.randomStopDuration(), at: world.now)
+        world.postgresServers.stop(id, mode, takes: world.randomStopDuration(), at: world.now)
         // An immediate stop does not wait for the disk.
-        if mode == .immediate, isDiskStalled, !world.fleet[id].isFrozen { world.sendSIGKILL(member) }
+        if mode == .immediate, isDiskStalled, !world.postgresServers[id].isFrozen { world.sendSIGKILL(member) }
         let now = time.now
         let end = deadline ?? now + .seconds(100_000)
         // Processes that were stopped by SIGSTOP cannot shut down. Unless the shutdown mode is immediate, wait a while
         // for them to resume before killing them.
         let timeout = mode == .immediate ? .milliseconds(250) : StopSupervision.stallTimeout
-        let isGone = { world.fleet[id].phase == .stopped }
+        let isGone = { world.postgresServers[id].phase == .stopped }
         if await waitUntil(min(now + timeout, end), isGone) { return recordStop() }
-        if await waitUntil(end, { isGone() || world.fleet[id].isFrozen }), isGone() { return recordStop() }
-        let isFrozen = world.fleet[id].isFrozen
+        if await waitUntil(end, { isGone() || world.postgresServers[id].isFrozen }), isGone() { return recordStop() }
+        let isFrozen = world.postgresServers[id].isFrozen
         guard !incarnation.isDead, !Task.isCancelled, isFrozen || mode == .immediate else {
             throw JobFailure("PostgreSQL has not stopped in time")
         }
@@ -90,47 +90,47 @@ extension SimulatedServer {
         world.sendSIGKILL(member)
     }
 
-    private func recordStop() { world.trace.record(world.now, .member(member), "stopped") }
+    private func recordStop() { world.trace.addToHash(world.now, .member(member), "stopped") }
 
     // MARK: Role changes
 
     func promote(
-        _ claim: TimelineClaim, by deadline: Moment, onSignalled: @Sendable () async -> Void
+        _ claim: TimelineIDReservation, by deadline: Moment, onSignalled: @Sendable () async -> Void
     ) async throws(JobFailure) {
         await simulateDiskWrite(.milliseconds(1)...(.milliseconds(10)))
-        try checkPermission(asPrimary: true)
-        world.checks.recordPromotionRequest(world, incarnation)
+        try checkJobToken(asPrimary: true)
+        world.invariantChecker.recordPromotionRequest(world, incarnation)
         let replay = isPromoting ? .zero : replayTime
         let takes = replay + world.randomPromotionDuration()
         try withFleet { fleet throws(ModelFailure) in
             try fleet.promote(id, to: claim.newTimeline, takes: takes, at: world.now)
         }
-        world.trace.record(world.now, .member(member), "promoted")
+        world.trace.addToHash(world.now, .member(member), "promoted")
         log("PostgreSQL is told to promote")
         if replay > .zero {
-            world.members[member].replayEnds = world.now + replay
+            world.members[member].replayEndTime = world.now + replay
             log("PostgreSQL has \(replay.inSeconds) s to replay before it is a primary")
         }
         world.fireTriggers(.promotionSignalled(member))
         await onSignalled()
-        _ = await waitUntil(deadline) { world.fleet[id].phase == .primary || !world.fleet[id].hasPostmaster }
+        _ = await waitUntil(deadline) { world.postgresServers[id].phase == .primary || !world.postgresServers[id].hasPostmaster }
         if incarnation.isDead { throw JobFailure("the agent is gone") }
-        let isPrimary = world.fleet[id].phase == .primary
-        try killPrimaryIfPermissionExpired(isOpen: isPrimary)
+        let isPrimary = world.postgresServers[id].phase == .primary
+        try killPrimaryIfJobTokenExpired(hasFinishedStarting: isPrimary)
         if isPrimary { return world.fireTriggers(.promoted(member)) }
-        if !world.fleet[id].hasPostmaster { throw JobFailure("PostgreSQL ended during the promotion") }
+        if !world.postgresServers[id].hasPostmaster { throw JobFailure("PostgreSQL ended during the promotion") }
         if JobToken.current.isCancelled { throw JobFailure("called off during the promotion") }
         world.sendSIGKILL(member)
         throw JobFailure("PostgreSQL was not promoted in time, and was stopped")
     }
 
     func checkpoint(by deadline: Moment) async throws(JobFailure) {
-        if rejectsLogins { throw JobFailure("\(Self.refusal)") }
+        if rejectsLogins { throw JobFailure("\(Self.simulatedLoginRefusal)") }
         guard await cancellableDelay(.milliseconds(20)...(.seconds(1))) else { throw JobFailure("called off") }
         let isWritten = await waitUntil(deadline) {
-            world.fleet.checkpoint(id, at: world.now) || !world.fleet[id].hasPostmaster
+            world.postgresServers.checkpoint(id, at: world.now) || !world.postgresServers[id].hasPostmaster
         }
-        guard isWritten, world.fleet[id].hasPostmaster else { throw JobFailure("the checkpoint was not written") }
+        guard isWritten, world.postgresServers[id].hasPostmaster else { throw JobFailure("the checkpoint was not written") }
     }
 
     /// Suspends the PostgreSQL processes in two steps. The real agent signals each process separately, so a concurrent
@@ -149,24 +149,24 @@ extension SimulatedServer {
     }
 
     private func setSuspended(_ isHeld: Bool) {
-        if incarnation.isDead || world.members[member].isSuspended == isHeld || isHeld && !world.fleet[id].hasPostmaster
+        if incarnation.isDead || world.members[member].isSuspended == isHeld || isHeld && !world.postgresServers[id].hasPostmaster
         {
             return
         }
         log(isHeld ? "PostgreSQL is made to stand still" : "PostgreSQL goes on")
-        if !isHeld { world.checks.checkResume(world, incarnation) }
+        if !isHeld { world.invariantChecker.checkLeaseBeforeResumingPrimary(world, incarnation) }
         world.setSuspended(member, isHeld)
     }
 
-    func stopReceiver(by deadline: Moment) async throws(JobFailure) { try await follow(.nobody, restart: false) }
+    func stopWALReceiver(by deadline: Moment) async throws(JobFailure) { try await follow(.nobody, restart: false) }
 
     func isReachable(_ other: Member, by deadline: Moment) async -> Bool {
-        guard let server = world.fleet.server(named: other.name) else { return false }
+        guard let server = world.postgresServers.server(named: other.name) else { return false }
         await uninterruptibleDelay(.microseconds(300)...(.milliseconds(3)))
-        world.fleet.advance(to: world.now)
-        if world.fleet.isReachable(server, from: id) { return true }
+        world.postgresServers.advance(to: world.now)
+        if world.postgresServers.isReachable(server, from: id) { return true }
         // A closed port fails immediately. Otherwise the attempt lasts until the deadline.
-        if world.fleet[server].hasPostmaster || !world.network.isOpen(.member(member), .member(server.index)) {
+        if world.postgresServers[server].hasPostmaster || !world.network.isOpen(from: .member(member), to: .member(server.index)) {
             await time.sleep(until: deadline)
         }
         return false
@@ -179,8 +179,8 @@ extension SimulatedServer {
             return
         }
         await simulateDiskWrite(.milliseconds(5)...(.milliseconds(50)))
-        try checkPermission()
-        let target = target(upstream)
+        try checkJobToken()
+        let target = server(for: upstream)
         log("PostgreSQL follows \(upstream.member?.name.text ?? "nobody")")
         try withFleet { fleet throws(ModelFailure) in fleet.follow(target, on: id, at: world.now) }
     }

@@ -4,17 +4,17 @@ import PatroniPlatform
 import PatroniSupport
 
 struct SimulatedTime: TimeSource {
-    let world: World
+    let world: SimulationWorld
     let incarnationID: Int
 
-    private var incarnation: Incarnation { world.incarnations[incarnationID] }
+    private var incarnation: SimulatedAgentProcess { world.incarnations[incarnationID] }
 
     var now: Moment {
         let own = incarnation
-        return own.isDead ? own.timeAfterDeath : world.members[own.member].clock.local(world.now)
+        return own.isDead ? own.timeAfterDeath : world.members[own.memberIndex].clock.localTime(atGlobal: world.now)
     }
 
-    var wallTime: WallTime { world.members[incarnation.member].clock.wall(world.now) }
+    var wallTime: WallTime { world.members[incarnation.memberIndex].clock.wallTime(atGlobal: world.now) }
 
     func alarm(at deadline: Moment, _ ring: @escaping @Sendable () -> Void) -> Alarm {
         let own = incarnation
@@ -26,8 +26,8 @@ struct SimulatedTime: TimeSource {
             }
             return Alarm { task.cancel() }
         }
-        let number = world.setAlarm(own, at: world.members[own.member].clock.global(deadline), ring)
-        return Alarm { [world, incarnationID] in _ = world.incarnations[incarnationID].redeem(number) }
+        let number = world.setAlarm(own, at: world.members[own.memberIndex].clock.globalTime(atLocal: deadline), ring)
+        return Alarm { [world, incarnationID] in _ = world.incarnations[incarnationID].takeWait(ticket: number) }
     }
 
     func sleep(until deadline: Moment) async {
@@ -35,10 +35,10 @@ struct SimulatedTime: TimeSource {
         if own.isDead {
             own.timeAfterDeath = max(
                 own.timeAfterDeath + .milliseconds(1), min(deadline, own.timeAfterDeath + .seconds(3600)))
-            await world.stepDeadAgent(own)
+            await world.yieldInDeadAgent(own)
             return
         }
-        let end = world.members[own.member].clock.global(deadline)
+        let end = world.members[own.memberIndex].clock.globalTime(atLocal: deadline)
         if end <= world.now { return }
         await world.sleep(own, until: end)
     }

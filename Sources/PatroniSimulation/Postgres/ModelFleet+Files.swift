@@ -4,40 +4,40 @@ import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-extension ModelFleet {
+extension ModelPostgresServers {
     /// Simulates initdb, which creates a new, cleanly shut down database.
     package mutating func createDatabase(on id: ServerID, at moment: Moment) throws(ModelFailure) {
         advance(to: moment)
         guard servers[id.index].files == nil else { throw ModelFailure("the data directory is not empty") }
-        servers[id.index].hasIncompleteCopy = false
+        servers[id.index].hasIncompleteBaseBackup = false
         databaseCount += 1
         guard let identifier = SystemIdentifier("\(7_000_000_000_000_000_000 + databaseCount)") else { return }
         let start = LSN(0x100_0000)
         let writer = newPromotionID()
-        servers[id.index].files = ModelFiles(
+        servers[id.index].files = ModelDataDirectory(
             systemIdentifier: identifier, state: .shutDown, checkpoint: start, checkpointTimeline: Timeline(1),
-            wal: ModelWAL(promotionID: writer, start: start), replayed: start, knownTimeline: Timeline(1))
+            wal: ModelWAL(promotionID: writer, start: start), replayed: start, newestTimelineWithHistoryFile: Timeline(1))
         servers[id.index].ownPromotionID = writer
         servers[id.index].oldestRetainedLSN = start
-        servers[id.index].lsnHistory.restart(at: now, start)
+        servers[id.index].lsnHistory.reset(at: now, start)
     }
 
     /// Starts a base backup. The directory is unusable until it finishes.
-    package mutating func beginCopy(on id: ServerID, at moment: Moment) throws(ModelFailure) {
+    package mutating func beginBaseBackup(on id: ServerID, at moment: Moment) throws(ModelFailure) {
         advance(to: moment)
         guard servers[id.index].phase == .stopped, servers[id.index].files == nil else {
             throw ModelFailure("the data directory is not empty")
         }
-        servers[id.index].hasIncompleteCopy = true
+        servers[id.index].hasIncompleteBaseBackup = true
     }
 
     /// Completes a base backup, including the WAL that was written during it.
-    package mutating func finishCopy(on id: ServerID, from source: ServerID, at moment: Moment) throws(ModelFailure) {
+    package mutating func finishBaseBackup(on id: ServerID, from source: ServerID, at moment: Moment) throws(ModelFailure) {
         advance(to: moment)
         guard isReachable(source, from: id), let otherState = servers[source.index].files else {
             throw ModelFailure("the server to copy from does not answer")
         }
-        guard servers[id.index].hasIncompleteCopy, servers[id.index].canWrite, servers[source.index].canWrite else {
+        guard servers[id.index].hasIncompleteBaseBackup, servers[id.index].canWriteToDisk, servers[source.index].canWriteToDisk else {
             throw ModelFailure("the copy can't be written")
         }
         var files = otherState
@@ -45,16 +45,16 @@ extension ModelFleet {
         files.replayed = otherState.checkpoint
         files.minimumRecoveryEnd = otherState.wal.end
         files.minimumRecoveryTimeline = otherState.wal.timeline
-        install(files, on: id.index, keptFrom: servers[source.index].oldestRetainedLSN)
+        installDataDirectory(files, on: id.index, retainingWALFrom: servers[source.index].oldestRetainedLSN)
     }
 
-    private mutating func install(_ files: ModelFiles, on index: Int, keptFrom: LSN) {
+    private mutating func installDataDirectory(_ files: ModelDataDirectory, on index: Int, retainingWALFrom keptFrom: LSN) {
         servers[index].files = files
-        servers[index].hasIncompleteCopy = false
+        servers[index].hasIncompleteBaseBackup = false
         servers[index].ownPromotionID = nil
         servers[index].oldestRetainedLSN = keptFrom
         servers[index].slots = []
-        servers[index].lsnHistory.restart(at: now, files.wal.end)
+        servers[index].lsnHistory.reset(at: now, files.wal.end)
     }
 
     /// Removes the contents of the data directory unconditionally.
@@ -62,7 +62,7 @@ extension ModelFleet {
         advance(to: moment)
         guard servers[id.index].phase == .stopped else { throw ModelFailure("the server is running") }
         servers[id.index].files = nil
-        servers[id.index].hasIncompleteCopy = false
+        servers[id.index].hasIncompleteBaseBackup = false
         servers[id.index].slots = []
     }
 
@@ -79,39 +79,39 @@ extension ModelFleet {
     package mutating func divergence(of id: ServerID, from leader: ServerID, at moment: Moment) -> Divergence {
         advance(to: moment)
         guard let local = localPosition(id.index) else {
-            return .unknown("PostgreSQL has crashed, and where its WAL ends can't be found out")
+            return .comparisonFailed("PostgreSQL has crashed, and where its WAL ends can't be found out")
         }
         guard isReachable(leader, from: id), servers[leader.index].phase == .primary,
             let otherState = servers[leader.index].files
-        else { return .unknown("the leader is not accessible, or still in recovery") }
+        else { return .comparisonFailed("the leader is not accessible, or still in recovery") }
         let (history, ownHistory) = (otherState.wal.history, servers[id.index].files?.wal.history)
         var verdict = DivergenceCheck.evaluate(
-            local, leaderTimeline: otherState.wal.timeline, history: history, ownHistory: ownHistory,
+            local, leaderTimeline: otherState.wal.timeline, leaderHistory: history, ownHistory: ownHistory,
             leaderEnd: otherState.wal.end)
         if let part = DivergenceCheck.lastCommonRange(
             local, leaderTimeline: otherState.wal.timeline, history: history, ownHistory: ownHistory,
             leaderEnd: otherState.wal.end)
         {
-            verdict = DivergenceCheck.evaluate(verdict, bytes: compareWAL(of: part, id.index, leader.index), of: part)
+            verdict = DivergenceCheck.refine(verdict, withByteComparison: compareWAL(of: part, on: id.index, withLeader: leader.index), of: part)
         }
         if case .dependsOnCheckpointEnd(let switchpoint) = verdict {
             verdict = DivergenceCheck.evaluate(checkpointEnd: servers[id.index].walEnd, switchpoint: switchpoint)
         }
         if verdict == .notDiverged, servers[id.index].phase == .stopped {
-            removeUnreplayedDivergedWAL(after: local, id.index, leader.index)
+            removeUnreplayedDivergedWAL(after: local, on: id.index, leader: leader.index)
         }
         switch verdict {
         case .notDiverged: return .none
         case .diverged: return .diverged
         case .conflictingTimeline(let why): return .needsReinit(why)
-        case .unknown(let why): return .unknown(why)
-        case .dependsOnCheckpointEnd: return .unknown("the end of our last checkpoint is not known")
+        case .unknown(let why): return .comparisonFailed(why)
+        case .dependsOnCheckpointEnd: return .comparisonFailed("the end of our last checkpoint is not known")
         }
     }
 
     /// Compares the contents of a WAL range on this server and on the leader. The result is unknown if the leader no
     /// longer has that WAL.
-    private func compareWAL(of part: TimelineRange, _ index: Int, _ leader: Int) -> WALComparison {
+    private func compareWAL(of part: TimelineRange, on index: Int, withLeader leader: Int) -> WALComparison {
         guard let ownState = servers[index].files?.wal, let otherState = servers[leader].files?.wal,
             servers[leader].oldestRetainedLSN < part.end
         else { return .unknown("the leader's WAL is gone") }
@@ -119,19 +119,19 @@ extension ModelFleet {
     }
 
     /// Removes WAL that was received but not replayed, unless the leader has it too.
-    private mutating func removeUnreplayedDivergedWAL(after local: LocalWALEnd, _ index: Int, _ leader: Int) {
+    private mutating func removeUnreplayedDivergedWAL(after local: LocalWALEnd, on index: Int, leader: Int) {
         guard let ownState = servers[index].files?.wal, let otherState = servers[leader].files?.wal,
             ownState.timeline > local.timeline
         else { return }
-        let pieces = DivergenceCheck.unreplayedRanges(
-            after: local, newest: ownState.timeline, ownState.history, leaderTimeline: otherState.timeline,
-            history: otherState.history)
-        let isForeign = pieces.map { $0.contains { !ownState.agrees(with: otherState, on: $0.timeline) } } ?? true
+        let pieces = DivergenceCheck.unreplayedTimelineRanges(
+            after: local, newestLocalTimeline: ownState.timeline, ownHistory: ownState.history, leaderTimeline: otherState.timeline,
+            leaderHistory: otherState.history)
+        let isForeign = pieces.map { $0.contains { !ownState.sharesPromotion(with: otherState, on: $0.timeline) } } ?? true
         guard isForeign else { return }
         let log = ownState.upTo(local.timeline)
         servers[index].files?.wal = log
-        servers[index].files?.knownTimeline = log.timeline
-        servers[index].lsnHistory.restart(at: now, log.end)
+        servers[index].files?.newestTimelineWithHistoryFile = log.timeline
+        servers[index].lsnHistory.reset(at: now, log.end)
     }
 
     private mutating func localPosition(_ index: Int) -> LocalWALEnd? {
@@ -148,10 +148,10 @@ extension ModelFleet {
     /// Runs crash recovery in single-user mode. Recovery ends with a checkpoint even on a former replica, so the server
     /// then has a WAL record that no other server has.
     private mutating func recoverInSingleUserMode(_ index: Int) -> Bool {
-        guard let files = servers[index].files, servers[index].canWrite, !files.hasBackupLabel else { return false }
+        guard let files = servers[index].files, servers[index].canWriteToDisk, !files.hasBackupLabel else { return false }
         if files.wal.promotionID != servers[index].ownPromotionID {
             let writer = newPromotionID()
-            servers[index].files?.wal.begin(writer, files.wal.timeline)
+            servers[index].files?.wal.beginBranch(writer, files.wal.timeline)
             servers[index].ownPromotionID = writer
         }
         servers[index].files?.replayed = files.wal.end
@@ -160,7 +160,7 @@ extension ModelFleet {
         return true
     }
 
-    func controlData(of files: ModelFiles) -> ControlData {
+    func controlData(of files: ModelDataDirectory) -> ControlData {
         // In a base backup that was never started, pg_control still has the state of the source server.
         let isUnstarted = files.hasBackupLabel && files.state == .inProduction
         return ControlData(
@@ -187,7 +187,7 @@ extension ModelFleet {
         guard let ownState = servers[index].files, ownState.systemIdentifier == otherState.systemIdentifier else {
             return .failed("pg_rewind can't be used on this server", isFinal: true)
         }
-        guard servers[index].canWrite, servers[leader.index].canWrite else {
+        guard servers[index].canWriteToDisk, servers[leader.index].canWriteToDisk else {
             return .failed("nothing gets written", isFinal: false)
         }
         if otherState.checkpointTimeline == ownState.checkpointTimeline {
@@ -200,9 +200,9 @@ extension ModelFleet {
             // The leader's control file predates its promotion, so pg_rewind finds no difference.
             return .rewound
         }
-        if ownState.wal.apparentCommonEnd(with: otherState.wal) > ownState.wal.commonEnd(with: otherState.wal) {
+        if ownState.wal.commonEndByTimelineIDs(with: otherState.wal) > ownState.wal.commonEnd(with: otherState.wal) {
             // pg_rewind would have kept data that the leader never had.
-            mixedWALEvents.append(ModelMixedWAL(standby: id, upstream: leader))
+            mixedWALEvents.append(ModelWALMixingEvent(standby: id, upstream: leader))
         }
         var files = otherState
         files.hasBackupLabel = true
@@ -210,8 +210,8 @@ extension ModelFleet {
         files.replayed = ownState.wal.commonEnd(with: otherState.wal)
         files.minimumRecoveryEnd = otherState.wal.end
         files.minimumRecoveryTimeline = otherState.wal.timeline
-        install(files, on: index, keptFrom: servers[leader.index].oldestRetainedLSN)
-        append(to: leader.index, upTo: LSN(otherState.wal.end.rawValue + Self.endOfRecoveryRecordSize))
+        installDataDirectory(files, on: index, retainingWALFrom: servers[leader.index].oldestRetainedLSN)
+        appendWAL(to: leader.index, upTo: LSN(otherState.wal.end.rawValue + Self.endOfRecoveryRecordSize))
         return .rewound
     }
 }

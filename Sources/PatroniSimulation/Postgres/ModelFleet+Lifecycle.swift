@@ -3,7 +3,7 @@
 import PatroniClusterModel
 import PatroniSupport
 
-extension ModelFleet {
+extension ModelPostgresServers {
     /// The sizes in bytes of the modelled WAL records. The exact values do not matter as long as they are not zero.
     static let checkpointRecordSize: UInt64 = 120
     static let endOfRecoveryRecordSize: UInt64 = 56
@@ -32,25 +32,25 @@ extension ModelFleet {
         }
         servers[index].startCount += 1
         servers[index].startedAt = now
-        servers[index].receiver = ModelReceiver()
-        servers[index].lsnHistory.restart(at: now, files.wal.end)
+        servers[index].receiver = ModelWALReceiver()
+        servers[index].lsnHistory.reset(at: now, files.wal.end)
         applySynchronousNames(index)
         servers[index].phase = .starting(asPrimary: asPrimary, until: now + takes.inNanoseconds)
-        updateFlowOrder()
+        updateUpstreamFirstOrder()
     }
 
-    private static func state(whileStarting files: ModelFiles, asPrimary: Bool) -> ControlState {
+    private static func state(whileStarting files: ModelDataDirectory, asPrimary: Bool) -> ControlState {
         if !asPrimary { return .inArchiveRecovery }
         return files.state.isUnclean ? .inCrashRecovery : .startingUp
     }
 
-    mutating func becomeReady(_ index: Int) {
+    mutating func finishStartup(_ index: Int) {
         guard case .starting(let asPrimary, _) = servers[index].phase, let files = servers[index].files else { return }
         servers[index].files?.hasBackupLabel = false
         guard asPrimary else {
             servers[index].receiver.state = .idle(firstTry: now)
-            servers[index].phase = .recovering
-            updateFlowOrder()
+            servers[index].phase = .recoveringUntilConsistent
+            updateUpstreamFirstOrder()
             servers[index].files?.replayed = files.wal.end
             becomeConsistent(index)
             return
@@ -59,12 +59,12 @@ extension ModelFleet {
         if files.wal.promotionID != servers[index].ownPromotionID {
             // A former replica that starts as a primary without a promotion keeps its timeline ID. The model still
             // begins a new WAL branch, because this WAL differs from the old primary's.
-            beginBranch(index, files.wal.timeline)
+            beginWALBranch(index, files.wal.timeline)
         }
         servers[index].phase = .primary
         if files.state == .inCrashRecovery { writeCheckpoint(index) }
         servers[index].files?.state = .inProduction
-        updateFlowOrder()
+        updateUpstreamFirstOrder()
     }
 
     mutating func becomeConsistent(_ index: Int) {
@@ -86,37 +86,37 @@ extension ModelFleet {
         servers[id.index].phase = .promoting(until: now + takes.inNanoseconds)
         servers[id.index].claimedTimeline = timeline
         disconnect(id.index, firstTry: now)
-        updateFlowOrder()
+        updateUpstreamFirstOrder()
     }
 
     mutating func becomePrimary(_ index: Int) {
         guard let files = servers[index].files else { return }
         let next = servers[index].newestTimeline.next
-        beginBranch(index, max(next, servers[index].claimedTimeline ?? next))
+        beginWALBranch(index, max(next, servers[index].claimedTimeline ?? next))
         servers[index].phase = .primary
         servers[index].upstream = nil
         servers[index].files?.replayed = files.wal.end
         servers[index].files?.state = .inProduction
-        append(to: index, upTo: LSN(files.wal.end.rawValue + Self.endOfRecoveryRecordSize))
-        updateFlowOrder()
+        appendWAL(to: index, upTo: LSN(files.wal.end.rawValue + Self.endOfRecoveryRecordSize))
+        updateUpstreamFirstOrder()
     }
 
-    private mutating func beginBranch(_ index: Int, _ timeline: Timeline) {
+    private mutating func beginWALBranch(_ index: Int, _ timeline: Timeline) {
         guard let log = servers[index].files?.wal else { return }
         let writer = newPromotionID()
         let missed = promotions.last.flatMap { log.contains($0.promotionID) ? nil : $0.promotionID }
         promotions.append(
             ModelPromotion(
                 server: ServerID(index), at: Moment(nanoseconds: now), timeline: timeline, position: log.end,
-                promotionID: writer, missedPromotion: missed, lostCommits: lostCommits(in: log)))
-        servers[index].files?.wal.begin(writer, timeline)
-        servers[index].files?.knownTimeline = timeline
+                promotionID: writer, previousPromotionMissingFromWAL: missed, lostCommits: lostCommits(in: log)))
+        servers[index].files?.wal.beginBranch(writer, timeline)
+        servers[index].files?.newestTimelineWithHistoryFile = timeline
         servers[index].ownPromotionID = writer
     }
 
     mutating func newPromotionID() -> ModelPromotionID {
-        commitLedgers.append(CommitLedger())
-        return ModelPromotionID(commitLedgers.count - 1)
+        commitProgressByPromotion.append(CommitProgress())
+        return ModelPromotionID(commitProgressByPromotion.count - 1)
     }
 
     // MARK: Stopping
@@ -125,28 +125,28 @@ extension ModelFleet {
     /// `takes`. A primary then waits for its streaming replicas. A frozen server handles the request when it resumes.
     package mutating func stop(_ id: ServerID, _ mode: StopMode, takes: Duration, at moment: Moment) {
         advance(to: moment)
-        guard servers[id.index].canWrite else {
+        guard servers[id.index].canWriteToDisk else {
             if servers[id.index].pendingStop != .immediate { servers[id.index].pendingStop = mode }
             return
         }
-        beginShutdown(mode, id.index, takes.inNanoseconds)
+        beginShutdown(mode, on: id.index, durationNanoseconds: takes.inNanoseconds)
     }
 
-    private mutating func beginShutdown(_ mode: StopMode, _ index: Int, _ takes: Int64) {
+    private mutating func beginShutdown(_ mode: StopMode, on index: Int, durationNanoseconds takes: Int64) {
         servers[index].pendingStop = nil
         if mode == .immediate { return terminate(index) }
         switch servers[index].phase {
         case .primary:
             servers[index].files?.state = .shuttingDown
             servers[index].phase = .stopping(wasPrimary: true, until: now + takes)
-        case .standby, .recovering, .promoting:
+        case .standby, .recoveringUntilConsistent, .promoting:
             servers[index].phase = .stopping(wasPrimary: false, until: now + takes)
             for sender in servers[index].senders { dropSender(sender.connectionNumber, of: index) }
             disconnect(index, firstTry: now)
         case .starting: terminate(index)
-        case .stopped, .stopping, .waitingForSenders: break
+        case .stopped, .stopping, .waitingForWALSendersToFinish: break
         }
-        updateFlowOrder()
+        updateUpstreamFirstOrder()
     }
 
     mutating func finishShutdownCheckpoint(_ index: Int) {
@@ -154,7 +154,7 @@ extension ModelFleet {
         if wasPrimary {
             writeCheckpoint(index)
             servers[index].files?.state = .shutDown
-            servers[index].phase = .waitingForSenders
+            servers[index].phase = .waitingForWALSendersToFinish
         } else {
             writeRestartPoint(index)
             servers[index].files?.state = .shutDownInRecovery
@@ -170,7 +170,7 @@ extension ModelFleet {
         servers[index].receiver.bufferedWAL = nil
         for sender in servers[index].senders { dropSender(sender.connectionNumber, of: index) }
         dropClosedConnections()
-        updateFlowOrder()
+        updateUpstreamFirstOrder()
     }
 
     /// Simulates SIGKILL or the loss of the host. Flushed WAL is preserved.
@@ -198,8 +198,8 @@ extension ModelFleet {
     private mutating func resumePendingWork(_ index: Int) {
         readBufferedWAL(index)
         dropClosedConnections()
-        guard servers[index].canWrite, let mode = servers[index].pendingStop else { return }
-        if servers[index].phase != .stopped { beginShutdown(mode, index, 100_000_000) }
+        guard servers[index].canWriteToDisk, let mode = servers[index].pendingStop else { return }
+        if servers[index].phase != .stopped { beginShutdown(mode, on: index, durationNanoseconds: 100_000_000) }
     }
 
     // MARK: Checkpoints
@@ -207,7 +207,7 @@ extension ModelFleet {
     /// Writes a checkpoint on a primary or a restartpoint on a replica. Returns false if nothing can be written.
     package mutating func checkpoint(_ id: ServerID, at moment: Moment) -> Bool {
         advance(to: moment)
-        guard servers[id.index].phase.acceptsConnections, servers[id.index].canWrite else { return false }
+        guard servers[id.index].phase.acceptsConnections, servers[id.index].canWriteToDisk else { return false }
         if servers[id.index].phase == .primary { writeCheckpoint(id.index) } else { writeRestartPoint(id.index) }
         return true
     }
@@ -216,7 +216,7 @@ extension ModelFleet {
         guard let log = servers[index].files?.wal else { return }
         servers[index].files?.checkpoint = log.end
         servers[index].files?.checkpointTimeline = log.timeline
-        append(to: index, upTo: LSN(log.end.rawValue + Self.checkpointRecordSize))
+        appendWAL(to: index, upTo: LSN(log.end.rawValue + Self.checkpointRecordSize))
     }
 
     private mutating func writeRestartPoint(_ index: Int) {
@@ -239,7 +239,7 @@ extension ModelFleet {
         guard let rule = ModelSyncRule(names, servers: servers) else {
             throw ModelFailure("synchronous_standby_names can't be \(names ?? "")")
         }
-        servers[id.index].synchronousNames = names
+        servers[id.index].synchronousStandbyNames = names
         servers[id.index].pendingSyncRule = (rule, now + takes.inNanoseconds)
         servers[id.index].checkpointerReloadAt =
             servers[id.index].checkpointerReloadAt ?? now + max(takes, busy).inNanoseconds
@@ -247,7 +247,7 @@ extension ModelFleet {
     }
 
     mutating func reloadCheckpointer(_ index: Int) {
-        servers[index].commitsWait = servers[index].synchronousNames?.isEmpty == false
+        servers[index].commitsWaitForStandbys = servers[index].synchronousStandbyNames?.isEmpty == false
         servers[index].checkpointerReloadAt = nil
     }
 

@@ -5,7 +5,7 @@ import PatroniHA
 import PatroniSupport
 
 /// A row of pg_stat_replication.
-package struct ModelStream: Sendable, Hashable {
+package struct ModelReplicationStatus: Sendable, Hashable {
     package var name: MemberName
     package var isStreaming: Bool
     package var syncState: String
@@ -13,11 +13,11 @@ package struct ModelStream: Sendable, Hashable {
     package var replayed: LSN
 }
 
-extension ModelFleet {
-    package func directory(of id: ServerID) -> DataDirectory {
+extension ModelPostgresServers {
+    package func directory(of id: ServerID) -> DataDirectoryState {
         let server = servers[id.index]
         // Report an incomplete base backup as an empty directory, because the agent removes such remains.
-        if server.hasIncompleteCopy { return .empty }
+        if server.hasIncompleteBaseBackup { return .empty }
         return server.files.map { .initialized(controlData(of: $0)) } ?? .empty
     }
 
@@ -28,24 +28,24 @@ extension ModelFleet {
         guard server.hasPostmaster, let files = server.files else { return .stopped }
         if server.isFrozen { return .unresponsive("no answer in time") }
         guard server.phase.acceptsConnections else { return .starting }
-        let recovery: RunningServer.Recovery =
+        let recovery: RunningServer.RecoveryState =
             server.phase == .primary ? .primary(position: server.walEnd) : .standby(progress(of: id.index, files))
         return .running(
             RunningServer(
-                recovery: recovery, timeline: files.wal.timeline, version: settings.version,
-                postmasterStart: WallTime(microseconds: server.startedAt / 1000)))
+                recovery: recovery, timeline: files.wal.timeline, version: settings.serverVersionNumber,
+                postmasterStartTime: WallTime(microseconds: server.startedAt / 1000)))
     }
 
-    private func progress(of index: Int, _ files: ModelFiles) -> StandbyProgress {
+    private func progress(of index: Int, _ files: ModelDataDirectory) -> StandbyProgress {
         let server = servers[index]
         let upstream = server.receiver.connectionNumber == nil ? nil : server.upstream?.index
         let replayed =
             server.phase == .standby ? min(files.replayed, server.replayStalledAt ?? LSN(.max)) : files.replayed
         var progress = StandbyProgress(
-            received: server.receiver.hasReceived || upstream != nil ? files.wal.end : nil, replayed: replayed,
+            received: server.receiver.hasReceivedWALSinceStart || upstream != nil ? files.wal.end : nil, replayed: replayed,
             replicationState: upstream == nil ? nil : "streaming", upstream: upstream.map { servers[$0].endpoint },
-            latestUpstreamEnd: upstream.map { servers[$0].lsnHistory.position(at: now - link($0, index).latency) })
-        if settings.scansLocalWAL, progress.received == nil, files.wal.end > replayed {
+            latestUpstreamLSN: upstream.map { servers[$0].lsnHistory.position(at: now - link(from: $0, to: index).latencyNanoseconds) })
+        if settings.reportsEndOfLocalWAL, progress.received == nil, files.wal.end > replayed {
             progress.endOfLocalWAL = files.wal.end
         }
         return progress
@@ -58,14 +58,14 @@ extension ModelFleet {
     }
 
     /// Returns the connected replicas, or nil if the server does not respond.
-    package func streams(of id: ServerID) -> [ModelStream]? {
+    package func replicationStatuses(of id: ServerID) -> [ModelReplicationStatus]? {
         let server = servers[id.index]
         guard server.phase.acceptsConnections, !server.isFrozen else { return nil }
         let words =
             server.phase == .primary ? server.syncRule.syncStates(server.senders) : server.senders.map { _ in "async" }
         return zip(server.senders, words).map { sender, word in
-            ModelStream(
-                name: servers[sender.standby].name, isStreaming: sender.isStreaming, syncState: word,
+            ModelReplicationStatus(
+                name: servers[sender.replicaIndex].name, isStreaming: sender.isStreaming, syncState: word,
                 flushed: sender.flushed, replayed: sender.replayed)
         }
     }
@@ -73,10 +73,10 @@ extension ModelFleet {
     /// Returns the primary's synchronous replication status. Returns nil on a replica and if the server does not
     /// respond.
     package func synchronousStatus(of id: ServerID) -> SynchronousStatus? {
-        guard servers[id.index].phase == .primary, let streams = streams(of: id) else { return nil }
+        guard servers[id.index].phase == .primary, let streams = replicationStatuses(of: id) else { return nil }
         return SynchronousStatus(
-            standbyNames: servers[id.index].synchronousNames ?? "", commitLevel: "on",
-            position: servers[id.index].walEnd,
+            standbyNames: servers[id.index].synchronousStandbyNames ?? "", synchronousCommitLevel: "on",
+            endOfWAL: servers[id.index].walEnd,
             streams: streams.map {
                 StandbyStream(
                     name: $0.name, isStreaming: $0.isStreaming, syncState: $0.syncState, written: $0.flushed,

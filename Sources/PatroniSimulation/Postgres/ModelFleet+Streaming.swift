@@ -3,30 +3,30 @@
 import PatroniClusterModel
 import PatroniSupport
 
-extension ModelFleet {
+extension ModelPostgresServers {
     /// Returns whether the replica `index` receives messages from its upstream.
     func isReceiving(_ index: Int) -> Bool {
         guard let number = servers[index].receiver.connectionNumber, let source = servers[index].upstream?.index else {
             return false
         }
-        return !servers[index].isFrozen && !servers[source].isFrozen && link(source, index).isOpen
+        return !servers[index].isFrozen && !servers[source].isFrozen && link(from: source, to: index).isOpen
             && servers[source].senders.contains { $0.connectionNumber == number }
     }
 
     /// Returns whether the upstream receives the replica's feedback.
-    func isReplying(_ sender: ModelSender, of index: Int) -> Bool {
-        let standby = sender.standby
+    func isSendingFeedback(_ sender: ModelWALSender, of index: Int) -> Bool {
+        let standby = sender.replicaIndex
         return servers[standby].receiver.connectionNumber == sender.connectionNumber
             && servers[standby].phase.hasReceiver
-            && !servers[standby].isFrozen && !servers[index].isFrozen && link(standby, index).isOpen
+            && !servers[standby].isFrozen && !servers[index].isFrozen && link(from: standby, to: index).isOpen
     }
 
     /// Returns whether WAL reaches the replica and its confirmation reaches the upstream.
-    func isFlowing(_ sender: ModelSender, from index: Int) -> Bool {
-        isReplying(sender, of: index) && link(index, sender.standby).isOpen && servers[sender.standby].canWrite
+    func isWALReceivedAndConfirmed(_ sender: ModelWALSender, from index: Int) -> Bool {
+        isSendingFeedback(sender, of: index) && link(from: index, to: sender.replicaIndex).isOpen && servers[sender.replicaIndex].canWriteToDisk
     }
 
-    func roundTrip(_ one: Int, _ other: Int) -> Int64 { link(one, other).latency + link(other, one).latency }
+    func roundTripNanoseconds(between one: Int, and other: Int) -> Int64 { link(from: one, to: other).latencyNanoseconds + link(from: other, to: one).latencyNanoseconds }
 
     /// Returns the replica's upstream if it is reachable and has the same system identifier.
     private func reachableUpstream(_ index: Int) -> Int? {
@@ -41,10 +41,10 @@ extension ModelFleet {
     /// Returns the upstream's timeline if it is newer than any that the replica has seen. A WAL receiver fetches
     /// history files before it requests WAL, even if it then receives no WAL. A later promotion of the replica
     /// therefore does not reuse that timeline ID.
-    func newTimeline(for index: Int) -> Timeline? {
+    func unseenUpstreamTimeline(for index: Int) -> Timeline? {
         guard let source = reachableUpstream(index), let mine = servers[index].files,
             let theirs = servers[source].files,
-            theirs.wal.timeline > mine.knownTimeline
+            theirs.wal.timeline > mine.newestTimelineWithHistoryFile
         else { return nil }
         return theirs.wal.timeline
     }
@@ -53,12 +53,12 @@ extension ModelFleet {
     func canConnect(_ index: Int) -> Bool {
         guard let source = reachableUpstream(index), let mine = servers[index].files,
             let theirs = servers[source].files,
-            mine.wal.end >= servers[source].oldestRetainedLSN, mine.wal.appearsToBePrefix(of: theirs.wal)
+            mine.wal.end >= servers[source].oldestRetainedLSN, mine.wal.isPrefixByTimelineIDs(of: theirs.wal)
         else { return false }
-        return mine.wal.isPrefix(of: theirs.wal) || !isRecorded(mixingOf: index, with: source)
+        return mine.wal.isPrefix(of: theirs.wal) || !hasRecordedMixedWAL(of: index, with: source)
     }
 
-    private func isRecorded(mixingOf index: Int, with source: Int) -> Bool {
+    private func hasRecordedMixedWAL(of index: Int, with source: Int) -> Bool {
         mixedWALEvents.contains { $0.standby.index == index && $0.upstream.index == source }
     }
 
@@ -75,15 +75,15 @@ extension ModelFleet {
             servers[index].files?.wal = mine.wal
         }
         guard mine.wal.isPrefix(of: theirs.wal) else {
-            mixedWALEvents.append(ModelMixedWAL(standby: ServerID(index), upstream: ServerID(source)))
+            mixedWALEvents.append(ModelWALMixingEvent(standby: ServerID(index), upstream: ServerID(source)))
             return
         }
         connectionCount += 1
         servers[index].receiver.state = .connected(number: connectionCount, lastHeard: now)
-        servers[index].files?.knownTimeline = max(mine.knownTimeline, theirs.knownTimeline)
+        servers[index].files?.newestTimelineWithHistoryFile = max(mine.newestTimelineWithHistoryFile, theirs.newestTimelineWithHistoryFile)
         servers[source].senders.append(
-            ModelSender(
-                standby: index, connectionNumber: connectionCount, flushed: mine.wal.end, replayed: mine.replayed,
+            ModelWALSender(
+                replicaIndex: index, connectionNumber: connectionCount, flushed: mine.wal.end, replayed: mine.replayed,
                 lastReply: now,
                 isStreaming: mine.wal.end >= theirs.wal.end))
     }
@@ -97,7 +97,7 @@ extension ModelFleet {
     mutating func dropSender(_ number: Int, of index: Int) {
         guard let place = servers[index].senders.firstIndex(where: { $0.connectionNumber == number }) else { return }
         let sender = servers[index].senders.remove(at: place)
-        for slot in servers[index].slots.indices where servers[index].slots[slot].owner == sender.standby {
+        for slot in servers[index].slots.indices where servers[index].slots[slot].consumerServerIndex == sender.replicaIndex {
             servers[index].slots[slot].restartLSN = max(servers[index].slots[slot].restartLSN, sender.flushed)
         }
     }
@@ -112,8 +112,8 @@ extension ModelFleet {
                 servers[index].receiver.state = .idle(firstTry: now)
             }
             for sender in servers[index].senders
-            where servers[sender.standby].receiver.connectionNumber != sender.connectionNumber
-                && areLinked(index, sender.standby)
+            where servers[sender.replicaIndex].receiver.connectionNumber != sender.connectionNumber
+                && areLinked(index, sender.replicaIndex)
             {
                 dropSender(sender.connectionNumber, of: index)
             }
@@ -122,7 +122,7 @@ extension ModelFleet {
 
     /// Returns whether all connected replicas have flushed the server's last WAL record. A stopping primary waits for
     /// this before it exits.
-    func isReceivedByAll(_ index: Int) -> Bool {
+    func haveReplicasFlushedAllWAL(of index: Int) -> Bool {
         let end = servers[index].walEnd
         return servers[index].senders.allSatisfy { $0.flushed >= end }
     }
@@ -135,7 +135,7 @@ extension ModelFleet {
         guard servers[id.index].upstream != upstream else { return }
         disconnect(id.index, firstTry: now)
         servers[id.index].upstream = upstream
-        updateFlowOrder()
+        updateUpstreamFirstOrder()
     }
 
     /// Makes a waiting WAL receiver try to connect immediately.
@@ -148,13 +148,13 @@ extension ModelFleet {
     package mutating func setSlots(_ desired: [(name: String, member: MemberName)], on id: ServerID, at moment: Moment)
     {
         advance(to: moment)
-        guard servers[id.index].phase.acceptsConnections, servers[id.index].canWrite else { return }
+        guard servers[id.index].phase.acceptsConnections, servers[id.index].canWriteToDisk else { return }
         let index = id.index
         servers[index].slots.removeAll { slot in !desired.contains { $0.name == slot.name } }
         for (name, member) in desired where !servers[index].slots.contains(where: { $0.name == name }) {
             let owner = servers.firstIndex { $0.name == member }
             servers[index].slots.append(
-                ModelSlot(name: name, owner: owner, restartLSN: servers[index].files?.checkpoint ?? .zero))
+                ModelSlot(name: name, consumerServerIndex: owner, restartLSN: servers[index].files?.checkpoint ?? .zero))
         }
     }
 }

@@ -8,11 +8,11 @@ import PatroniSupport
 ///
 /// Every mutating method takes the current time as an argument. Between two changes all LSNs advance at constant rates,
 /// so the state is computed only at events such as a retry, a timeout or the end of a server start.
-package struct ModelFleet: Sendable {
+package struct ModelPostgresServers: Sendable {
     /// One direction of the network link between two servers.
     struct Link: Sendable {
         var isOpen = true
-        var latency: Int64 = 1_000_000
+        var latencyNanoseconds: Int64 = 1_000_000
     }
 
     package internal(set) var servers: [ModelServer]
@@ -20,33 +20,33 @@ package struct ModelFleet: Sendable {
     var links: [Link]
     package internal(set) var now: Int64 = 0
     /// The LSN up to which each primary's commits are acknowledged, indexed by the number of its promotion ID.
-    var commitLedgers: [CommitLedger] = []
+    var commitProgressByPromotion: [CommitProgress] = []
     /// Whether newly acknowledged commits are guaranteed to survive, as in synchronous mode.
-    package var guaranteesCommits = false
+    package var guaranteesDurability = false
     package internal(set) var promotions: [ModelPromotion] = []
     /// The cases in which a replica streamed WAL whose timeline IDs and LSNs matched its own WAL but whose contents had
     /// diverged. Real PostgreSQL would have mixed the two.
-    package internal(set) var mixedWALEvents: [ModelMixedWAL] = []
+    package internal(set) var mixedWALEvents: [ModelWALMixingEvent] = []
     var connectionCount = 0
     var databaseCount = 0
     /// The server indexes, ordered so that each upstream precedes its replicas.
-    var flowOrder: [Int]
+    var upstreamFirstOrder: [Int]
     let walRetryIntervalNanoseconds: Int64
     let replicationTimeoutNanoseconds: Int64
 
-    struct CommitLedger: Sendable {
-        var acknowledged = LSN.zero
-        var guaranteed = LSN.zero
+    struct CommitProgress: Sendable {
+        var acknowledgedLSN = LSN.zero
+        var guaranteedDurableLSN = LSN.zero
         /// Whether an operator has promoted another server that did not have all of this primary's commits.
-        var isAbandoned = false
+        var isAbandonedByManualFailover = false
     }
 
     package init(_ members: [(name: MemberName, endpoint: Endpoint)], settings: ModelSettings = ModelSettings()) {
         servers = members.map { ModelServer(name: $0.name, endpoint: $0.endpoint) }
         links = Array(repeating: Link(), count: members.count * members.count)
-        flowOrder = Array(members.indices)
+        upstreamFirstOrder = Array(members.indices)
         self.settings = settings
-        walRetryIntervalNanoseconds = settings.retryInterval.inNanoseconds
+        walRetryIntervalNanoseconds = settings.walRetrieveRetryInterval.inNanoseconds
         replicationTimeoutNanoseconds = settings.replicationTimeout.inNanoseconds
     }
 
@@ -56,9 +56,9 @@ package struct ModelFleet: Sendable {
         servers.firstIndex { $0.name == name }.map { ServerID($0) }
     }
 
-    func link(_ from: Int, _ to: Int) -> Link { links[from * servers.count + to] }
+    func link(from: Int, to: Int) -> Link { links[from * servers.count + to] }
 
-    func areLinked(_ one: Int, _ other: Int) -> Bool { link(one, other).isOpen && link(other, one).isOpen }
+    func areLinked(_ one: Int, _ other: Int) -> Bool { link(from: one, to: other).isOpen && link(from: other, to: one).isOpen }
 
     // MARK: Network
 
@@ -67,7 +67,7 @@ package struct ModelFleet: Sendable {
         from: ServerID, to: ServerID, isOpen: Bool, latency: Duration, at moment: Moment
     ) {
         advance(to: moment)
-        links[from.index * servers.count + to.index] = Link(isOpen: isOpen, latency: latency.inNanoseconds)
+        links[from.index * servers.count + to.index] = Link(isOpen: isOpen, latencyNanoseconds: latency.inNanoseconds)
         dropClosedConnections()
     }
 
@@ -88,18 +88,18 @@ package struct ModelFleet: Sendable {
 
     /// The events that occur without a request from the agent.
     enum InternalEvent {
-        case ready
+        case startupFinished
         case promoted
-        case checkpointed
+        case shutdownCheckpointWritten
         case exited
-        case syncRuleApplied
+        case synchronousStandbyNamesApplied
         case checkpointerReloaded
-        case connect
+        case receiverConnects
         /// The WAL receiver fetches only the history files, because the WAL is not available.
         case fetchHistory(Timeline)
         case receiverTimeout
         case senderTimeout(Int)
-        case recheck
+        case recheckReplicasBeforeExit
     }
 
     /// Returns the next internal event, assuming that no request arrives first.
@@ -112,10 +112,10 @@ package struct ModelFleet: Sendable {
         }
         for index in servers.indices where !servers[index].isFrozen {
             if let (at, internalEvent) = nextPhaseEvent(index) { consider(at, index, internalEvent) }
-            if let coming = servers[index].pendingSyncRule { consider(coming.at, index, .syncRuleApplied) }
+            if let coming = servers[index].pendingSyncRule { consider(coming.at, index, .synchronousStandbyNamesApplied) }
             if let at = servers[index].checkpointerReloadAt { consider(at, index, .checkpointerReloaded) }
             if servers[index].phase.hasReceiver { nextReceiverEvent(index).map { consider($0.at, index, $0.turn) } }
-            for sender in servers[index].senders where !isReplying(sender, of: index) {
+            for sender in servers[index].senders where !isSendingFeedback(sender, of: index) {
                 consider(
                     sender.lastReply + replicationTimeoutNanoseconds, index, .senderTimeout(sender.connectionNumber))
             }
@@ -126,16 +126,16 @@ package struct ModelFleet: Sendable {
     private func nextPhaseEvent(_ index: Int) -> (at: Int64, turn: InternalEvent)? {
         guard !servers[index].isDiskStalled else { return nil }
         switch servers[index].phase {
-        case .starting(_, let until): return (until, .ready)
+        case .starting(_, let until): return (until, .startupFinished)
         case .promoting(let until): return (until, .promoted)
-        case .stopping(_, let until): return (until, .checkpointed)
-        case .waitingForSenders:
-            if isReceivedByAll(index) { return (now, .exited) }
+        case .stopping(_, let until): return (until, .shutdownCheckpointWritten)
+        case .waitingForWALSendersToFinish:
+            if haveReplicasFlushedAllWAL(of: index) { return (now, .exited) }
             let end = servers[index].walEnd
-            let late = servers[index].senders.filter { $0.flushed < end && isFlowing($0, from: index) }
-            guard let slowest = late.map({ roundTrip(index, $0.standby) }).max() else { return nil }
-            return (now + max(slowest, 1_000_000), .recheck)
-        case .stopped, .recovering, .standby, .primary: return nil
+            let late = servers[index].senders.filter { $0.flushed < end && isWALReceivedAndConfirmed($0, from: index) }
+            guard let slowest = late.map({ roundTripNanoseconds(between: index, and: $0.replicaIndex) }).max() else { return nil }
+            return (now + max(slowest, 1_000_000), .recheckReplicasBeforeExit)
+        case .stopped, .recoveringUntilConsistent, .standby, .primary: return nil
         }
     }
 
@@ -146,8 +146,8 @@ package struct ModelFleet: Sendable {
         case .idle(let first):
             let internalEvent: InternalEvent
             if canConnect(index) {
-                internalEvent = .connect
-            } else if let timeline = newTimeline(for: index) {
+                internalEvent = .receiverConnects
+            } else if let timeline = unseenUpstreamTimeline(for: index) {
                 internalEvent = .fetchHistory(timeline)
             } else {
                 return nil
@@ -160,35 +160,35 @@ package struct ModelFleet: Sendable {
 
     private mutating func handle(_ internalEvent: InternalEvent, _ index: Int) {
         switch internalEvent {
-        case .ready: becomeReady(index)
+        case .startupFinished: finishStartup(index)
         case .promoted: becomePrimary(index)
-        case .checkpointed: finishShutdownCheckpoint(index)
+        case .shutdownCheckpointWritten: finishShutdownCheckpoint(index)
         case .exited: terminate(index)
-        case .syncRuleApplied:
+        case .synchronousStandbyNamesApplied:
             if let coming = servers[index].pendingSyncRule { servers[index].syncRule = coming.rule }
             servers[index].pendingSyncRule = nil
         case .checkpointerReloaded: reloadCheckpointer(index)
-        case .connect: connect(index)
-        case .fetchHistory(let timeline): servers[index].files?.knownTimeline = timeline
+        case .receiverConnects: connect(index)
+        case .fetchHistory(let timeline): servers[index].files?.newestTimelineWithHistoryFile = timeline
         case .receiverTimeout:
             servers[index].receiver.state = .idle(firstTry: now)
             dropClosedConnections()
         case .senderTimeout(let number):
             dropSender(number, of: index)
             dropClosedConnections()
-        case .recheck: break
+        case .recheckReplicasBeforeExit: break
         }
     }
 
     /// Returns when this server's state might next change without a request, or nil if no transition is in progress.
     package func nextChange(of id: ServerID) -> Moment? {
         if servers[id.index].isFrozen { return nil }
-        if servers[id.index].phase == .recovering { return Moment(nanoseconds: now + 100_000_000) }
+        if servers[id.index].phase == .recoveringUntilConsistent { return Moment(nanoseconds: now + 100_000_000) }
         return nextPhaseEvent(id.index).map { Moment(nanoseconds: max($0.at, now)) }
     }
 
     /// Recomputes `flowOrder`, so that each upstream is processed before its replicas.
-    mutating func updateFlowOrder() {
+    mutating func updateUpstreamFirstOrder() {
         var remaining = Array(servers.indices)
         var sorted: [Int] = []
         while !remaining.isEmpty {
@@ -201,7 +201,7 @@ package struct ModelFleet: Sendable {
             sorted += next
             remaining.removeAll { next.contains($0) }
         }
-        flowOrder = sorted
+        upstreamFirstOrder = sorted
     }
 }
 
@@ -213,7 +213,7 @@ package struct ModelPromotion: Sendable, Hashable {
     package var position: LSN
     package var promotionID: ModelPromotionID
     /// The previous promotion in the cluster, if the promoted server's WAL does not contain it. Otherwise nil.
-    package var missedPromotion: ModelPromotionID?
+    package var previousPromotionMissingFromWAL: ModelPromotionID?
     /// The guaranteed commits that the new primary does not have.
     package var lostCommits: [LostCommits]
 }
@@ -225,7 +225,7 @@ package struct LostCommits: Sendable, Hashable {
     package var to: LSN
 }
 
-package struct ModelMixedWAL: Sendable, Hashable {
+package struct ModelWALMixingEvent: Sendable, Hashable {
     package var standby: ServerID
     package var upstream: ServerID
 }

@@ -10,23 +10,23 @@ struct ModelLSNHistory: Sendable {
     }
 
     private var samples: [Sample] = []
-    private var first = 0
+    private var oldestSampleIndex = 0
 
-    private static let spacing: Int64 = 20_000_000
-    private static let retention: Int64 = 4_000_000_000
+    private static let minimumSampleSpacingNanoseconds: Int64 = 20_000_000
+    private static let retentionNanoseconds: Int64 = 4_000_000_000
 
-    init(at: Int64, _ position: LSN) { restart(at: at, position) }
+    init(at: Int64, _ position: LSN) { reset(at: at, position) }
 
     /// Discards all samples, after the WAL was replaced or interrupted.
-    mutating func restart(at: Int64, _ position: LSN) {
+    mutating func reset(at: Int64, _ position: LSN) {
         samples.removeAll(keepingCapacity: true)
-        first = 0
+        oldestSampleIndex = 0
         samples.append(Sample(at: at, position: position.rawValue))
     }
 
     /// Keeps the LSN constant until the given time, so that the next change is a step and is not interpolated from the
     /// last sample.
-    mutating func hold(until: Int64) {
+    mutating func keepLSNConstant(until: Int64) {
         guard let last = samples.last, last.at < until else { return }
         record(at: until, LSN(last.position))
     }
@@ -34,30 +34,30 @@ struct ModelLSNHistory: Sendable {
     mutating func record(at: Int64, _ position: LSN) {
         let sample = Sample(at: at, position: position.rawValue)
         let count = samples.count
-        if count - first >= 2, samples[count - 1].position == sample.position,
+        if count - oldestSampleIndex >= 2, samples[count - 1].position == sample.position,
             samples[count - 2].position == sample.position
         {
             samples[count - 1].at = at
             return
         }
         // Merge samples that are close together, so that a burst of activity does not exhaust memory.
-        if count - first >= 2, at - samples[count - 2].at < Self.spacing {
+        if count - oldestSampleIndex >= 2, at - samples[count - 2].at < Self.minimumSampleSpacingNanoseconds {
             samples[count - 1] = sample
         } else {
             samples.append(sample)
         }
-        while samples.count - first > 2, samples[first + 1].at < at - Self.retention { first += 1 }
-        if first > 64 {
-            samples.removeFirst(first)
-            first = 0
+        while samples.count - oldestSampleIndex > 2, samples[oldestSampleIndex + 1].at < at - Self.retentionNanoseconds { oldestSampleIndex += 1 }
+        if oldestSampleIndex > 64 {
+            samples.removeFirst(oldestSampleIndex)
+            oldestSampleIndex = 0
         }
     }
 
     func position(at: Int64) -> LSN {
         var index = samples.count - 1
         if at >= samples[index].at { return LSN(samples[index].position) }
-        while index > first, samples[index - 1].at > at { index -= 1 }
-        guard index > first else { return LSN(samples[first].position) }
+        while index > oldestSampleIndex, samples[index - 1].at > at { index -= 1 }
+        guard index > oldestSampleIndex else { return LSN(samples[oldestSampleIndex].position) }
         let (before, after) = (samples[index - 1], samples[index])
         let fraction = Double(at - before.at) / Double(after.at - before.at)
         return LSN(before.position + UInt64(Double(after.position - before.position) * fraction))

@@ -19,20 +19,20 @@ package struct ModelSettings: Sendable {
     /// The bytes per second at which a replica catches up.
     package var catchUpRate: UInt64 = 50_000_000
     /// wal_retrieve_retry_interval.
-    package var retryInterval: Duration = .seconds(5)
+    package var walRetrieveRetryInterval: Duration = .seconds(5)
     /// wal_sender_timeout and wal_receiver_timeout.
     package var replicationTimeout: Duration = .seconds(60)
     /// wal_keep_size.
     package var walKeepSize: UInt64 = 128 << 20
-    package var version = 150_018
+    package var serverVersionNumber = 150_018
     /// Whether a replica that has no received LSN reports the end of the WAL in its `pg_wal` directory.
-    package var scansLocalWAL = true
+    package var reportsEndOfLocalWAL = true
 
     package init() {}
 }
 
 /// The parts of a simulated data directory that the agent's decisions depend on.
-package struct ModelFiles: Sendable, Hashable {
+package struct ModelDataDirectory: Sendable, Hashable {
     package var systemIdentifier: SystemIdentifier
     package var state: ControlState
     /// The start LSN of the latest checkpoint.
@@ -44,7 +44,7 @@ package struct ModelFiles: Sendable, Hashable {
     package var wal: ModelWAL
     package var replayed: LSN
     /// The highest timeline with a history file.
-    package var knownTimeline: Timeline
+    package var newestTimelineWithHistoryFile: Timeline
     /// Whether this is a base backup with a backup label. Only a normal start can determine where its replay must
     /// begin.
     package var hasBackupLabel = false
@@ -61,41 +61,41 @@ package enum ServerPhase: Sendable, Hashable {
     /// The server is starting up or running crash recovery.
     case starting(asPrimary: Bool, until: Int64)
     /// A replica that is not consistent yet. It streams but accepts no connections.
-    case recovering
+    case recoveringUntilConsistent
     case standby
     case promoting(until: Int64)
     case primary
     /// New connections are refused. If `wasPrimary` is true, the server first writes a checkpoint.
     case stopping(wasPrimary: Bool, until: Int64)
     /// The shutdown checkpoint is written, and the server is waiting for all streaming replicas to receive it.
-    case waitingForSenders
+    case waitingForWALSendersToFinish
 
     /// Whether the server accepts connections.
     package var acceptsConnections: Bool {
         switch self {
         case .standby, .promoting, .primary: true
-        case .stopped, .starting, .recovering, .stopping, .waitingForSenders: false
+        case .stopped, .starting, .recoveringUntilConsistent, .stopping, .waitingForWALSendersToFinish: false
         }
     }
 
     var hasSenders: Bool {
         switch self {
-        case .standby, .promoting, .primary, .waitingForSenders: true
+        case .standby, .promoting, .primary, .waitingForWALSendersToFinish: true
         case .stopping(let wasPrimary, _): wasPrimary
-        case .stopped, .starting, .recovering: false
+        case .stopped, .starting, .recoveringUntilConsistent: false
         }
     }
 
     var hasReceiver: Bool {
         switch self {
-        case .standby, .recovering: true
-        case .stopped, .starting, .promoting, .primary, .stopping, .waitingForSenders: false
+        case .standby, .recoveringUntilConsistent: true
+        case .stopped, .starting, .promoting, .primary, .stopping, .waitingForWALSendersToFinish: false
         }
     }
 }
 
 /// The replica's end of a replication connection.
-struct ModelReceiver: Sendable {
+struct ModelWALReceiver: Sendable {
     enum State: Sendable, Equatable {
         /// Not connected. The first attempt is at `firstTry`, and others follow at regular intervals.
         case idle(firstTry: Int64)
@@ -105,14 +105,14 @@ struct ModelReceiver: Sendable {
     /// WAL that arrived while the server was frozen. It is read as soon as the server resumes.
     var bufferedWAL: ModelWAL?
     /// Whether any WAL has arrived since the server started.
-    var hasReceived = false
+    var hasReceivedWALSinceStart = false
 
     var connectionNumber: Int? { if case .connected(let number, _) = state { number } else { nil } }
 }
 
 /// The upstream's end of a replication connection, which is a row of pg_stat_replication.
-struct ModelSender: Sendable {
-    var standby: Int
+struct ModelWALSender: Sendable {
+    var replicaIndex: Int
     var connectionNumber: Int
     var flushed: LSN
     var replayed: LSN
@@ -131,16 +131,16 @@ struct ModelSender: Sendable {
 struct ModelSlot: Sendable {
     var name: String
     /// The server that streams through this slot.
-    var owner: Int?
+    var consumerServerIndex: Int?
     var restartLSN: LSN
 }
 
 package struct ModelServer: Sendable {
     package let name: MemberName
     package let endpoint: Endpoint
-    package internal(set) var files: ModelFiles?
+    package internal(set) var files: ModelDataDirectory?
     /// Whether the directory contains an incomplete base backup.
-    package internal(set) var hasIncompleteCopy = false
+    package internal(set) var hasIncompleteBaseBackup = false
     package internal(set) var phase = ServerPhase.stopped
     /// Whether the server is frozen, either by SIGSTOP or because its whole host is frozen. A frozen server does
     /// nothing and does not respond.
@@ -163,19 +163,19 @@ package struct ModelServer: Sendable {
 
     /// The configured synchronous_standby_names, which queries report immediately. Commits start using the new value
     /// shortly afterwards.
-    var synchronousNames: String?
+    var synchronousStandbyNames: String?
     var syncRule = ModelSyncRule.noStandbys
     var pendingSyncRule: (rule: ModelSyncRule, at: Int64)?
     /// Whether commits wait for synchronous standbys at all. Only the checkpointer changes this, when it rereads the
     /// configuration at `checkpointerReloadAt`.
-    var commitsWait = false
+    var commitsWaitForStandbys = false
     var checkpointerReloadAt: Int64?
 
     /// Whether this is a current or former synchronous leader, whose acknowledged commits are guaranteed.
-    var isSynchronous = false
+    var hasDurabilityGuarantee = false
 
-    var receiver = ModelReceiver()
-    var senders: [ModelSender] = []
+    var receiver = ModelWALReceiver()
+    var senders: [ModelWALSender] = []
     var slots: [ModelSlot] = []
     var oldestRetainedLSN = LSN.zero
     var lsnHistory: ModelLSNHistory
@@ -188,26 +188,26 @@ package struct ModelServer: Sendable {
 
     package var walEnd: LSN { files?.wal.end ?? .zero }
     /// The newest timeline that the server has seen.
-    var newestTimeline: Timeline { files.map { max($0.knownTimeline, $0.wal.timeline) } ?? Timeline(1) }
+    var newestTimeline: Timeline { files.map { max($0.newestTimelineWithHistoryFile, $0.wal.timeline) } ?? Timeline(1) }
     package var hasPostmaster: Bool { phase != .stopped }
     /// Whether the server can write to its disk.
-    var canWrite: Bool { !isFrozen && !isDiskStalled }
+    var canWriteToDisk: Bool { !isFrozen && !isDiskStalled }
 
     // These methods mutate the server in place, because LSNs change at every step and copying a server is expensive.
 
-    mutating func append(upTo end: LSN, at now: Int64) {
+    mutating func appendWAL(upTo end: LSN, at now: Int64) {
         files?.wal.extend(to: end)
         lsnHistory.record(at: now, end)
     }
 
     mutating func receive(_ log: ModelWAL, upTo end: LSN) {
-        files?.wal.adopt(log, upTo: end)
-        receiver.hasReceived = true
+        files?.wal.copyWAL(from: log, upTo: end)
+        receiver.hasReceivedWALSinceStart = true
     }
 
     /// Replays the received WAL. Returns false if nothing can be replayed.
     mutating func replay() -> Bool {
-        guard canWrite, let replayed = files?.replayed else { return false }
+        guard canWriteToDisk, let replayed = files?.replayed else { return false }
         let end = walEnd
         guard end >= replayed else { return false }
         files?.replayed = end

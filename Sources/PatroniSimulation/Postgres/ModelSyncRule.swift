@@ -6,9 +6,9 @@ import PatroniHA
 
 struct ModelSyncRule: Sendable, Equatable {
     var method = SynchronousNames.Method.first
-    var count = 0
+    var requiredStandbyCount = 0
     /// The one-based position of each server in synchronous_standby_names, or zero if the server is not listed.
-    var ranks: [Int] = []
+    var standbyPriorities: [Int] = []
 
     static let noStandbys = ModelSyncRule()
 
@@ -19,48 +19,48 @@ struct ModelSyncRule: Sendable, Equatable {
         guard let text, !text.isEmpty else { return }
         guard let names = SynchronousNames(parsing: text) else { return nil }
         method = names.method
-        count = names.count
-        ranks = servers.map { server in
+        requiredStandbyCount = names.requiredConfirmations
+        standbyPriorities = servers.map { server in
             if let place = names.names.firstIndex(where: { $0.matches(server.name) }) { return place + 1 }
             return names.hasWildcard ? names.names.count + 1 : 0
         }
     }
 
-    var isEmpty: Bool { count == 0 }
+    var isEmpty: Bool { requiredStandbyCount == 0 }
 
     /// Returns the LSN up to which commits are acknowledged, or nil if none can be.
-    func acknowledged(_ senders: [ModelSender], _ position: (ModelSender) -> LSN) -> LSN? {
+    func acknowledgedLSN(_ senders: [ModelWALSender], _ position: (ModelWALSender) -> LSN) -> LSN? {
         if isEmpty { return LSN(.max) }
         var counted: [(rank: Int, position: LSN)] = []
-        for sender in senders where sender.isStreaming && ranks[sender.standby] > 0 {
-            counted.append((ranks[sender.standby], position(sender)))
+        for sender in senders where sender.isStreaming && standbyPriorities[sender.replicaIndex] > 0 {
+            counted.append((standbyPriorities[sender.replicaIndex], position(sender)))
         }
-        guard counted.count >= count else { return nil }
+        guard counted.count >= requiredStandbyCount else { return nil }
         switch method {
         case .first:
             // Among standbys of equal priority, the one that connected first is synchronous. `senders` is in connection
             // order, so the sort must be stable.
             var chosen = LSN(.max)
-            for place in Self.first(count, of: counted.map(\.rank)) { chosen = min(chosen, counted[place].position) }
+            for place in Self.highestPriorityIndexes(count: requiredStandbyCount, among: counted.map(\.rank)) { chosen = min(chosen, counted[place].position) }
             return chosen
         case .any:
             counted.sort { $0.position > $1.position }
-            return counted[count - 1].position
+            return counted[requiredStandbyCount - 1].position
         }
     }
 
     /// Returns `sync`, `potential`, `quorum` or `async` for each sender, in order.
-    func syncStates(_ senders: [ModelSender]) -> [String] {
+    func syncStates(_ senders: [ModelWALSender]) -> [String] {
         if isEmpty { return senders.map { _ in "async" } }
-        if method == .any { return senders.map { ranks[$0.standby] > 0 ? "quorum" : "async" } }
-        let counted = senders.indices.filter { senders[$0].isStreaming && ranks[senders[$0].standby] > 0 }
-        let chosen = Set(Self.first(count, of: counted.map { ranks[senders[$0].standby] }).map { counted[$0] })
+        if method == .any { return senders.map { standbyPriorities[$0.replicaIndex] > 0 ? "quorum" : "async" } }
+        let counted = senders.indices.filter { senders[$0].isStreaming && standbyPriorities[senders[$0].replicaIndex] > 0 }
+        let chosen = Set(Self.highestPriorityIndexes(count: requiredStandbyCount, among: counted.map { standbyPriorities[senders[$0].replicaIndex] }).map { counted[$0] })
         return senders.indices.map { index in
-            ranks[senders[index].standby] == 0 ? "async" : chosen.contains(index) ? "sync" : "potential"
+            standbyPriorities[senders[index].replicaIndex] == 0 ? "async" : chosen.contains(index) ? "sync" : "potential"
         }
     }
 
-    private static func first(_ count: Int, of ranks: [Int]) -> ArraySlice<Int> {
+    private static func highestPriorityIndexes(count: Int, among ranks: [Int]) -> ArraySlice<Int> {
         ranks.indices.sorted { (ranks[$0], $0) < (ranks[$1], $1) }.prefix(count)
     }
 }

@@ -26,20 +26,20 @@ package struct ModelWAL: Sendable, Hashable {
         branches = [Branch(promotionID: promotionID, timeline: Timeline(1), start: start, end: start)]
     }
 
-    private var last: Int { branches.count - 1 }
-    package var currentBranch: Branch { branches[last] }
-    package var end: LSN { branches[last].end }
-    package var timeline: Timeline { branches[last].timeline }
-    package var promotionID: ModelPromotionID { branches[last].promotionID }
+    private var lastBranchIndex: Int { branches.count - 1 }
+    package var currentBranch: Branch { branches[lastBranchIndex] }
+    package var end: LSN { branches[lastBranchIndex].end }
+    package var timeline: Timeline { branches[lastBranchIndex].timeline }
+    package var promotionID: ModelPromotionID { branches[lastBranchIndex].promotionID }
 
-    mutating func extend(to position: LSN) { if position > branches[last].end { branches[last].end = position } }
+    mutating func extend(to position: LSN) { if position > branches[lastBranchIndex].end { branches[lastBranchIndex].end = position } }
 
-    mutating func begin(_ writer: ModelPromotionID, _ timeline: Timeline) {
+    mutating func beginBranch(_ writer: ModelPromotionID, _ timeline: Timeline) {
         branches.append(Branch(promotionID: writer, timeline: timeline, start: end, end: end))
     }
 
     /// Copies the WAL of `other` up to `position`, which must not precede the end of this WAL.
-    mutating func adopt(_ other: ModelWAL, upTo position: LSN) {
+    mutating func copyWAL(from other: ModelWAL, upTo position: LSN) {
         if other.branches.count == branches.count {
             extend(to: min(position, other.end))
             return
@@ -51,7 +51,7 @@ package struct ModelWAL: Sendable, Hashable {
     func upTo(_ position: LSN) -> ModelWAL {
         var cut = self
         while cut.branches.count > 1, cut.currentBranch.start >= position { cut.branches.removeLast() }
-        if position < cut.end { cut.branches[cut.last].end = max(position, cut.currentBranch.start) }
+        if position < cut.end { cut.branches[cut.lastBranchIndex].end = max(position, cut.currentBranch.start) }
         return cut
     }
 
@@ -68,7 +68,7 @@ package struct ModelWAL: Sendable, Hashable {
         for index in branches.indices {
             let (mine, theirs) = (branches[index], other.branches[index])
             guard mine.promotionID == theirs.promotionID else { return false }
-            if index == last { return mine.end <= theirs.end }
+            if index == lastBranchIndex { return mine.end <= theirs.end }
             guard mine.end == theirs.end else { return false }
         }
         return true
@@ -78,8 +78,8 @@ package struct ModelWAL: Sendable, Hashable {
     /// contains nothing but the time of the promotion.
     func differsOnlyInFirstRecord(from other: ModelWAL, firstRecord: UInt64) -> Bool {
         guard branches.count <= other.branches.count, branches.count > 1 else { return false }
-        let theirs = other.branches[last]
-        return branches[last - 1].promotionID == other.branches[last - 1].promotionID
+        let theirs = other.branches[lastBranchIndex]
+        return branches[lastBranchIndex - 1].promotionID == other.branches[lastBranchIndex - 1].promotionID
             && currentBranch.timeline == theirs.timeline
             && currentBranch.start == theirs.start && end <= theirs.end
             && end.rawValue <= currentBranch.start.rawValue + firstRecord
@@ -97,7 +97,7 @@ package struct ModelWAL: Sendable, Hashable {
     }
 
     /// Like `commonEnd`, but based only on timeline IDs and LSNs, which is all that pg_rewind compares.
-    func apparentCommonEnd(with other: ModelWAL) -> LSN {
+    func commonEndByTimelineIDs(with other: ModelWAL) -> LSN {
         var common = LSN.zero
         for (mine, theirs) in zip(branches, other.branches) {
             guard mine.timeline == theirs.timeline, mine.start == theirs.start else { break }
@@ -107,7 +107,7 @@ package struct ModelWAL: Sendable, Hashable {
     }
 
     /// Returns whether the same promotion started `timeline` in this WAL and in `other`.
-    func agrees(with other: ModelWAL, on timeline: Timeline) -> Bool {
+    func sharesPromotion(with other: ModelWAL, on timeline: Timeline) -> Bool {
         branches.last { $0.timeline == timeline }?.promotionID
             == other.branches.last { $0.timeline == timeline }?.promotionID
     }
@@ -132,7 +132,7 @@ package struct ModelWAL: Sendable, Hashable {
 
     /// Returns whether PostgreSQL would let a replica with this WAL stream from `upstream`. PostgreSQL compares only
     /// timeline IDs and LSNs, so it cannot distinguish two promotions that chose the same timeline ID.
-    func appearsToBePrefix(of upstream: ModelWAL) -> Bool {
+    func isPrefixByTimelineIDs(of upstream: ModelWAL) -> Bool {
         guard let row = upstream.branches.last(where: { $0.timeline == timeline }) else { return false }
         return end <= row.end
     }

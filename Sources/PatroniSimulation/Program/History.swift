@@ -3,22 +3,22 @@
 import PatroniSupport
 
 /// The result of one seed.
-package struct HistoryResult {
-    var plan: HistoryPlan
-    var violation: Violation?
-    var statistics: Statistics
+package struct SimulationResult {
+    var plan: SimulationPlan
+    var violation: InvariantViolation?
+    var statistics: SimulationStatistics
 }
 
-enum History {
+enum SimulationRun {
     /// Runs one simulation on the calling thread, which must not be running any other task.
     static func run(
-        _ plan: HistoryPlan, configurations: SimulatedConfigurationCache,
+        _ plan: SimulationPlan, configurations: SimulatedConfigurationCache,
         output: ((Moment, TraceSource, String) -> Void)? = nil
-    ) -> HistoryResult {
-        let world = World(plan, configurations: configurations)
+    ) -> SimulationResult {
+        let world = SimulationWorld(plan, configurationCache: configurations)
         world.trace.output = output
         world.run()
-        world.statistics.histories = 1
-        return HistoryResult(plan: plan, violation: world.violation, statistics: world.statistics)
+        world.statistics.runCount = 1
+        return SimulationResult(plan: plan, violation: world.violation, statistics: world.statistics)
     }
 }

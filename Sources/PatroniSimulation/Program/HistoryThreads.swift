@@ -5,7 +5,7 @@ import ArgumentParser
 import PatroniPlatform
 import Synchronization
 
-enum HistoryThreads {
+enum SimulationThreads {
     private final class RunningThreadCount: Sendable { let count = Atomic(0) }
 
     /// Runs `work` on several threads and waits for all of them. `meanwhile` is called repeatedly during the wait.

@@ -1,9 +1,9 @@
 // Regression seeds: simulation runs that once violated an invariant. Every test run includes them.
 
 /// Identifies a simulation run (a history) by its seed and mode.
-struct HistoryID: Sendable, Hashable {
+struct SimulationID: Sendable, Hashable {
     var seed: UInt64
-    var mode = HistoryMode.mixed
+    var mode = SimulationMode.mixed
 
     /// The simulator arguments that replay this history.
     var replayArguments: String { "replay \(seed) --mode \(mode.rawValue)" }
@@ -13,160 +13,160 @@ struct HistoryID: Sendable, Hashable {
 /// The seeds that once revealed a bug, each with a comment that describes the bug. Code changes alter the simulation
 /// run of a seed, so a seed might no longer reproduce its bug, but running it is cheap.
 enum RegressionSeeds {
-    static let histories: [HistoryID] = [
+    static let runs: [SimulationID] = [
         // A replica wrote `/initialize` into a re-created, empty DCS, so the leader did not detect that the DCS had
         // lost its data.
-        HistoryID(seed: 21_003_474, mode: .incidents),
+        SimulationID(seed: 21_003_474, mode: .operationalIncidents),
         // Invariant 8 expected a rebooted standby leader to keep its lock.
-        HistoryID(seed: 24_001_499, mode: .brief),
+        SimulationID(seed: 24_001_499, mode: .mixedInShorterTime),
         // An agent that had been frozen requested a promotion.
-        HistoryID(seed: 38), HistoryID(seed: 3160),
+        SimulationID(seed: 38), SimulationID(seed: 3160),
         // A primary whose agent had stopped managing it kept running.
-        HistoryID(seed: 995), HistoryID(seed: 1096),
+        SimulationID(seed: 995), SimulationID(seed: 1096),
         // The host that was bootstrapping the cluster failed, and its `/initialize` key remained in the DCS.
-        HistoryID(seed: 23517), HistoryID(seed: 25713),
+        SimulationID(seed: 23517), SimulationID(seed: 25713),
         // A newly started agent waited for its unresponsive primary while there was already a new leader.
-        HistoryID(seed: 27010),
+        SimulationID(seed: 27010),
         // A server was frozen while its agent exited.
-        HistoryID(seed: 16902),
+        SimulationID(seed: 16902),
         // A failed stop was not retried.
-        HistoryID(seed: 34049), HistoryID(seed: 35623), HistoryID(seed: 44575), HistoryID(seed: 46001),
+        SimulationID(seed: 34049), SimulationID(seed: 35623), SimulationID(seed: 44575), SimulationID(seed: 46001),
         // An agent that had been frozen renewed its lease and thereby took the leader lock again, although another
         // member had held the lock in the meantime.
-        HistoryID(seed: 36728),
+        SimulationID(seed: 36728),
         // An operator's restart turned a clone of the primary into a second primary.
-        HistoryID(seed: 76682), HistoryID(seed: 79974),
+        SimulationID(seed: 76682), SimulationID(seed: 79974),
         // The simulator's check lost track of a manual failover that was waiting for the end of maintenance mode.
-        HistoryID(seed: 83234),
+        SimulationID(seed: 83234),
         // A leader released its lock while a promotion was in progress.
-        HistoryID(seed: 97714),
+        SimulationID(seed: 97714),
         // A newly started agent did not detect that its server's timeline differed from the timeline with the same ID
         // in the cluster history.
-        HistoryID(seed: 46271),
+        SimulationID(seed: 46271),
         // Two different timelines had the same ID and started at the same LSN, so that only their promotion times
         // distinguished them.
-        HistoryID(seed: 3_000_008_424),
+        SimulationID(seed: 3_000_008_424),
         // A replica streamed a newer timeline that was not a continuation of the replica's own WAL.
-        HistoryID(seed: 3_000_000_414),
+        SimulationID(seed: 3_000_000_414),
         // WAL that a stopped server had received but not replayed came from another promotion.
-        HistoryID(seed: 4_000_006_645),
+        SimulationID(seed: 4_000_006_645),
         // pg_rewind would have kept WAL from another timeline that started at the same LSN.
-        HistoryID(seed: 4_000_007_695),
+        SimulationID(seed: 4_000_007_695),
         // A member of a standby cluster that needed reinitializing waited for the operator, who had already allowed it.
-        HistoryID(seed: 4_000_000_356),
+        SimulationID(seed: 4_000_000_356),
         // Bugs in the model: a jump in LSNs was interpolated as a slope, and the first record of a timeline was treated
         // as data.
-        HistoryID(seed: 4_000_005_376), HistoryID(seed: 4_000_001_453),
+        SimulationID(seed: 4_000_005_376), SimulationID(seed: 4_000_001_453),
         // A former leader mistook its own timeline for a different timeline with the same ID in the cluster history.
-        HistoryID(seed: 500_301, mode: .pause),
+        SimulationID(seed: 500_301, mode: .maintenanceMode),
         // A newly started agent stopped a running primary. That server then streamed a different timeline with the same
         // ID on top of its own WAL.
-        HistoryID(seed: 175, mode: .failsafe),
+        SimulationID(seed: 175, mode: .failsafe),
         // Only part of a standby cluster's `/sync` was adopted.
-        HistoryID(seed: 50_123, mode: .synchronous),
+        SimulationID(seed: 50_123, mode: .synchronous),
         // A standby completed a sealed failover although maintenance mode had started in the meantime.
-        HistoryID(seed: 302_046, mode: .brief),
+        SimulationID(seed: 302_046, mode: .mixedInShorterTime),
         // A suspended primary was resumed when maintenance mode started, although another member had already taken
         // over.
-        HistoryID(seed: 304_316, mode: .brief),
+        SimulationID(seed: 304_316, mode: .mixedInShorterTime),
         // The fencer was configured as if no member could take over, because all others had been down when the agent
         // started.
-        HistoryID(seed: 303_455, mode: .brief),
+        SimulationID(seed: 303_455, mode: .mixedInShorterTime),
         // A leader stopped its heartbeats for a reason that a replica could not observe.
-        HistoryID(seed: 302_634, mode: .brief),
+        SimulationID(seed: 302_634, mode: .mixedInShorterTime),
         // A late promotion created a second primary after the other members had stopped waiting for it.
-        HistoryID(seed: 302_072, mode: .brief),
+        SimulationID(seed: 302_072, mode: .mixedInShorterTime),
         // Synchronous replication was disabled, but a primary whose agent was frozen had not applied that change.
-        HistoryID(seed: 2005),
+        SimulationID(seed: 2005),
         // A suspended primary was resumed although its lease had expired, because its agent was frozen between the
         // check and the signal.
-        HistoryID(seed: 301_389, mode: .brief),
-        HistoryID(seed: 302_926, mode: .brief),
+        SimulationID(seed: 301_389, mode: .mixedInShorterTime),
+        SimulationID(seed: 302_926, mode: .mixedInShorterTime),
         // A new agent disarmed the fencer before it had stopped the previous agent's primary.
-        HistoryID(seed: 419_916, mode: .brief),
+        SimulationID(seed: 419_916, mode: .mixedInShorterTime),
         // An operator failed over to a member that had not seen the newest timeline. That member failed before it
         // recorded its new timeline, and no member became the leader again.
-        HistoryID(seed: 421_038, mode: .brief),
+        SimulationID(seed: 421_038, mode: .mixedInShorterTime),
         // A standby reported its LSN in an election but kept receiving WAL. The old leader's host resumed briefly and
         // had a commit acknowledged.
-        HistoryID(seed: 433_801, mode: .brief),
+        SimulationID(seed: 433_801, mode: .mixedInShorterTime),
         // A standby that had sealed and then hung reported no LSN, which was treated as the start of the WAL.
-        HistoryID(seed: 435_232, mode: .brief),
+        SimulationID(seed: 435_232, mode: .mixedInShorterTime),
         // Maintenance mode started while a cluster was becoming a standby cluster. Its leader released the lock and
         // started anyway.
-        HistoryID(seed: 425_065, mode: .brief),
+        SimulationID(seed: 425_065, mode: .mixedInShorterTime),
         // A bug in the model: a WAL receiver fetches history files even if it receives no WAL, so no promotion reuses a
         // timeline ID.
-        HistoryID(seed: 427_828, mode: .brief),
+        SimulationID(seed: 427_828, mode: .mixedInShorterTime),
         // While the DCS was unreachable, a replica kept an upstream whose host had failed. It later streamed from the
         // server that restarted on that host.
-        HistoryID(seed: 450_624, mode: .brief),
+        SimulationID(seed: 450_624, mode: .mixedInShorterTime),
         // A suspended primary that its replicas had declared failed was restarted by the operator and accepted writes
         // again.
-        HistoryID(seed: 460_702, mode: .brief),
+        SimulationID(seed: 460_702, mode: .mixedInShorterTime),
         // In maintenance mode, a primary that had been replaced took the leader lock back and stayed suspended while
         // holding it.
-        HistoryID(seed: 453_169, mode: .brief),
+        SimulationID(seed: 453_169, mode: .mixedInShorterTime),
         // An agent was frozen during its promotion and never observed its server as a primary. It then mistook a
         // different timeline with the same ID for the one it had created.
-        HistoryID(seed: 466_270, mode: .brief),
+        SimulationID(seed: 466_270, mode: .mixedInShorterTime),
         // A bug in the model: a server with a pending immediate stop counted as a writer, because its disk was stalled.
-        HistoryID(seed: 508_481, mode: .brief),
+        SimulationID(seed: 508_481, mode: .mixedInShorterTime),
         // Two independent promotions chose the same timeline ID, and a replica mixed the two timelines.
-        HistoryID(seed: 508_017, mode: .brief), HistoryID(seed: 522_381, mode: .brief),
-        HistoryID(seed: 525_019, mode: .brief),
+        SimulationID(seed: 508_017, mode: .mixedInShorterTime), SimulationID(seed: 522_381, mode: .mixedInShorterTime),
+        SimulationID(seed: 525_019, mode: .mixedInShorterTime),
         // Both sites had started a timeline with the same ID, and the standby leader waited forever to be
         // reinitialized.
-        HistoryID(seed: 634_349, mode: .brief),
+        SimulationID(seed: 634_349, mode: .mixedInShorterTime),
         // An operator's candidate crashed before it became the leader. It was too far behind to try again, and no other
         // member was allowed to take over.
-        HistoryID(seed: 743_631, mode: .brief),
+        SimulationID(seed: 743_631, mode: .mixedInShorterTime),
         // The member with more WAL was not listed in `/failsafe`, so each of the two members waited for the other to
         // take the leader lock.
-        HistoryID(seed: 909_863, mode: .brief),
+        SimulationID(seed: 909_863, mode: .mixedInShorterTime),
         // An operator reinitialized a member that had just taken over and had not noticed yet, which deleted the newest
         // data.
-        HistoryID(seed: 1_004_316, mode: .brief),
+        SimulationID(seed: 1_004_316, mode: .mixedInShorterTime),
         // A leader whose host had been frozen overwrote the timeline history with its older one, so that an outdated
         // member could become the leader again.
-        HistoryID(seed: 1_309_749, mode: .brief),
+        SimulationID(seed: 1_309_749, mode: .mixedInShorterTime),
         // With sealed_failover disabled, voters kept following a leader whose host had been frozen beyond its lease.
-        HistoryID(seed: 1_142_479, mode: .brief),
+        SimulationID(seed: 1_142_479, mode: .mixedInShorterTime),
         // A write of the synchronous standby list that had received no response took effect after the primary had been
         // started without those standbys.
-        HistoryID(seed: 1_556_997, mode: .brief),
+        SimulationID(seed: 1_556_997, mode: .mixedInShorterTime),
         // The leader of a promoted standby cluster had no agent. Its replicas kept receiving WAL, so in each election
         // every replica found another one ahead of it.
-        HistoryID(seed: 1_576_984, mode: .brief),
+        SimulationID(seed: 1_576_984, mode: .mixedInShorterTime),
         // A frozen host resumed, and a late response to an old renewal made its lease appear valid. The primary kept
         // writing although its replicas' heartbeat promises had expired.
-        HistoryID(seed: 45_646, mode: .brief),
+        SimulationID(seed: 45_646, mode: .mixedInShorterTime),
         // These seeds revealed four bugs in the model, which now works as follows. Maintenance mode reaches the fencer
         // and the watchdog before the next HA cycle. The fencer acts before the lease expires. A replica that is too
         // far behind is not a successor. A promotion lasts as long as its WAL replay.
-        HistoryID(seed: 640_959, mode: .brief), HistoryID(seed: 1_258_609, mode: .brief),
-        HistoryID(seed: 1_688_344, mode: .brief), HistoryID(seed: 916, mode: .mixed),
+        SimulationID(seed: 640_959, mode: .mixedInShorterTime), SimulationID(seed: 1_258_609, mode: .mixedInShorterTime),
+        SimulationID(seed: 1_688_344, mode: .mixedInShorterTime), SimulationID(seed: 916, mode: .mixed),
         // A standby cluster was promoted while a member was being rewound to the other site, and that member followed
         // the leader without a timeline comparison.
-        HistoryID(seed: 10_009_622, mode: .brief),
+        SimulationID(seed: 10_009_622, mode: .mixedInShorterTime),
         // A leader that resumed after a takeover wrote its name into the new leader's successor list.
-        HistoryID(seed: 30, mode: .successors),
+        SimulationID(seed: 30, mode: .asyncSealedFailover),
         // A manual failover promoted a member outside /failsafe while the primary continued without the DCS.
-        HistoryID(seed: 10_016_105, mode: .brief),
+        SimulationID(seed: 10_016_105, mode: .mixedInShorterTime),
         // A primary that had been replaced in /sync took the free leader lock after synchronous mode had ended, and it
         // stayed suspended forever.
-        HistoryID(seed: 10_057_824, mode: .brief),
+        SimulationID(seed: 10_057_824, mode: .mixedInShorterTime),
         // In maintenance mode, a promotion with a long replay outlasted its lease and completed while another member
         // was the leader.
-        HistoryID(seed: 10_090_247, mode: .brief),
+        SimulationID(seed: 10_090_247, mode: .mixedInShorterTime),
         // A new agent released the leader lock of a replica whose promotion the previous agent had already requested.
-        HistoryID(seed: 10_133_307, mode: .brief),
+        SimulationID(seed: 10_133_307, mode: .mixedInShorterTime),
         // These seeds revealed two bugs in the invariant checks. The one HA cycle that a primary gets after maintenance
         // mode ends is not a new lease. A manual failover takes effect before its timeline is recorded.
-        HistoryID(seed: 10_101_989, mode: .brief), HistoryID(seed: 10_130_938, mode: .brief),
+        SimulationID(seed: 10_101_989, mode: .mixedInShorterTime), SimulationID(seed: 10_130_938, mode: .mixedInShorterTime),
     ]
 
     /// Seeds that still violate an invariant because their bug is not fixed. The simulator reports them, but they do
     /// not make it fail.
-    static let knownFailures: Set<HistoryID> = []
+    static let knownFailures: Set<SimulationID> = []
 }

@@ -14,66 +14,66 @@ struct RunCommand: ParsableCommand {
     var budget: TimeBudget?
     @Option(name: .customLong("from"), help: "The first seed.") var from: UInt64 = 1
     @Option(name: .customLong("jobs"), help: "How many at a time.") var jobs = 1
-    @Option(name: .customLong("mode"), help: "What the histories are about.") var mode = HistoryMode.mixed
+    @Option(name: .customLong("mode"), help: "What the histories are about.") var mode = SimulationMode.mixed
     @Flag(name: .customLong("once-failed"), help: "Only the seeds that once broke a promise.") var onceFailed = false
 
-    private static let reportEvery = 10_000
+    private static let runsPerProgressReport = 10_000
 
     func run() throws {
         let time = SystemTime()
         let began = time.now
-        let batch = HistoryBatch(historyAtIndex, until: budget.map { began + $0.duration })
-        func report(_ total: Statistics) {
-            let line = total.line(seconds: (time.now - began).inSeconds, processor: SystemTime.cpuTime.inSeconds)
+        let batch = SimulationBatch(simulationAtIndex, until: budget.map { began + $0.duration })
+        func report(_ total: SimulationStatistics) {
+            let line = total.summaryLine(elapsedSeconds: (time.now - began).inSeconds, cpuSeconds: SystemTime.cpuTime.inSeconds)
             Output.line(line)
         }
         // Report progress during the run, so that an interrupted run still has a result.
-        var reported = Self.reportEvery
-        try HistoryThreads.run(jobs, { batch.runUntilDone() }) {
-            let sofar = batch.outcome.0
-            if sofar.histories >= reported {
-                reported += Self.reportEvery
+        var reported = Self.runsPerProgressReport
+        try SimulationThreads.run(jobs, { batch.runUntilDone() }) {
+            let sofar = batch.statisticsAndViolationCount.0
+            if sofar.runCount >= reported {
+                reported += Self.runsPerProgressReport
                 report(sofar)
             }
         }
-        let (total, violations) = batch.outcome
-        if budget != nil { Output.line("Seeds \(from) to \(from + UInt64(total.histories) - 1):") }
+        let (total, violations) = batch.statisticsAndViolationCount
+        if budget != nil { Output.line("Seeds \(from) to \(from + UInt64(total.runCount) - 1):") }
         report(total)
         if violations > 0 { throw ExitCode(1) }
     }
 
     /// A function that returns the seed and mode of the n-th simulation run, or nil after the last run.
-    private var historyAtIndex: @Sendable (Int) -> HistoryID? {
-        if onceFailed { return { $0 < RegressionSeeds.histories.count ? RegressionSeeds.histories[$0] : nil } }
+    private var simulationAtIndex: @Sendable (Int) -> SimulationID? {
+        if onceFailed { return { $0 < RegressionSeeds.runs.count ? RegressionSeeds.runs[$0] : nil } }
         let (from, mode, count) = (from, mode, histories ?? (budget == nil ? 1000 : .max))
-        return { $0 < count ? HistoryID(seed: from + UInt64($0), mode: mode) : nil }
+        return { $0 < count ? SimulationID(seed: from + UInt64($0), mode: mode) : nil }
     }
 }
 
 /// A queue of simulation runs that several threads share. Each run executes entirely on one thread.
-final class HistoryBatch: Sendable {
+final class SimulationBatch: Sendable {
     private struct State {
-        var next = 0
-        var total = Statistics()
+        var nextRunIndex = 0
+        var total = SimulationStatistics()
         var violations = 0
     }
 
-    private let historyAtIndex: @Sendable (Int) -> HistoryID?
-    private let end: Moment?
+    private let simulationAtIndex: @Sendable (Int) -> SimulationID?
+    private let deadline: Moment?
     private let state = Mutex(State())
 
     /// Creates a batch that starts no new simulation run after `end`. The first run always starts.
-    init(_ historyAtIndex: @escaping @Sendable (Int) -> HistoryID?, until end: Moment?) {
-        self.historyAtIndex = historyAtIndex
-        self.end = end
+    init(_ simulationAtIndex: @escaping @Sendable (Int) -> SimulationID?, until deadline: Moment?) {
+        self.simulationAtIndex = simulationAtIndex
+        self.deadline = deadline
     }
 
-    var outcome: (Statistics, Int) { state.withLock { ($0.total, $0.violations) } }
+    var statisticsAndViolationCount: (SimulationStatistics, Int) { state.withLock { ($0.total, $0.violations) } }
 
     func runUntilDone() {
         let blueprints = SimulatedConfigurationCache()
-        while let name = nextHistory() {
-            let result = History.run(HistoryPlan(seed: name.seed, mode: name.mode), configurations: blueprints)
+        while let name = takeNextSimulation() {
+            let result = SimulationRun.run(SimulationPlan(seed: name.seed, mode: name.mode), configurations: blueprints)
             let isKnown = RegressionSeeds.knownFailures.contains(name)
             state.withLock { state in
                 state.total.add(result.statistics)
@@ -84,18 +84,18 @@ final class HistoryBatch: Sendable {
         }
     }
 
-    private func nextHistory() -> HistoryID? {
+    private func takeNextSimulation() -> SimulationID? {
         state.withLock { state in
-            if state.next > 0, let end, SystemTime().now >= end { return nil }
-            guard let name = historyAtIndex(state.next) else { return nil }
-            state.next += 1
+            if state.nextRunIndex > 0, let deadline, SystemTime().now >= deadline { return nil }
+            guard let name = simulationAtIndex(state.nextRunIndex) else { return nil }
+            state.nextRunIndex += 1
             return name
         }
     }
 }
 
-extension Violation {
-    func text(_ name: HistoryID) -> String {
+extension InvariantViolation {
+    func text(_ name: SimulationID) -> String {
         """
         seed \(seed): invariant \(invariant.rawValue) after \((at.inSeconds * 1000).rounded() / 1000) s: \(explanation)
             to see it: \(CommandLine.arguments.first ?? "patroni-simulator") \(name.replayArguments)

@@ -9,34 +9,34 @@ package struct SimulatorCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "patroni-simulator",
         abstract: "Runs whole clusters of real agents in virtual time and watches for what must never happen.",
-        subcommands: [RunCommand.self, ReplayHistoryCommand.self, ScenarioCommand.self, MutationsCommand.self])
+        subcommands: [RunCommand.self, ReplaySimulationCommand.self, ScenarioCommand.self, MutationsCommand.self])
 
     package init() {}
 
     package static func start() { main() }
 }
 
-extension HistoryMode: ExpressibleByArgument {}
+extension SimulationMode: ExpressibleByArgument {}
 
-struct ReplayHistoryCommand: ParsableCommand {
+struct ReplaySimulationCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "replay", abstract: "Tells the story of one history.")
 
     @Argument(help: "The seed.") var seed: UInt64
-    @Option(name: .customLong("mode"), help: "What the histories are about.") var mode = HistoryMode.mixed
+    @Option(name: .customLong("mode"), help: "What the histories are about.") var mode = SimulationMode.mixed
 
     func run() throws {
-        let plan = HistoryPlan(seed: seed, mode: mode)
+        let plan = SimulationPlan(seed: seed, mode: mode)
         Output.line("\(plan.members.count) members, \(plan.mode.rawValue), \(plan.dynamicConfiguration.text())")
         let begin = Moment(nanoseconds: 1_000_000_000_000)
-        let result = History.run(plan, configurations: SimulatedConfigurationCache()) { at, actor, text in
+        let result = SimulationRun.run(plan, configurations: SimulatedConfigurationCache()) { at, actor, text in
             Output.line(TraceFormat.line(at - begin, actor, text))
         }
         if let violation = result.violation {
             Output.line("\nInvariant \(violation.invariant.rawValue) is violated: \(violation.explanation)")
             throw ExitCode(1)
         }
-        Output.line("\nNothing is wrong. \(result.statistics.line(seconds: 0, processor: 0))")
+        Output.line("\nNothing is wrong. \(result.statistics.summaryLine(elapsedSeconds: 0, cpuSeconds: 0))")
     }
 }
 
@@ -51,22 +51,22 @@ enum TraceFormat {
             case .dcs: "store"
             case .fault: "FAULT"
             case .operatorCommand: "OPERATOR"
-            case .world: "world"
+            case .simulator: "world"
             }
         return String(repeating: " ", count: max(0, 9 - time.count)) + time + " "
             + who + String(repeating: " ", count: max(1, 10 - who.count)) + text
     }
 }
 
-extension Statistics {
-    func line(seconds: Double, processor: Double) -> String {
+extension SimulationStatistics {
+    func summaryLine(elapsedSeconds: Double, cpuSeconds: Double) -> String {
         let hours = simulatedTime.inSeconds / 3600
-        let rate = processor > 0 ? hours / (processor / 60) : 0
+        let rate = cpuSeconds > 0 ? hours / (cpuSeconds / 60) : 0
         return
-            "\(histories) histories, \((hours * 10).rounded() / 10) cluster-hours, \(cycles) turns, \(events) events, "
-            + "\(executorJobs) jobs, \(faults) faults, \(commands) commands, \(promotions) promotions, \(baseBackups) copies, "
+            "\(runCount) histories, \((hours * 10).rounded() / 10) cluster-hours, \(haCycleCount) turns, \(events) events, "
+            + "\(executorJobs) jobs, \(faults) faults, \(operatorCommandCount) commands, \(promotions) promotions, \(baseBackups) copies, "
             + "\(fencings) fencings, \(agentHalts) halts, longest healing \(longestRecovery.inSeconds.rounded()) s; "
-            + "\((seconds * 10).rounded() / 10) s, \((processor * 10).rounded() / 10) CPU seconds, "
+            + "\((elapsedSeconds * 10).rounded() / 10) s, \((cpuSeconds * 10).rounded() / 10) CPU seconds, "
             + "\(rate.rounded()) cluster-hours per CPU minute; trace \(String(traceHash, radix: 16))"
     }
 }

@@ -12,29 +12,29 @@ struct Scenario {
         var description: String
     }
 
-    var question: String
-    private var plan = HistoryPlan(seed: 1, mode: .calm)
+    var operatorQuestion: String
+    private var plan = SimulationPlan(seed: 1, mode: .noFaults)
     /// The lines of the file above the separator, unchanged.
-    private var lines: [String] = []
-    private var until: Duration = .seconds(240)
+    private var inputLines: [String] = []
+    private var simulatedDuration: Duration = .seconds(240)
 
     static let separator = "----"
 
     init(_ text: String) throws(ParseError) {
         let all = text.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
-        question = all.first ?? ""
-        lines = Array(all.prefix { $0 != Self.separator })
-        plan.members = Array(repeating: HistoryPlan.MemberPlan(), count: 3)
+        operatorQuestion = all.first ?? ""
+        inputLines = Array(all.prefix { $0 != Self.separator })
+        plan.members = Array(repeating: SimulationPlan.MemberPlan(), count: 3)
         plan.dynamicConfiguration = [
             "ttl": 30, "loop_wait": 10, "retry_timeout": 10, "postgresql": ["use_pg_rewind": true],
         ]
         plan.hasFencer = true
-        plan.usesTypicalValues = true
-        plan.startsTogether = false
-        for line in lines.dropFirst() where !line.isEmpty && !line.hasPrefix("#") { try parseLine(line) }
-        plan.faultsEnd = until + .seconds(600)
-        plan.recoveryDeadline = until + .seconds(601)
-        plan.length = until
+        plan.usesTypicalDurations = true
+        plan.startsAgentsSimultaneously = false
+        for line in inputLines.dropFirst() where !line.isEmpty && !line.hasPrefix("#") { try parseLine(line) }
+        plan.faultsEnd = simulatedDuration + .seconds(600)
+        plan.recoveryDeadline = simulatedDuration + .seconds(601)
+        plan.totalDuration = simulatedDuration
     }
 
     private mutating func parseLine(_ line: String) throws(ParseError) {
@@ -42,14 +42,14 @@ struct Scenario {
         guard words.count == 2 else { throw ParseError(description: "what does \"\(line)\" mean?") }
         switch words[0] {
         case "members":
-            plan.members = Array(repeating: HistoryPlan.MemberPlan(), count: Int(words[1]) ?? 3)
-        case "until": until = .seconds(Int(words[1]) ?? 240)
-        case "settings": plan.dynamicConfiguration.apply(patch: try Self.object(words[1]))
+            plan.members = Array(repeating: SimulationPlan.MemberPlan(), count: Int(words[1]) ?? 3)
+        case "until": simulatedDuration = .seconds(Int(words[1]) ?? 240)
+        case "settings": plan.dynamicConfiguration.apply(patch: try Self.parseJSONObject(words[1]))
         case "tags":
             let parts = words[1].split(separator: " ", maxSplits: 1).map(String.init)
             guard let member = plan.members.indices.first(where: { Self.name($0) == parts.first }), parts.count == 2
             else { throw ParseError(description: "whose tags are \"\(line)\"?") }
-            plan.members[member].tags = try Self.object(parts[1])
+            plan.members[member].tags = try Self.parseJSONObject(parts[1])
         default:
             guard let second = Int(words[0]) else { throw ParseError(description: "what does \"\(line)\" mean?") }
             try parseEvent(words[1], at: .seconds(second))
@@ -58,7 +58,7 @@ struct Scenario {
 
     private static func name(_ member: Int) -> String { SimulatedMember.name(member).text }
 
-    private static func object(_ text: String) throws(ParseError) -> JSONObject {
+    private static func parseJSONObject(_ text: String) throws(ParseError) -> JSONObject {
         guard let object = (try? JSON.parse(text))?.object else {
             throw ParseError(description: "\(text) is no object")
         }
@@ -67,7 +67,7 @@ struct Scenario {
 
     private mutating func parseEvent(_ text: String, at start: Duration) throws(ParseError) {
         let parts = text.split(separator: ",").map { $0.drop { $0 == " " } }
-        if let sentence = parts.first, let fault = Self.faults(plan.members.count)[String(sentence)] {
+        if let sentence = parts.first, let fault = Self.faultsByDescription(memberCount: plan.members.count)[String(sentence)] {
             let words = parts.last?.split(separator: " ") ?? []
             let lasts = parts.count > 1 && words.count == 3 ? Int(words[1]).map { Duration.seconds($0) } : nil
             plan.faults.append(
@@ -75,22 +75,22 @@ struct Scenario {
             return
         }
         if text.hasPrefix("configure ") {
-            let command = OperatorCommand.configure(try Self.object(String(text.dropFirst(10))))
+            let command = OperatorCommand.configure(try Self.parseJSONObject(String(text.dropFirst(10))))
             return plan.commands.append(PlannedCommand(command: command, at: start))
         }
-        guard let command = Self.commands(plan.members.count)[text] else {
+        guard let command = Self.commandsByDescription(memberCount: plan.members.count)[text] else {
             throw ParseError(description: "what does \"\(text)\" mean?")
         }
         plan.commands.append(PlannedCommand(command: command, at: start))
     }
 
     /// Returns all faults, keyed by their descriptions.
-    private static func faults(_ count: Int) -> [String: Fault] {
+    private static func faultsByDescription(memberCount count: Int) -> [String: Fault] {
         var all: [Fault] = [.dcsOutage(isForgiving: false), .dcsOutage(isForgiving: true)]
         for member in 0..<count {
             all += [
                 .agentCrash(member), .agentFreeze(member), .serverCrash(member), .serverFreeze(member),
-                .nodeCrash(member), .nodeFreeze(member), .isolation(member), .dcsPartition(member),
+                .nodeCrash(member), .nodeFreeze(member), .networkIsolation(member), .dcsPartition(member),
                 .peerPartition(member),
                 .stalledDisk(member),
             ]
@@ -98,7 +98,7 @@ struct Scenario {
         return Dictionary(all.map { ($0.text(name), $0) }, uniquingKeysWith: { first, _ in first })
     }
 
-    private static func commands(_ count: Int) -> [String: OperatorCommand] {
+    private static func commandsByDescription(memberCount count: Int) -> [String: OperatorCommand] {
         var all: [OperatorCommand] = [.switchover(to: nil), .pause, .resume]
         for member in 0..<count {
             all += [
@@ -112,20 +112,20 @@ struct Scenario {
     // MARK: Output
 
     /// Runs the scenario and returns the complete file with the resulting trace.
-    func render() -> String {
+    func runAndRender() -> String {
         let begin = Moment(nanoseconds: 1_000_000_000_000)
         let first = (plan.faults.map(\.start) + plan.commands.map(\.at)).min() ?? .zero
         var story: [String] = []
-        let result = History.run(plan, configurations: SimulatedConfigurationCache()) { at, actor, text in
-            guard at - begin >= first, let line = Self.line(at - begin, actor, text), line != story.last else { return }
+        let result = SimulationRun.run(plan, configurations: SimulatedConfigurationCache()) { at, actor, text in
+            guard at - begin >= first, let line = Self.operatorTraceLine(at - begin, actor, text), line != story.last else { return }
             story.append(line)
         }
         if let violation = result.violation { story.append("BROKEN: \(violation.explanation)") }
-        return (lines + [Self.separator] + story).joined(separator: "\n") + "\n"
+        return (inputLines + [Self.separator] + story).joined(separator: "\n") + "\n"
     }
 
     /// Formats a trace line for operators, or returns nil if it is not relevant to them.
-    private static func line(_ at: Duration, _ actor: TraceSource, _ text: String) -> String? {
+    private static func operatorTraceLine(_ at: Duration, _ actor: TraceSource, _ text: String) -> String? {
         if text.hasPrefix("    log:") || text.hasPrefix("hears:") || text.contains("] asks: ") { return nil }
         if text.hasPrefix("[job-in-progress/") || text.hasPrefix("the agent dies") || text.contains("/no-action]") {
             return nil

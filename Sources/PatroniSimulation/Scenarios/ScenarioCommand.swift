@@ -12,6 +12,6 @@ struct ScenarioCommand: ParsableCommand {
 
     func run() throws {
         let scenario = try Scenario(try FileReading.text(FilePath(file)))
-        Output.line(scenario.render())
+        Output.line(scenario.runAndRender())
     }
 }

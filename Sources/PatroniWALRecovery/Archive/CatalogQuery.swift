@@ -16,22 +16,22 @@ struct CatalogQuery {
     let deadline: Moment
 
     /// Returns the definitions for the given relation files. The connection must have executed ``sessionSetup``.
-    func database(named name: String, files: [RelationFile], forkXID: UInt32?) async throws(SQLError)
+    func fetchDefinitions(database name: String, files: [RelationFile], forkXID: UInt32?) async throws(SQLError)
         -> CatalogSnapshot.Database?
     {
-        guard var database = try await decode(CatalogSnapshot.Database.self, Self.databaseQuery, [])?.first,
-            let relations = try await decode(
-                CatalogSnapshot.Relation.self, Self.relationsQuery,
-                [
+        guard var database = try await queryRows(as: CatalogSnapshot.Database.self, sql: Self.databaseQuery, parameters: [])?.first,
+            let relations = try await queryRows(
+                as: CatalogSnapshot.Relation.self, sql: Self.relationsQuery,
+                parameters: [
                     Self.arrayLiteral(files.map(\.tablespace)), Self.arrayLiteral(files.map(\.fileNumber)),
                     forkXID.map(String.init),
                 ]),
-            let types = try await decode(
-                CatalogSnapshot.DataType.self, Self.typesQuery,
-                [Self.arrayLiteral(Set(relations.flatMap(\.columns).map(\.type))), forkXID.map(String.init)])
+            let types = try await queryRows(
+                as: CatalogSnapshot.DataType.self, sql: Self.typesQuery,
+                parameters: [Self.arrayLiteral(Set(relations.flatMap(\.columns).map(\.typeOID))), forkXID.map(String.init)])
         else { return nil }
         (database.name, database.relations, database.types) = (name, relations, types)
-        if database.characters != nil { database.characters = try await characters(of: database.encoding) }
+        if database.nonASCIICharacters != nil { database.nonASCIICharacters = try await fetchNonASCIICharacters(ofEncoding: database.encoding) }
         return database
     }
 
@@ -39,8 +39,8 @@ struct CatalogQuery {
         "{\(numbers.map(String.init).joined(separator: ","))}"
     }
 
-    private func decode<Value: Decodable>(
-        _ type: Value.Type, _ sql: String, _ parameters: [String?]
+    private func queryRows<Value: Decodable>(
+        as type: Value.Type, sql: String, parameters: [String?]
     ) async throws(SQLError) -> [Value]? {
         let query = "SELECT json_strip_nulls(to_json(item)) FROM (\(sql)) item"
         let rows = try await connection.query(query, parameters, by: deadline)
@@ -50,7 +50,7 @@ struct CatalogQuery {
 
     /// Returns the characters for the bytes 128 to 255 of a single-byte encoding. Each byte needs its own query,
     /// because PostgreSQL raises an error for a byte that has no character.
-    private func characters(of encoding: String) async throws(SQLError) -> [String] {
+    private func fetchNonASCIICharacters(ofEncoding encoding: String) async throws(SQLError) -> [String] {
         let query =
             "SELECT c FROM convert_from($1, $2) c WHERE convert_to(convert_from(convert_to(c, 'UTF8'), 'UTF8'), $2) = $1"
         var characters: [String] = []
@@ -66,7 +66,7 @@ struct CatalogQuery {
         return characters
     }
 
-    private static func alignment(_ column: String) -> String {
+    private static func alignmentBytesSQL(column: String) -> String {
         "CASE \(column) WHEN 'c' THEN 1 WHEN 's' THEN 2 WHEN 'i' THEN 4 ELSE 8 END"
     }
 
@@ -77,7 +77,7 @@ struct CatalogQuery {
         "coalesce(age(\(alias).xmin) NOT BETWEEN 1 AND age(\(forkXID)::xid), false)"
     }
 
-    private static func root(_ oid: String) -> String { "coalesce(pg_partition_root(\(oid))::oid, \(oid))" }
+    private static func partitionRootSQL(oid: String) -> String { "coalesce(pg_partition_root(\(oid))::oid, \(oid))" }
 
     private static let databaseQuery = """
         SELECT d.oid::int8 AS oid, '' AS name, pg_encoding_to_char(d.encoding) AS encoding,
@@ -94,7 +94,7 @@ struct CatalogQuery {
          \(beforeForkCondition("c")) AND a.unchanged AND (k.indkey IS NULL OR k.unchanged) AS "isUnchanged",
          c.relam = 2 AS "isHeap", r.root::int8 AS root, c.relhassubclass AS "hasChildren",
          ARRAY(SELECT DISTINCT (CASE WHEN source = r.root THEN target ELSE source END)::int8
-          FROM (SELECT \(root("conrelid")), \(root("confrelid")) FROM pg_constraint
+          FROM (SELECT \(partitionRootSQL(oid: "conrelid")), \(partitionRootSQL(oid: "confrelid")) FROM pg_constraint
            WHERE contype = 'f' AND (conrelid IN (c.oid, r.root) OR confrelid IN (c.oid, r.root))) l (source, target)
          ) AS "linkedRoots",
          EXISTS (SELECT FROM pg_constraint WHERE contype = 'f' AND confrelid IN (c.oid, r.root)) AS "isReferenced",
@@ -105,7 +105,7 @@ struct CatalogQuery {
         FROM unnest($1::oid[], $2::oid[]) f (space, file)
         JOIN pg_class c ON c.oid = pg_filenode_relation(f.space, f.file)
         JOIN pg_namespace n ON n.oid = c.relnamespace
-        CROSS JOIN LATERAL (SELECT \(root("c.oid"))) r (root)
+        CROSS JOIN LATERAL (SELECT \(partitionRootSQL(oid: "c.oid"))) r (root)
         LEFT JOIN LATERAL (
          SELECT (i.indkey::int2[])[0:i.indnkeyatts - 1] AS indkey, \(beforeForkCondition("i")) AS unchanged,
           CASE c.relreplident WHEN 'd' THEN i.indisprimary WHEN 'i' THEN i.indisreplident ELSE false END AS identity
@@ -114,7 +114,7 @@ struct CatalogQuery {
          ORDER BY identity DESC LIMIT 1) k ON true
         CROSS JOIN LATERAL (
          SELECT coalesce(bool_and(\(beforeForkCondition("t"))), true) AS unchanged, coalesce(json_agg(json_build_object(
-          'name', quote_ident(attname), 'type', atttypid::int8, 'length', attlen, 'alignment', \(alignment("attalign")),
+          'name', quote_ident(attname), 'type', atttypid::int8, 'length', attlen, 'alignment', \(alignmentBytesSQL(column: "attalign")),
           'isDropped', attisdropped, 'isGenerated', attgenerated <> '', 'isIdentityAlways', attidentity = 'a',
           'isKey', coalesce(attnum = ANY (k.indkey), false),
           'missingValue', CASE WHEN atthasmissing AND NOT attisdropped THEN array_to_string(attmissingval, '') END
@@ -124,7 +124,7 @@ struct CatalogQuery {
 
     /// A SQL expression for the type that a domain, array, range or multirange is based on. It reads `rngmultitypid`
     /// through JSON, because PostgreSQL 13 does not have that column.
-    private static let innerType = """
+    private static let underlyingTypeSQL = """
         CASE WHEN t.typtype = 'd' THEN t.typbasetype WHEN t.typoutput = 'array_out'::regproc THEN t.typelem
          ELSE coalesce((SELECT rngsubtype FROM pg_range r
           WHERE rngtypid = t.oid OR to_jsonb(r) ->> 'rngmultitypid' = t.oid::text), 0) END
@@ -132,9 +132,9 @@ struct CatalogQuery {
 
     private static let typesQuery = """
         WITH RECURSIVE used (oid) AS (
-         SELECT unnest($1::oid[]) UNION SELECT \(innerType) FROM used JOIN pg_type t USING (oid))
+         SELECT unnest($1::oid[]) UNION SELECT \(underlyingTypeSQL) FROM used JOIN pg_type t USING (oid))
         SELECT t.oid::int8 AS oid, format_type(t.oid, -1) AS name, t.typlen AS length,
-         \(alignment("t.typalign")) AS alignment, (\(innerType))::int8 AS inner, t.typarray::int8 AS array,
+         \(alignmentBytesSQL(column: "t.typalign")) AS alignment, (\(underlyingTypeSQL))::int8 AS inner, t.typarray::int8 AS array,
          CASE WHEN t.typtype = 'd' THEN 'domain' WHEN t.typtype = 'e' THEN 'enumeration'
           WHEN t.typtype = 'r' THEN 'range' WHEN t.typtype = 'm' THEN 'multirange'
           WHEN t.typoutput = 'array_out'::regproc AND t.typdelim = ',' THEN 'array'

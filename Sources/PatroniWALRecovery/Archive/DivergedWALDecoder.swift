@@ -10,43 +10,43 @@ import SystemPackage
 enum DivergedWALDecoder {
     /// Decodes the WAL into events. Every failure becomes a `gap` event, and the last event is always `end`. This call
     /// blocks.
-    static func decode(_ directory: FilePath, emit: @escaping (LossEvent) -> Void) {
-        do { try read(directory, emit: emit) } catch {
-            emit(.gap("could not decode the WAL in \"\(directory)\": \(error)"))
+    static func decode(_ directory: FilePath, emit: @escaping (LostTransactionStreamEvent) -> Void) {
+        do { try decodeRecords(in: directory, emit: emit) } catch {
+            emit(.missingChanges("could not decode the WAL in \"\(directory)\": \(error)"))
         }
         emit(.end)
     }
 
-    private static func read(_ directory: FilePath, emit: @escaping (LossEvent) -> Void) throws {
-        guard let divergedWAL = LostWALRepository.readRecord(in: directory), let begin = divergedWAL.preservedStartLSN,
+    private static func decodeRecords(in directory: FilePath, emit: @escaping (LostTransactionStreamEvent) -> Void) throws {
+        guard let divergedWAL = LostWALRepository.readMetadata(in: directory), let begin = divergedWAL.preservedStartLSN,
             let end = divergedWAL.endLSN
         else {
-            return emit(.gap("could not read \"\(directory)/\(LostWALRepository.recordFile)\""))
+            return emit(.missingChanges("could not read \"\(directory)/\(LostWALRepository.metadataFileName)\""))
         }
         let wal = try WALDirectory(directory, timelines: divergedWAL.timelines)
         var reader = WALReader(wal.header, wal, firstAfter: begin) ?? WALReader(wal.header, wal, from: begin)
         var decoder = ChangeDecoder(
-            try CatalogFiles(in: directory).catalog, reader.format, forkLSN: divergedWAL.forkLSN,
+            try CatalogSnapshotFiles(in: directory).catalog, reader.format, forkLSN: divergedWAL.forkLSN,
             storage: SpoolFile(in: directory),
             emit: emit)
         var (endsWithShutdown, isDamaged, count) = (false, false, 0)
         while reader.position < end {
             count += 1
-            if count % 256 == 0 { emit(.progress) }
+            if count % 256 == 0 { emit(.keepAlive) }
             if let record = reader.next() {
                 endsWithShutdown = record.isShutdownCheckpoint
                 try decoder.process(record)
                 continue
             }
             if !isDamaged {
-                decoder.reportDefect("the kept WAL is damaged or truncated at \(reader.position); it ends at \(end)")
+                decoder.reportMissingOrUnsupportedWAL("the kept WAL is damaged or truncated at \(reader.position); it ends at \(end)")
             }
             isDamaged = true
             if !reader.skipGap(before: end) { break }
         }
         decoder.finish()
         if divergedWAL.isReadToEnd == nil, !endsWithShutdown {
-            emit(.gap("the WAL was kept by an earlier version, which did not verify where it ends"))
+            emit(.missingChanges("the WAL was kept by an earlier version, which did not verify where it ends"))
         }
     }
 }
@@ -62,7 +62,7 @@ private final class SpoolFile: SpoolStorage {
 
     func append(_ bytes: [UInt8]) throws(SpoolError) {
         // Leave 5% of the volume free, because PostgreSQL usually shares the volume and must not run out of space.
-        if let space = try? FileSystemSpace.at(directory), space.available < UInt64(bytes.count) + space.size / 20 {
+        if let space = try? FileSystemSpace.at(directory), space.availableBytes < UInt64(bytes.count) + space.totalBytes / 20 {
             throw SpoolError("less than 5% of the volume is free, and decoding requires a temporary file")
         }
         if descriptor < 0 {

@@ -34,15 +34,15 @@ package struct DivergedWALPreserver: Sendable {
 
     /// Analyzes and preserves the WAL that the local server wrote after it diverged at `fork`. The connection string
     /// identifies a server whose catalogs supply the table names. The local server must be stopped.
-    package func preserve(_ fork: Fork, catalogServer: ConnectionString) async -> DivergedWAL {
+    package func preserveWAL(after fork: DivergencePoint, catalogServer: ConnectionString) async -> DivergedWAL {
         var divergedWAL = DivergedWAL(
             member: server.name, discardedAt: time.wallTime, commonTimeline: fork.timeline, forkLSN: fork.lsn)
         divergedWAL.systemIdentifier = fork.systemIdentifier
         divergedWAL.timelines = fork.localTimelines
-        divergedWAL.version = server.version / 10000
+        divergedWAL.postgresMajorVersion = server.version / 10000
         divergedWAL.isReadToEnd = false
         let label = server.files.dataDirectory.appending("backup_label.old")
-        divergedWAL.isClone = await offPool { FileReading.exists(label) }
+        divergedWAL.isFromBaseBackup = await offPool { FileReading.exists(label) }
         let found: ScanResult
         do throws(WALReadError) { found = try await scan(fork) } catch {
             divergedWAL.problems.append("the WAL behind \(fork.lsn) can't be read: \(error)")
@@ -51,11 +51,11 @@ package struct DivergedWALPreserver: Sendable {
         divergedWAL.endLSN = found.rows.endOfWAL
         divergedWAL.problems += found.problems
         divergedWAL.isReadToEnd = found.problems.isEmpty
-        if found.rows.mightBeginEarlier {
-            divergedWAL.problems.append("transactions that began before \(found.begin) might have changed more rows")
+        if found.rows.mightMissEarlierChanges {
+            divergedWAL.problems.append("transactions that began before \(found.startLSN) might have changed more rows")
         }
         var rows = found.rows
-        var tables: CatalogFiles?
+        var tables: CatalogSnapshotFiles?
         if !rows.isEmpty {
             let known = await TableNames.fetch(catalogServer, for: rows, by: time.now + .seconds(10), time: time)
             divergedWAL.problems += known.problems
@@ -66,14 +66,14 @@ package struct DivergedWALPreserver: Sendable {
             if !catalogFiles.isEmpty, let better = try? await scan(fork, catalogFiles: catalogFiles) {
                 rows = better.rows
             }
-            divergedWAL.loss = LossSummary(rows, known)
-            tables = CatalogFiles(known.catalog)
+            divergedWAL.lossSummary = LossSummary(rows, known)
+            tables = CatalogSnapshotFiles(known.catalog)
         } else if found.problems.isEmpty {
-            divergedWAL.loss = LossSummary()
+            divergedWAL.lossSummary = LossSummary()
         }
         // Copy the WAL unless it is certain that nothing was lost. If no transactions were found but the WAL was not
         // read to its end, the loss is unknown, so the WAL is also copied.
-        return await write(divergedWAL, divergedWAL.loss?.isEmpty == true ? nil : found, tables)
+        return await write(divergedWAL, divergedWAL.lossSummary?.isEmpty == true ? nil : found, tables)
     }
 
     /// Records that no transactions were lost when the primary of timeline 1 restarted and was itself promoted to the
@@ -85,73 +85,73 @@ package struct DivergedWALPreserver: Sendable {
         else { return }
         var divergedWAL = DivergedWAL(
             member: server.name, discardedAt: time.wallTime, commonTimeline: first.timeline, forkLSN: first.switchpoint)
-        (divergedWAL.endLSN, divergedWAL.loss, divergedWAL.isReadToEnd) = (first.switchpoint, LossSummary(), true)
+        (divergedWAL.endLSN, divergedWAL.lossSummary, divergedWAL.isReadToEnd) = (first.switchpoint, LossSummary(), true)
         _ = await write(divergedWAL, nil)
     }
 
     /// Adds table names to the records of diverged WAL for which the names could not be fetched from the leader.
     /// `names` is the connection string for the local server, which has the cluster's catalogs after it has rejoined.
     /// This method also adds table definitions to WAL that an earlier release preserved.
-    func resolvePendingNames(_ names: ConnectionString) async {
+    func resolveMissingTableNames(using names: ConnectionString) async {
         let kept = repository
         let pending = await offPool {
-            kept.all().filter { directory, divergedWAL in
-                guard divergedWAL.directory != nil, divergedWAL.loss != nil else { return false }
-                return !divergedWAL.hasTableNames || !FileReading.exists(directory.appending(CatalogFiles.catalogFile))
+            kept.storedRecords().filter { directory, divergedWAL in
+                guard divergedWAL.preservedWALDirectory != nil, divergedWAL.lossSummary != nil else { return false }
+                return !divergedWAL.hasTableNames || !FileReading.exists(directory.appending(CatalogSnapshotFiles.catalogFile))
             }
         }
         for (directory, divergedWAL) in pending {
             let (timeout, time) = (readTimeout, time)
-            let found = await offPool { () -> CommittedRows? in
+            let found = await offPool { () -> CommittedChangesSummary? in
                 guard let wal = try? WALDirectory(directory, timelines: divergedWAL.timelines),
                     let begin = divergedWAL.preservedStartLSN
                 else {
                     return nil
                 }
                 let reading = DivergedWALScanner(
-                    wal: wal, fork: divergedWAL.forkLSN, deadline: time.now + timeout, time: time)
+                    wal: wal, divergenceLSN: divergedWAL.forkLSN, deadline: time.now + timeout, time: time)
                 return try? reading.countRows(from: begin).rows
             }
             guard let found else { continue }
             let known = await TableNames.fetch(names, for: found, by: time.now + .seconds(10), time: time)
             guard known.problems.isEmpty else { continue }
-            let tables = CatalogFiles(known.catalog)
+            let tables = CatalogSnapshotFiles(known.catalog)
             if divergedWAL.hasTableNames {
                 await offPool { () -> Void in try? tables.write(in: directory, keepsLegacy: true) }
                 continue
             }
             var divergedWAL = divergedWAL
-            divergedWAL.problems.removeAll { $0.hasPrefix(TableNames.problemPrefix) }
-            (divergedWAL.loss, divergedWAL.hasTableNames) = (LossSummary(found, known), true)
+            divergedWAL.problems.removeAll { $0.hasPrefix(TableNames.lookupFailureMessagePrefix) }
+            (divergedWAL.lossSummary, divergedWAL.hasTableNames) = (LossSummary(found, known), true)
             let named = divergedWAL
-            await offPool { () -> Void in try? LostWALRepository.rewrite(named, tables, in: directory) }
+            await offPool { () -> Void in try? LostWALRepository.replaceMetadata(named, tableDefinitions: tables, in: directory) }
         }
     }
 
     private struct ScanResult: Sendable {
         var wal: WALDirectory
-        var begin: LSN
-        var rows: CommittedRows
+        var startLSN: LSN
+        var rows: CommittedChangesSummary
         var problems: [String]
     }
 
-    private func scan(_ fork: Fork, catalogFiles: Set<RelationFile> = []) async throws(WALReadError) -> ScanResult {
+    private func scan(_ fork: DivergencePoint, catalogFiles: Set<RelationFile> = []) async throws(WALReadError) -> ScanResult {
         let (path, deadline, time, permission) = (
             server.files.walDirectory, time.now + readTimeout, time, JobToken.current
         )
         return try await offPool { () throws(WALReadError) -> ScanResult in
             let wal = try WALDirectory(path, timelines: fork.localTimelines)
             let reading = DivergedWALScanner(
-                wal: wal, fork: fork.lsn, minimumEnd: fork.minimumEnd, deadline: deadline, time: time,
+                wal: wal, divergenceLSN: fork.lsn, minimumEndLSN: fork.minimumLocalWALEnd, deadline: deadline, time: time,
                 jobToken: permission)
-            guard reading.mayHaveTransactions() else {
-                var nothing = CommittedRows()
+            guard reading.mightHaveDivergedTransactions() else {
+                var nothing = CommittedChangesSummary()
                 nothing.endOfWAL = fork.lsn
-                return ScanResult(wal: wal, begin: fork.lsn, rows: nothing, problems: [])
+                return ScanResult(wal: wal, startLSN: fork.lsn, rows: nothing, problems: [])
             }
             let begin = reading.findScanStart()
             let (rows, problems) = try reading.countRows(from: begin, catalogFiles: catalogFiles)
-            return ScanResult(wal: wal, begin: begin, rows: rows, problems: problems)
+            return ScanResult(wal: wal, startLSN: begin, rows: rows, problems: problems)
         }
     }
 
@@ -159,13 +159,13 @@ package struct DivergedWALPreserver: Sendable {
 
     /// Stores the record of the diverged WAL and copies its segments. `found` is the result of scanning the WAL, or nil
     /// if there is no WAL worth preserving.
-    private func write(_ divergedWAL: DivergedWAL, _ found: ScanResult?, _ tables: CatalogFiles? = nil) async
+    private func write(_ divergedWAL: DivergedWAL, _ found: ScanResult?, _ tables: CatalogSnapshotFiles? = nil) async
         -> DivergedWAL
     {
         let (kept, settings, time, logger) = (repository, server.settings.lostWAL, time, logger)
         let permission = JobToken.current
         return await offPool { () -> DivergedWAL in
-            if let known = kept.all().first(where: { $0.tail.isSame(as: divergedWAL) })?.tail,
+            if let known = kept.storedRecords().first(where: { $0.tail.isSame(as: divergedWAL) })?.tail,
                 known.isAtLeastAsComplete(as: divergedWAL)
             {
                 return known
@@ -173,23 +173,23 @@ package struct DivergedWALPreserver: Sendable {
             var divergedWAL = divergedWAL
             do throws(FileError) {
                 let place = try kept.prepareWritableRoot()
-                var files = found.map { Self.files($0, until: divergedWAL.endLSN ?? .zero) } ?? []
+                var files = found.map { Self.segmentsToCopy($0, until: divergedWAL.endLSN ?? .zero) } ?? []
                 let size = files.reduce(0) { $0 + $1.count }
-                if let problem = Self.spaceProblem(for: size, in: place, settings.size) {
+                if let problem = Self.spaceProblem(for: size, in: place, limit: settings.maximumTotalSize) {
                     divergedWAL.problems.append("its WAL was not kept: \(problem)")
                     files = []
                 }
-                for line in kept.trim(settings.size, days: settings.days, room: size, now: time.wallTime) {
+                for line in kept.enforceRetention(sizeLimit: settings.maximumTotalSize, days: settings.retentionDays, reservingBytes: size, now: time.wallTime) {
                     logger.info("lost WAL: \(line)")
                 }
-                if !files.isEmpty { divergedWAL.preservedStartLSN = found?.begin }
+                if !files.isEmpty { divergedWAL.preservedStartLSN = found?.startLSN }
                 do throws(FileError) {
-                    return try kept.write(
-                        divergedWAL, tables, in: place, files, from: found?.wal.path ?? "", permission)
+                    return try kept.dcs(
+                        divergedWAL, tableDefinitions: tables, in: place, copying: files, from: found?.wal.path ?? "", jobToken: permission)
                 } catch {
                     divergedWAL.problems.append("its WAL was not kept: \(error)")
                     divergedWAL.preservedStartLSN = nil
-                    return try kept.write(divergedWAL, nil, in: place, [], from: "", permission)
+                    return try kept.dcs(divergedWAL, tableDefinitions: nil, in: place, copying: [], from: "", jobToken: permission)
                 }
             } catch {
                 divergedWAL.problems.append(
@@ -202,9 +202,9 @@ package struct DivergedWALPreserver: Sendable {
 
     /// Returns the segment files to copy and their lengths. The last segment is copied only up to the last written
     /// page.
-    private static func files(_ found: ScanResult, until end: LSN) -> [(name: String, count: Int)] {
+    private static func segmentsToCopy(_ found: ScanResult, until end: LSN) -> [(name: String, count: Int)] {
         let wal = found.wal
-        let (first, last) = (wal.segment(of: found.begin), wal.segment(of: LSN(max(end.rawValue, 1) - 1)))
+        let (first, last) = (wal.segment(of: found.startLSN), wal.segment(of: LSN(max(end.rawValue, 1) - 1)))
         guard first <= last else { return [] }
         let page = wal.header.pageSize
         return (first...last).compactMap { segment in
@@ -215,11 +215,11 @@ package struct DivergedWALPreserver: Sendable {
     }
 
     /// Returns the reason why another `size` bytes cannot be stored. 5% of the volume is left free for PostgreSQL.
-    private static func spaceProblem(for size: Int, in place: FilePath, _ limit: Int) -> String? {
+    private static func spaceProblem(for size: Int, in place: FilePath, limit: Int) -> String? {
         if size == 0 { return nil }
         if size > limit { return "it has \(size) bytes, and postgresql.lost_wal.size is \(limit)" }
         guard let space = try? FileSystemSpace.at(place) else { return nil }
-        return space.available < UInt64(size) + space.size / 20 ? "\(place) has too little free space" : nil
+        return space.availableBytes < UInt64(size) + space.totalBytes / 20 ? "\(place) has too little free space" : nil
     }
 }
 
@@ -227,10 +227,10 @@ extension DivergedWAL {
     /// Returns whether this record has at least as much information as `other`, which comes from a later scan of the
     /// same diverged WAL.
     fileprivate func isAtLeastAsComplete(as other: DivergedWAL) -> Bool {
-        guard loss != nil else { return other.loss == nil }
-        if other.loss == nil { return true }
+        guard lossSummary != nil else { return other.lossSummary == nil }
+        if other.lossSummary == nil { return true }
         if isReadToEnd != true, other.isReadToEnd == true { return false }
         return (endLSN ?? .zero) >= (other.endLSN ?? .zero)
-            && (directory != nil || loss?.isEmpty == true || other.loss?.isEmpty == false)
+            && (preservedWALDirectory != nil || lossSummary?.isEmpty == true || other.lossSummary?.isEmpty == false)
     }
 }

@@ -8,9 +8,9 @@ import PatroniWAL
 
 struct DivergedWALScanner: Sendable {
     let wal: WALDirectory
-    let fork: LSN
+    let divergenceLSN: LSN
     /// A lower bound for the end of the server's WAL.
-    var minimumEnd = LSN.zero
+    var minimumEndLSN = LSN.zero
     /// The deadline for counting rows. If it passes, counting stops, and the result reports the LSN that was reached.
     let deadline: Moment
     let time: any TimeSource
@@ -22,23 +22,23 @@ struct DivergedWALScanner: Sendable {
 
     /// Returns the known end of the WAL, from the control file and the last valid record. A scan that stops earlier is
     /// incomplete.
-    private func knownEnd() -> LSN { max(fork, minimumEnd, wal.endOfLastRecord(from: fork) ?? fork) }
+    private func knownEndOfWAL() -> LSN { max(divergenceLSN, minimumEndLSN, wal.endOfLastRecord(from: divergenceLSN) ?? divergenceLSN) }
 
     /// Returns whether a transaction might have been committed or prepared after the timelines diverged. The result is
     /// false only if the WAL was read to its known end without finding one. This check is much faster than counting
     /// rows.
-    func mayHaveTransactions() -> Bool {
-        var reader = WALReader(wal.header, wal, from: fork)
+    func mightHaveDivergedTransactions() -> Bool {
+        var reader = WALReader(wal.header, wal, from: divergenceLSN)
         while let record = reader.next() {
             if record.commitsOrPrepares(reader.format) || shouldStop { return true }
         }
-        return reader.position < knownEnd()
+        return reader.position < knownEndOfWAL()
     }
 
     /// Returns the LSN at which to start reading, so that the scan covers the transactions that were still open when
     /// the timelines diverged. The LSN is at most `limit` segments before that point.
     func findScanStart(limit: Int = 64) -> LSN {
-        var segment = wal.segment(of: fork)
+        var segment = wal.segment(of: divergenceLSN)
         var oldest: UInt32?
         // Limit the search to 15 seconds, so that it does not delay the member from rejoining the cluster. It can take
         // long under heavy write load, when running-transactions records are far apart.
@@ -46,7 +46,7 @@ struct DivergedWALScanner: Sendable {
         for _ in 0..<limit where time.now < end {
             let (first, last) = runningTransactions(in: segment)
             oldest = oldest ?? last?.oldestRunningXID
-            if let first, let oldest, !RunningTransactions.isBefore(oldest, first.nextXID) { break }
+            if let first, let oldest, !RunningTransactions.isXID(oldest, before: first.nextXID) { break }
             guard segment > 0, wal.fileName(of: segment - 1) != nil else { break }
             segment -= 1
         }
@@ -56,7 +56,7 @@ struct DivergedWALScanner: Sendable {
     /// Returns the first and last running-transactions records in a segment that precede the fork.
     private func runningTransactions(in segment: UInt64) -> (first: RunningTransactions?, last: RunningTransactions?) {
         guard var reader = WALReader(wal.header, wal, firstAfter: wal.start(of: segment)) else { return (nil, nil) }
-        let end = min(fork, wal.start(of: segment + 1))
+        let end = min(divergenceLSN, wal.start(of: segment + 1))
         var (first, last): (RunningTransactions?, RunningTransactions?)
         while reader.position < end, !shouldStop, let record = reader.next() {
             guard let found = RunningTransactions(record, reader.format) else { continue }
@@ -73,12 +73,12 @@ struct DivergedWALScanner: Sendable {
     /// known end of the WAL.
     func countRows(
         from begin: LSN, catalogFiles: Set<RelationFile> = []
-    ) throws(WALReadError) -> (rows: CommittedRows, problems: [String]) {
-        guard wal.fileName(of: wal.segment(of: fork)) != nil else { throw .missing(fork) }
+    ) throws(WALReadError) -> (rows: CommittedChangesSummary, problems: [String]) {
+        guard wal.fileName(of: wal.segment(of: divergenceLSN)) != nil else { throw .segmentMissing(divergenceLSN) }
         var reader = WALReader(wal.header, wal, firstAfter: begin) ?? WALReader(wal.header, wal, from: begin)
-        var counter = CommitCounter(reader.format, from: fork, catalogFiles: catalogFiles)
+        var counter = CommitCounter(reader.format, from: divergenceLSN, rewrittenCatalogFiles: catalogFiles)
         var problems: [String] = []
-        let end = knownEnd()
+        let end = knownEndOfWAL()
         while reader.position < end {
             if shouldStop {
                 problems.append("timed out reading the WAL at \(reader.position); it ends at \(end)")

@@ -11,7 +11,7 @@ package struct LossDecoderProgram {
 
     /// - Parameter arguments: The command line without the program name.
     package init?(_ arguments: [String]) {
-        guard arguments.count == 2, arguments[0] == LossDecoderProcess.argument else { return nil }
+        guard arguments.count == 2, arguments[0] == LossDecoderProcess.decoderModeArgument else { return nil }
         directory = FilePath(arguments[1])
     }
 
@@ -23,8 +23,8 @@ package struct LossDecoderProgram {
         let time = SystemTime()
         var (buffer, lastWrite) = ([UInt8](), time.now)
         DivergedWALDecoder.decode(directory) { event in
-            let isOverdue = event == .progress && time.now - lastWrite > .seconds(1)
-            if event == .progress, !isOverdue { return }
+            let isOverdue = event == .keepAlive && time.now - lastWrite > .seconds(1)
+            if event == .keepAlive, !isOverdue { return }
             buffer += event.line.utf8
             buffer.append(0x0A)
             guard isOverdue || event == .end || buffer.count >= 64 << 10 else { return }

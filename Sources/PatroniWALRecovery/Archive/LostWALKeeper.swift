@@ -20,7 +20,7 @@ package final class LostWALKeeper {
     /// The most recent loss, if it could not be written to disk.
     private var unwrittenLoss: DivergedWAL?
     /// Whether the server was the primary of timeline 1 before it was last started as a replica.
-    private var wasFirstPrimary = false
+    private var wasPrimaryOfFirstTimeline = false
 
     package init(_ base: BaseComponents) {
         instance = base.instance
@@ -47,12 +47,12 @@ package final class LostWALKeeper {
     package func preserveLostWAL(comparedWith leader: ServerAddress, called name: String) async {
         guard let server = try? await instance.server() else { return }
         let rewind = Rewind(server: server, binaries: instance.binaries, logger: log, time: time)
-        switch await rewind.findFork(from: leader, by: time.now + .seconds(10)) {
-        case .none: log.info("nothing is lost: all that this member has is part of the history of \(name)")
+        switch await rewind.findDivergencePoint(from: leader, by: time.now + .seconds(10)) {
+        case .notDiverged: log.info("nothing is lost: all that this member has is part of the history of \(name)")
         case .unknown(let reason): log.warning("whether transactions are lost is not known: \(reason)")
-        case .at(let fork):
-            let divergedWAL = await DivergedWALPreserver(server: server, logger: log, time: time).preserve(
-                fork, catalogServer: rewind.sourceConnection(leader))
+        case .diverged(let fork):
+            let divergedWAL = await DivergedWALPreserver(server: server, logger: log, time: time).preserveWAL(
+                after: fork, catalogServer: rewind.sourceConnection(leader))
             unwrittenLoss = divergedWAL.isPersisted ? nil : divergedWAL
             logSummary(of: divergedWAL)
         }
@@ -64,15 +64,15 @@ package final class LostWALKeeper {
     }
 
     package func serverWillStart(_ server: LocalServer, asReplica: Bool) async {
-        wasFirstPrimary = await isFirstPrimary(server) && asReplica
+        wasPrimaryOfFirstTimeline = await isPrimaryOfFirstTimeline(server) && asReplica
     }
 
     /// Records that the primary of timeline 1 was restarted and promoted again. The cluster history identifies the primary of
     /// every other timeline, so without this record such a restart would look like a failover whose old primary is missing.
     package func serverWasPromoted() {
-        guard wasFirstPrimary else { return }
+        guard wasPrimaryOfFirstTimeline else { return }
         Task {
-            wasFirstPrimary = false
+            wasPrimaryOfFirstTimeline = false
             guard let server = try? await instance.server() else { return }
             await DivergedWALPreserver(server: server, logger: log, time: time).recordLosslessRestart()
         }
@@ -80,16 +80,16 @@ package final class LostWALKeeper {
 
     /// Returns whether the stopped server was the primary of timeline 1. A base backup also has a primary's control file, and is
     /// recognized by its `backup_label`.
-    private func isFirstPrimary(_ server: LocalServer) async -> Bool {
-        guard let control = try? await instance.controlData.read(by: time.now + .seconds(1)),
+    private func isPrimaryOfFirstTimeline(_ server: LocalServer) async -> Bool {
+        guard let control = try? await instance.controlDataReader.read(by: time.now + .seconds(1)),
             control.timeline == Timeline(1), control.state == .shutDown || control.state == .inProduction
         else { return false }
         return await offPool { !FileReading.exists(server.files.dataDirectory.appending("backup_label")) }
     }
 
     private func logSummary(of divergedWAL: DivergedWAL) {
-        guard let loss = divergedWAL.loss, !loss.isEmpty else {
-            if divergedWAL.loss == nil {
+        guard let loss = divergedWAL.lossSummary, !loss.isEmpty else {
+            if divergedWAL.lossSummary == nil {
                 log.warning("\(divergedWAL.summary)")
             } else {
                 log.info("\(divergedWAL.summary)")
@@ -99,7 +99,7 @@ package final class LostWALKeeper {
         let tables = loss.tables.prefix(10).map { "\($0)" }
         let more = loss.tables.count > 10 ? ["and \(loss.tables.count - 10) more tables"] : []
         log.warning("\(divergedWAL.summary). \((tables + more).joined(separator: "; "))")
-        if let directory = divergedWAL.directory {
+        if let directory = divergedWAL.preservedWALDirectory {
             log.info("their WAL is kept in \(directory); `patronictl lost` tells more")
         }
         for problem in divergedWAL.problems { log.warning("lost transactions: \(problem)") }
@@ -113,7 +113,7 @@ package final class LostWALKeeper {
         let wal = settings.dataDirectory.appending("pg_wal")
         let written = await offPool(by: deadline, time: time) { () -> [DivergedWAL] in
             let kept = LostWALRepository(data: settings.dataDirectory, wal: wal, directory: settings.lostWAL.directory)
-            return kept.all().map(\.tail) + kept.unreadableRecords(member: name)
+            return kept.storedRecords().map(\.tail) + kept.unreadableRecords(member: name)
         }
         return [unwrittenLoss].compactMap { $0 } + (written ?? [])
     }
@@ -122,15 +122,15 @@ package final class LostWALKeeper {
     package func lostChanges(by deadline: Moment) async -> [LostChanges] {
         var all: [LostChanges] = []
         var remainingBytes = 4 << 20
-        for divergedWAL in await divergedWALRecords(by: deadline) where divergedWAL.loss?.isEmpty != true {
-            var (parser, collector) = (LossEventParser(), LostChangesCollector(divergedWAL))
+        for divergedWAL in await divergedWALRecords(by: deadline) where divergedWAL.lossSummary?.isEmpty != true {
+            var (parser, collector) = (LostTransactionStreamParser(), LostChangesCollector(divergedWAL))
             for await bytes in LossDecoderProcess.stream(divergedWAL) {
                 for event in parser.parse(bytes) { collector.add(event) }
                 remainingBytes -= bytes.count
                 if remainingBytes < collector.setupOverheadBytes || time.now >= deadline { break }
             }
             remainingBytes -= collector.setupOverheadBytes
-            all.append(collector.finish(interruption: "not all transactions are shown; use a newer patronictl"))
+            all.append(collector.collectedChanges(problemIfInterrupted: "not all transactions are shown; use a newer patronictl"))
         }
         return all
     }
@@ -138,8 +138,8 @@ package final class LostWALKeeper {
     /// Looks up missing table names on the running server. The server is not queried if no name is missing.
     private func resolveTableNames() async {
         guard tracker.isRunning, let server = try? await instance.server() else { return }
-        await DivergedWALPreserver(server: server, logger: log, time: time).resolvePendingNames(
-            connections.settings.localConnection(.patroni))
+        await DivergedWALPreserver(server: server, logger: log, time: time).resolveMissingTableNames(
+            using: connections.settings.localConnection(.patroni))
     }
 }
 

@@ -9,9 +9,9 @@ import SystemPackage
 
 struct LostWALRepository: Sendable {
     /// The directories in which diverged WAL can be stored, in order of preference. The first writable one is used.
-    let roots: [FilePath]
+    let candidateRootDirectories: [FilePath]
 
-    static let recordFile = "lost.json"
+    static let metadataFileName = "lost.json"
     private static let unfinishedSuffix = ".unfinished"
 
     /// Uses `directory` if it is given, and otherwise a `.lost` directory next to the data directory. If `wal` is a
@@ -19,16 +19,16 @@ struct LostWALRepository: Sendable {
     /// might not be writable.
     init(data: FilePath, wal: FilePath, directory: FilePath?) {
         if let directory {
-            roots = [directory]
+            candidateRootDirectories = [directory]
         } else {
             let other = FileReading.linkTarget(wal).flatMap { _ in FileReading.realPath(wal) }
-            roots = [data.appendingSuffix(".lost")] + (other.map { [$0.appendingSuffix(".lost")] } ?? [])
+            candidateRootDirectories = [data.appendingSuffix(".lost")] + (other.map { [$0.appendingSuffix(".lost")] } ?? [])
         }
     }
 
     /// Returns every stored record of diverged WAL that can be read, with its directory, newest first.
-    func all() -> [(folder: FilePath, tail: DivergedWAL)] {
-        directories.compactMap { directory in Self.readRecord(in: directory).map { (directory, $0) } }.sorted {
+    func storedRecords() -> [(folder: FilePath, tail: DivergedWAL)] {
+        directories.compactMap { directory in Self.readMetadata(in: directory).map { (directory, $0) } }.sorted {
             $0.tail.discardedAt > $1.tail.discardedAt
         }
     }
@@ -38,27 +38,27 @@ struct LostWALRepository: Sendable {
         directories.compactMap { directory in
             let parts = directory.fileName.split(separator: "-")
             guard parts.count == 3, let timeline = UInt32(parts[1]), let fork = UInt64(parts[2], radix: 16),
-                Self.readRecord(in: directory) == nil
+                Self.readMetadata(in: directory) == nil
             else { return nil }
             var divergedWAL = DivergedWAL(
                 member: member, discardedAt: WallTime(microseconds: 0), commonTimeline: Timeline(timeline),
                 forkLSN: LSN(fork))
-            divergedWAL.problems = ["could not read \"\(directory)/\(Self.recordFile)\""]
+            divergedWAL.problems = ["could not read \"\(directory)/\(Self.metadataFileName)\""]
             return divergedWAL
         }
     }
 
-    static func readRecord(in directory: FilePath) -> DivergedWAL? {
-        guard let bytes = try? FileReading.bytes(directory.appending(recordFile), limit: 64 << 20),
+    static func readMetadata(in directory: FilePath) -> DivergedWAL? {
+        guard let bytes = try? FileReading.bytes(directory.appending(metadataFileName), limit: 64 << 20),
             var divergedWAL = DivergedWAL(json: try? JSON.parse(bytes))
         else { return nil }
         // Replace the path stored in the record with the actual path, because the directory might have been moved.
-        if divergedWAL.directory != nil { divergedWAL.directory = directory.string }
+        if divergedWAL.preservedWALDirectory != nil { divergedWAL.preservedWALDirectory = directory.string }
         return divergedWAL
     }
 
     private var directories: [FilePath] {
-        roots.flatMap { root in
+        candidateRootDirectories.flatMap { root in
             ((try? FileReading.names(in: root)) ?? []).filter { !$0.hasSuffix(Self.unfinishedSuffix) }.map {
                 root.appending($0)
             }
@@ -68,7 +68,7 @@ struct LostWALRepository: Sendable {
     /// Returns the first writable root directory, after removing the remains of interrupted attempts from it.
     func prepareWritableRoot() throws(FileError) -> FilePath {
         var problem: FileError?
-        for root in roots {
+        for root in candidateRootDirectories {
             do throws(FileError) {
                 try FileTree.create(root)
                 for name in try FileReading.names(in: root) where name.hasSuffix(Self.unfinishedSuffix) {
@@ -78,36 +78,36 @@ struct LostWALRepository: Sendable {
                 return root
             } catch { problem = problem ?? error }
         }
-        throw problem ?? FileError("create", roots.first ?? "", Errno(EACCES))
+        throw problem ?? FileError("create", candidateRootDirectories.first ?? "", Errno(EACCES))
     }
 
     /// Stores the diverged WAL and its metadata in a new directory below `root`, and returns the record as it was
     /// stored. `files` lists the file names in `wal` and the number of bytes to copy from each.
-    func write(
-        _ divergedWAL: DivergedWAL, _ tables: CatalogFiles?, in root: FilePath, _ files: [(name: String, count: Int)],
+    func dcs(
+        _ divergedWAL: DivergedWAL, tableDefinitions tables: CatalogSnapshotFiles?, in root: FilePath, copying files: [(name: String, count: Int)],
         from wal: FilePath,
-        _ permission: JobToken = JobToken()
+        jobToken permission: JobToken = JobToken()
     )
         throws(FileError)
         -> DivergedWAL
     {
-        let parts = divergedWAL.discardedAt.parts()
-        let day = "\(parts.year.padded(4))\(parts.month.padded(2))\(parts.day.padded(2))"
+        let parts = divergedWAL.discardedAt.calendarParts()
+        let day = "\(parts.year.zeroPadded(4))\(parts.month.zeroPadded(2))\(parts.day.zeroPadded(2))"
         let name =
-            "\(day)T\(parts.hour.padded(2))\(parts.minute.padded(2))\(parts.second.padded(2))"
+            "\(day)T\(parts.hour.zeroPadded(2))\(parts.minute.zeroPadded(2))\(parts.second.zeroPadded(2))"
             + "-\(divergedWAL.commonTimeline)-\(String(divergedWAL.forkLSN.rawValue, radix: 16, uppercase: true))"
         let (directory, temporary) = (root.appending(name), root.appending("\(name)\(Self.unfinishedSuffix)"))
         var divergedWAL = divergedWAL
-        divergedWAL.directory = files.isEmpty ? nil : directory.string
+        divergedWAL.preservedWALDirectory = files.isEmpty ? nil : directory.string
         do throws(FileError) {
             try FileTree.remove(temporary)
             try FileTree.create(temporary)
             for file in files {
                 if permission.isCancelled { throw FileError("copy", FilePath(file.name), Errno(ECANCELED)) }
-                try FileCopy.create(temporary.appending(file.name), from: wal.appending(file.name), first: file.count)
+                try FileCopy.createSparseCopy(at: temporary.appending(file.name), of: wal.appending(file.name), copyingFirstBytes: file.count)
             }
             if !files.isEmpty { try tables?.write(in: temporary) }
-            try AtomicFile.write(temporary.appending(Self.recordFile), divergedWAL.json.text(.spaced) + "\n")
+            try AtomicFile.write(temporary.appending(Self.metadataFileName), divergedWAL.json.text(.spaceAfterSeparators) + "\n")
             try FileTree.remove(directory)
             try DurableFile.move(temporary, to: directory)
         } catch {
@@ -118,19 +118,19 @@ struct LostWALRepository: Sendable {
     }
 
     /// Replaces the metadata and the table definitions of diverged WAL that is already stored.
-    static func rewrite(_ divergedWAL: DivergedWAL, _ tables: CatalogFiles, in directory: FilePath) throws(FileError) {
+    static func replaceMetadata(_ divergedWAL: DivergedWAL, tableDefinitions tables: CatalogSnapshotFiles, in directory: FilePath) throws(FileError) {
         try tables.write(in: directory)
-        try AtomicFile.write(directory.appending(recordFile), divergedWAL.json.text(.spaced) + "\n")
+        try AtomicFile.write(directory.appending(metadataFileName), divergedWAL.json.text(.spaceAfterSeparators) + "\n")
     }
 
     // MARK: limits
 
     /// Removes the directories that are older than `days`. Then removes the oldest stored WAL until another `room`
     /// bytes fit within `limit`. Returns log messages about what was removed.
-    func trim(_ limit: Int, days: Int, room: Int = 0, now: WallTime) -> [String] {
+    func enforceRetention(sizeLimit limit: Int, days: Int, reservingBytes: Int = 0, now: WallTime) -> [String] {
         var messages: [String] = []
-        var remaining = max(0, limit - room)
-        for (directory, divergedWAL) in all() {
+        var remaining = max(0, limit - reservingBytes)
+        for (directory, divergedWAL) in storedRecords() {
             if now - divergedWAL.discardedAt > .seconds(days * 86400) {
                 if (try? FileTree.remove(directory)) != nil {
                     messages.append("removed \(directory): it is older than \(days) days")
@@ -143,13 +143,13 @@ struct LostWALRepository: Sendable {
                 continue
             }
             remaining = 0
-            guard divergedWAL.directory != nil else { continue }
+            guard divergedWAL.preservedWALDirectory != nil else { continue }
             do throws(FileError) {
                 var divergedWAL = divergedWAL
-                divergedWAL.directory = nil
+                divergedWAL.preservedWALDirectory = nil
                 divergedWAL.problems.append("its WAL was removed to make room (postgresql.lost_wal.size)")
-                try AtomicFile.write(directory.appending(Self.recordFile), divergedWAL.json.text(.spaced) + "\n")
-                for name in try FileReading.names(in: directory) where name != Self.recordFile {
+                try AtomicFile.write(directory.appending(Self.metadataFileName), divergedWAL.json.text(.spaceAfterSeparators) + "\n")
+                for name in try FileReading.names(in: directory) where name != Self.metadataFileName {
                     try FileTree.remove(directory.appending(name))
                 }
                 messages.append("removed the WAL in \(directory): there is more than postgresql.lost_wal.size allows")

@@ -107,7 +107,7 @@ extension IntegrationTests {
                     // The last commit may have been on its way to the client.
                     #expect(named.subtracting(missed).count <= 1)
                     #expect(statements.count == named.count)
-                    #expect(changes.last?.divergedWAL.loss?.rowCount == named.count)
+                    #expect(changes.last?.divergedWAL.lossSummary?.rowCount == named.count)
                     try await cluster.becomeHealthy()
                 }
             }

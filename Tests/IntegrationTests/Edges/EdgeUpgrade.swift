@@ -31,7 +31,7 @@ extension IntegrationTests {
             }
         }
 
-        @Test(arguments: [MajorUpgrade.Step.prepare, .stop, .convert, .open, .analyze])
+        @Test(arguments: [MajorUpgrade.Step.prepare, .stopOldPrimary, .runPgUpgrade, .activateNewDatabase, .analyze])
         func `the agent is killed at this step, and goes on`(_ step: MajorUpgrade.Step) async throws {
             try await UpgradeScenario.with { scenario in
                 let leader = try await scenario.cluster.waitForLeader()
@@ -53,7 +53,7 @@ extension IntegrationTests {
             try await UpgradeScenario.with { scenario in
                 let leader = try await scenario.cluster.waitForLeader()
                 async let result = scenario.upgrade()
-                try await scenario.wait(for: .convert)
+                try await scenario.wait(for: .runPgUpgrade)
                 try await leader.killNode()
                 try await scenario.cluster.waitForLeader(otherThan: leader, within: .seconds(120))
                 _ = try await result
@@ -77,7 +77,7 @@ extension IntegrationTests {
         @Test func `after an abort the old version accepts writes when the downtime is reported`() async throws {
             try await UpgradeScenario.with { scenario in
                 async let watched = scenario.upgrade()
-                try await scenario.wait(for: .convert)
+                try await scenario.wait(for: .runPgUpgrade)
                 let abort = try await scenario.cluster.members[1].control("upgrade --abort batman")
                 #expect(abort.succeeded, "\(abort)")
                 let result = try await watched
@@ -94,7 +94,7 @@ extension IntegrationTests {
             try await UpgradeScenario.with(members: 2) { scenario in
                 let (leader, replica) = (scenario.cluster.members[0], scenario.cluster.members[1])
                 async let watched = scenario.upgrade()
-                try await scenario.wait(for: .convert)
+                try await scenario.wait(for: .runPgUpgrade)
                 // This file is written between the two renames.
                 try await UpgradeScenario.shell(on: leader, "mkdir data.bin_dir")
                 let result = try await watched

@@ -21,7 +21,7 @@ private final class PromisingPeers: PeerClient {
     func sendHeartbeat(of leader: MemberName, on version: KeyVersion?, to member: Member, by deadline: Moment) async
         -> HeartbeatResponse?
     {
-        isConnected.withLock { $0 } ? .promised(Heartbeat.promiseDuration) : nil
+        isConnected.withLock { $0 } ? .promisedNoTakeover(Heartbeat.noTakeoverPromiseDuration) : nil
     }
 
     func status(of members: [Member], by deadline: Moment) async -> [PeerStatus] { [] }
@@ -51,12 +51,12 @@ private final class PromisingPeers: PeerClient {
         cluster.leader = Leader(name: "alpha")
         cluster.members = [Member(name: "alpha"), Member(name: "beta")]
         loop.state.cluster.recordRead(cluster, at: rig.time.wallTime)
-        #expect(heartbeats.handleHeartbeat(from: "gamma", version: nil) == .refused)
-        #expect(heartbeats.handleHeartbeat(from: "beta", version: nil) == .refused)
+        #expect(heartbeats.handleHeartbeat(from: "gamma", version: nil) == .refusedBecauseOfOtherLeader)
+        #expect(heartbeats.handleHeartbeat(from: "beta", version: nil) == .refusedBecauseOfOtherLeader)
         #expect(heartbeats.responsiveLeader == nil)
 
         let promise = loop.state.config.settings.heartbeatPromiseDuration
-        #expect(heartbeats.handleHeartbeat(from: "alpha", version: nil) == .promised(promise))
+        #expect(heartbeats.handleHeartbeat(from: "alpha", version: nil) == .promisedNoTakeover(promise))
         #expect(heartbeats.responsiveLeader == "alpha")
         try await rig.eventually("the leader is unresponsive") {
             loop.status.leaderMonitor.unresponsiveLeader == "alpha"
@@ -76,8 +76,8 @@ private final class PromisingPeers: PeerClient {
         #expect(loop.state.lease.isValid)
         var cluster = try #require(loop.state.cluster.current)
         var standby = Member(name: "beta")
-        standby.sealing = SealingStatus(unreachableLeader: nil, sealedVersion: nil)
-        cluster.members = [loop.status.publisher.member, standby]
+        standby.sealedFailoverStatus = SealedFailoverStatus(unreachableLeader: nil, sealedTakeoverListVersion: nil)
+        cluster.members = [loop.status.publisher.memberKeyContent, standby]
         loop.state.cluster.recordRead(cluster, at: rig.time.wallTime)
         let sync = SyncState(leader: "alpha", standbys: ["beta"])
         #expect(await loop.leadership.syncReplication.writeSyncKey(sync, ifVersion: cluster.sync.version).isWritten)
@@ -88,11 +88,11 @@ private final class PromisingPeers: PeerClient {
         }
 
         peers.disconnect()
-        try await rig.eventually("PostgreSQL is suspended") { loop.leadership.suspension.isInEffect }
+        try await rig.eventually("PostgreSQL is suspended") { loop.leadership.suspension.isPostgresSuspended }
         #expect(loop.state.lease.isValid)
         node.store.line = .healthy
-        try await rig.eventually("PostgreSQL is resumed") { !loop.leadership.suspension.isActive }
-        loop.leadership.leaseKeeper.abandon()
+        try await rig.eventually("PostgreSQL is resumed") { !loop.leadership.suspension.isSuspensionRequiredOrInEffect }
+        loop.leadership.leaseKeeper.endLeaseWithoutReleasingLock()
         await node.store.close()
     }
 

@@ -26,7 +26,7 @@ import Testing
         runner.collectFinishedJob()
         #expect(loop.state.jobs.isIdle)
         #expect(start(.promote) != nil)
-        #expect(runner.startedCount == 2)
+        #expect(runner.startedJobCount == 2)
         await node.store.close()
     }
 

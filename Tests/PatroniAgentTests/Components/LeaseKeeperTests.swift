@@ -20,11 +20,11 @@ import Testing
         let fencer = HeardGuard()
         let loop = node.components(leaseGuard: fencer)
         let keeper = loop.leadership.leaseKeeper
-        keeper.record(.peersKnown)
+        keeper.record(.clusterHasHadOtherMembers)
         #expect(await keeper.request(.acquire).outcome == .held)
         let expiry = try #require(loop.state.lease.expiry)
         #expect(fencer.limit == expiry)
-        #expect(node.ports.status.current.leaderUntil == expiry)
+        #expect(node.ports.status.current.leadershipExpiresAt == expiry)
         #expect(try await rig.leader == "alpha")
 
         #expect(await keeper.release(lastLSN: nil).isWritten)
@@ -44,8 +44,8 @@ import Testing
         await keeper.request(.acquire)
         node.store.line = .slow(.seconds(2))
         let renewal = Task { await keeper.request(.renew(reportingLSN: false)).claim }
-        try await rig.eventually("the renewal is in flight") { loop.state.lease.current.hasPendingRequest }
-        keeper.abandon()
+        try await rig.eventually("the renewal is in flight") { loop.state.lease.current.hasPendingLockRequest }
+        keeper.endLeaseWithoutReleasingLock()
         #expect(await renewal.value == .none)
         #expect(loop.state.lease.expiry == nil)
         #expect(try await rig.leader == "alpha", "abandoning leaves the lock in the DCS")
@@ -58,7 +58,7 @@ import Testing
         let loop = node.components()
         let keeper = loop.leadership.leaseKeeper
         let until = rig.time.now + .seconds(600)
-        keeper.recordPromise(FailsafePromise(leader: "beta", connectionURL: nil, apiURL: nil, slots: [:], until: until))
+        keeper.recordPromise(FailsafePromise(leader: "beta", connectionURL: nil, apiURL: nil, leaderSlotLSNs: [:], until: until))
         #expect(await keeper.request(.acquire).outcome == .lostTo("beta"))
         #expect(try await rig.leader == nil)
         await node.store.close()

@@ -17,18 +17,18 @@ import Testing
         let node = try await rig.node("alpha")
         let loop = node.components()
         let queue = loop.state.requests
-        let drill = Task { await queue.submit(ifClosed: "closed") { .drill($0) } }
+        let drill = Task { await queue.submit(ifClosed: "closed") { .failoverDrill($0) } }
         try await rig.eventually("the request is queued") { !queue.isEmpty }
-        #expect(await loop.state.wakeUp.wait(until: rig.time.now, time: rig.time) == .request)
+        #expect(await loop.state.wakeUp.wait(until: rig.time.now, time: rig.time) == .apiRequest)
         let reinit = Task {
             await queue.submit(ifClosed: ReinitRefusal("closed")) { .reinitialize(force: true, fromLeader: false, $0) }
         }
-        #expect(await loop.state.wakeUp.wait(until: rig.time.now + .seconds(100), time: rig.time) == .request)
+        #expect(await loop.state.wakeUp.wait(until: rig.time.now + .seconds(100), time: rig.time) == .apiRequest)
         queue.close()
-        let late = await queue.submit(ifClosed: "closed") { .drill($0) }
+        let late = await queue.submit(ifClosed: "closed") { .failoverDrill($0) }
         #expect(late == "closed")
 
-        guard case .drill(let first)? = queue.dequeue(), case .reinitialize(true, false, let second)? = queue.dequeue()
+        guard case .failoverDrill(let first)? = queue.dequeue(), case .reinitialize(true, false, let second)? = queue.dequeue()
         else { throw RigFailure(text: "the requests are out of order") }
         first.resume(returning: "first")
         second.resume(returning: ReinitRefusal("second"))

@@ -21,19 +21,19 @@ import Testing
         await node.server.place(.primary, control: .inProduction)
         await loop.services.postgresObserver.refresh()
         loop.state.cluster.recordRead(try await rig.cluster(), at: rig.time.wallTime)
-        await loop.status.publisher.publish()
+        await loop.status.publisher.publishToDCS()
         var stored = try await rig.cluster()
         let position = try #require(loop.state.postgres.primaryLSN)
         #expect(stored.member("alpha")?.state == .running)
         #expect(stored.member("alpha")?.position == position)
-        #expect(stored.status.position != position)
+        #expect(stored.status.leaderLSN != position)
         #expect(stored.failsafe?["alpha"] == nil)
 
         loop.state.cluster.recordRead(stored, at: rig.time.wallTime)
         await loop.leadership.leaseKeeper.request(.acquire)
-        await loop.status.publisher.publish()
+        await loop.status.publisher.publishToDCS()
         stored = try await rig.cluster()
-        #expect(stored.status.position == position)
+        #expect(stored.status.leaderLSN == position)
         #expect(stored.failsafe?["alpha"] == loop.state.config.local.restAPI.apiURL)
         await node.store.close()
     }
@@ -44,10 +44,10 @@ import Testing
         let loop = node.components()
         await node.server.place(.primary, control: .inProduction)
         await loop.services.postgresObserver.refresh()
-        #expect(loop.status.publisher.member.position != nil)
+        #expect(loop.status.publisher.memberKeyContent.position != nil)
         loop.services.jobRunner.start(.restart(startTimeout: nil)) { .succeeded }
-        #expect(loop.status.publisher.member.state == .restarting)
-        #expect(loop.status.publisher.member.position == nil)
+        #expect(loop.status.publisher.memberKeyContent.state == .restarting)
+        #expect(loop.status.publisher.memberKeyContent.position == nil)
         await node.store.close()
     }
 

@@ -37,9 +37,9 @@ import Testing
         loop.state.cluster.recordRead(try await rig.cluster(), at: rig.time.wallTime)
         #expect(await manager.writeSyncKey(SyncState(leader: "alpha", standbys: ["beta"]), ifVersion: nil).isWritten)
         await manager.prepareForPrimaryStart()
-        #expect(await node.server.synchronousNames == .managed("beta"))
-        #expect(await manager.restoreConfiguredNames())
-        #expect(await node.server.synchronousNames == .configured)
+        #expect(await node.server.synchronousNames == .managedByAgent("beta"))
+        #expect(await manager.restoreConfiguredStandbyNames())
+        #expect(await node.server.synchronousNames == .configuredByOperator)
         await node.store.close()
     }
 
@@ -54,8 +54,8 @@ import Testing
         cluster.sync = SyncState(leader: "alpha", standbys: ["beta", "gamma"])
         loop.state.cluster.recordRead(cluster, at: rig.time.wallTime)
         #expect(await loop.leadership.syncReplication.reconcile(until: rig.time.now + .seconds(2)) == nil)
-        #expect(await node.server.synchronousNames == .managed(SynchronousNames.any(1, of: ["gamma"]).text))
-        #expect(loop.state.syncPlanner.hasPreparedNames)
+        #expect(await node.server.synchronousNames == .managedByAgent(SynchronousNames.any(1, of: ["gamma"]).settingValue))
+        #expect(loop.state.syncPlanner.hasStandbyNamesForPromotion)
         await node.store.close()
     }
 

@@ -25,7 +25,7 @@ import Testing
         }
         #expect(!scenes.isEmpty)
         for scene in scenes {
-            #expect(scene.facts.responses.values.contains { $0.writes?.outcome == .written }, "\(scene.name)")
+            #expect(scene.facts.responses.values.contains { $0.writeReport?.outcome == .written }, "\(scene.name)")
         }
     }
 
@@ -45,15 +45,15 @@ import Testing
         var facts = Scene.healthy
         facts.state("pg3", state)
         facts.fail("pg3", "restarting after failure", "requested timeline 2 is not a child of this server's history")
-        facts.why("pg3", "trouble", .string(Reason.needsReinit("pg_rewind: could not read WAL record").text("pg3")))
+        facts.why("pg3", "trouble", .string(Reason.needsReinit("pg_rewind: could not read WAL record").logLine(for: "pg3")))
         #expect(Assessment(facts).headline.advice.contains("(patronictl reinit shop pg3)"))
     }
 
     @Test func `a write report survives its way through JSON`() throws {
         for outcome: WriteReport.Outcome in [
-            .written, .unconfirmed, .readOnly("x"), .refused("y"), .loginRefused("z"), .timedOut(""),
+            .written, .unconfirmedByStandbys, .readOnly("x"), .connectionRefused("y"), .loginRefused("z"), .timedOut(""),
         ] {
-            let report = WriteReport(outcome, at: Scene.noon, standbyNames: "ANY 1 (pg2)", commitLevel: "on")
+            let report = WriteReport(outcome, at: Scene.noon, synchronousStandbyNames: "ANY 1 (pg2)", synchronousCommit: "on")
             #expect(WriteReport(json: .object(report.json)) == report)
         }
         #expect(WriteReport(json: ["state": "running", "role": "primary"]) == nil, "Patroni's answer to unknown paths")
@@ -73,7 +73,7 @@ import Testing
             text += "\n## \(title)\n\n| situation | | headline | what to do |\n|---|---|---|---|\n"
             for scene in scenes {
                 let headline = Assessment(scene.facts).headline
-                let todo = headline.advice + (headline.waitsForLease ? ", in 21 s at the latest." : "")
+                let todo = headline.advice + (headline.adviceNeedsLeaseCountdown ? ", in 21 s at the latest." : "")
                 let cells = [
                     scene.name, headline.level.rawValue, headline.message,
                     ([todo] + headline.details).joined(separator: "<br>· "),

@@ -20,7 +20,7 @@ extension Scene {
         },
         Scene("changed settings wait for a restart") { now in now.change("pg2") { $0.pendingRestart = true } },
         Scene("the leader runs Patroni, which can't be asked to write") { now in
-            now.responses["pg1"]?.writes = nil
+            now.responses["pg1"]?.writeReport = nil
             now.responses["pg1"]?.whyResponse = nil
         },
         Scene("synchronous_mode: on, one synchronous standby") { now in now.synchronous(.on, "pg2") },
@@ -36,48 +36,48 @@ extension Scene {
     private static let blocked = [
         Scene("strict mode, and no synchronous standby") { now in
             now.synchronous(.on, strict: true)
-            now.writes(.unconfirmed, names: "*")
+            now.writes(.unconfirmedByStandbys, names: "*")
             now.streams()
         },
         Scene("strict mode, and the leader can't be asked to write") { now in
             now.synchronous(.quorum, strict: true)
-            now.responses["pg1"]?.writes = nil
+            now.responses["pg1"]?.writeReport = nil
         },
         Scene("remote_apply, and replay is paused on both standbys") { now in
             now.synchronous(.on, "pg2", "pg3", strict: true)
             for name in ["pg2", "pg3"] as [MemberName] { now.set(name, "xlog", ["paused": true]) }
-            now.writes(.unconfirmed, names: "2 (pg2,pg3)", level: "remote_apply")
+            now.writes(.unconfirmedByStandbys, names: "2 (pg2,pg3)", level: "remote_apply")
         },
         Scene("synchronous_standby_names was set by hand to a name that no standby has") { now in
-            now.writes(.unconfirmed, names: "dc2")
+            now.writes(.unconfirmedByStandbys, names: "dc2")
         },
         Scene("the synchronous standby's disk hangs") { now in
             now.synchronous(.on, "pg2")
             now.streams("pg2", as: "sync")
-            now.writes(.unconfirmed, names: "pg2")
+            now.writes(.unconfirmedByStandbys, names: "pg2")
         },
         Scene("default_transaction_read_only is on") { now in now.writes(.readOnly("default_transaction_read_only")) },
         Scene("the postmaster is frozen: sessions go on, new ones get no answer") { now in now.writes(.timedOut("")) },
         Scene("the primary's disk hangs") { now in now.writes(.timedOut("nothing that it writes reaches the disk")) },
         Scene("clients have taken all connections") { now in
-            now.writes(.refused("all connections are taken (max_connections is 100)"))
-            now.responses["pg1"]?.writes?.refusalCause = .connectionLimit
+            now.writes(.connectionRefused("all connections are taken (max_connections is 100)"))
+            now.responses["pg1"]?.writeReport?.refusalCause = .connectionLimit
         },
         Scene("clients have taken those of superusers as well") { now in
             now.writes(
-                .refused("connection to server at \"pg1\", port 5432 failed: FATAL:  sorry, too many clients already"))
+                .connectionRefused("connection to server at \"pg1\", port 5432 failed: FATAL:  sorry, too many clients already"))
         },
         Scene("a session has crashed, and PostgreSQL recovers") { now in
             now.writes(
-                .refused(
+                .connectionRefused(
                     "connection to server at \"pg1\", port 5432 failed: FATAL:  the database system is in recovery mode"
                 ))
         },
         Scene("the disk is full") { now in
-            now.writes(.refused("could not extend file \"base/5/16396\": No space left on device"))
+            now.writes(.connectionRefused("could not extend file \"base/5/16396\": No space left on device"))
         },
         Scene("the server's files in /dev/shm were removed") { now in
-            now.writes(.refused("could not open shared memory segment \"/PostgreSQL.2265\": No such file or directory"))
+            now.writes(.connectionRefused("could not open shared memory segment \"/PostgreSQL.2265\": No such file or directory"))
         },
         Scene("the agent's database does not exist") { now in
             now.writes(.loginRefused("database \"ops\" does not exist"))
@@ -248,15 +248,15 @@ extension Scene {
         },
         Scene("the store has answered nothing yet") { now in
             now = ClusterFacts(
-                scope: "shop", cluster: Cluster(), settings: ClusterSettings(), at: now.at,
+                scope: "shop", cluster: Cluster(), settings: ClusterSettings(), observedAt: now.observedAt,
                 dcsError: "etcd: connection refused")
         },
         Scene("the store knows no such cluster") { now in
-            now = ClusterFacts(scope: "shop", cluster: Cluster(), settings: ClusterSettings(), at: now.at)
+            now = ClusterFacts(scope: "shop", cluster: Cluster(), settings: ClusterSettings(), observedAt: now.observedAt)
         },
         Scene("the store has come back, and a member's key is missing still") { now in
             now.cluster.members.removeAll { $0.name == "pg3" }
-            now.absentSince["pg3"] = now.at + .seconds(-5)
+            now.absentSince["pg3"] = now.observedAt + .seconds(-5)
         },
     ]
 
@@ -268,7 +268,7 @@ extension Scene {
         Scene("a replica has been gone for some minutes") { now in
             now.cluster.members.removeAll { $0.name == "pg3" }
             now.responses["pg3"] = nil
-            now.absentSince["pg3"] = now.at + .seconds(-300)
+            now.absentSince["pg3"] = now.observedAt + .seconds(-300)
             now.streams("pg2")
         },
         Scene("a member went away before the observer looked") { now in
@@ -318,16 +318,16 @@ extension Scene {
                 "pg3", "trouble",
                 .string(
                     "no action. I am (pg3), a secondary, and following a leader (pg1), but nothing is streamed: "
-                        + StreamObstacle.walRemoved(
+                        + StreamingFailure.walRemoved(
                             "requested WAL segment 000000030000000000000003 has already been removed"
                         ).description))
-            now.responses["pg1"]?.writes?.dataSize = ByteCount(38_654_705_664)
+            now.responses["pg1"]?.writeReport?.baseBackupSize = ByteCount(38_654_705_664)
         },
         Scene("a former leader's history went another way, and pg_rewind can't help") { now in
             now.state("pg3", .stopped)
             now.why(
                 "pg3", "trouble",
-                .string(Reason.needsReinit("pg_rewind needs data checksums or wal_log_hints").text("pg3")))
+                .string(Reason.needsReinit("pg_rewind needs data checksums or wal_log_hints").logLine(for: "pg3")))
         },
         Scene("the former leader is not started again yet after a switchover") { now in now.state("pg3", .stopped) },
         Scene("a replica reads from the archive") { now in

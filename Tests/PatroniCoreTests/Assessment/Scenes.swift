@@ -36,14 +36,14 @@ struct Scene: Sendable {
         }
         cluster.initialize = InitializeKey(stored: "7364973642378237452")
         cluster.leader = Leader(name: "pg1")
-        cluster.status.position = LSN(67_109_184)
-        var facts = ClusterFacts(scope: "shop", cluster: cluster, settings: ClusterSettings(), at: noon)
+        cluster.status.leaderLSN = LSN(67_109_184)
+        var facts = ClusterFacts(scope: "shop", cluster: cluster, settings: ClusterSettings(), observedAt: noon)
         for member in cluster.members {
             facts.responses[member.name] = answer(member.name == "pg1" ? "primary" : "replica")
         }
-        facts.responses["pg1"]?.writes = WriteReport(.written, at: noon, commitLevel: "on")
+        facts.responses["pg1"]?.writeReport = WriteReport(.written, at: noon, synchronousCommit: "on")
         facts.streams("pg2", "pg3")
-        facts.lease = LeaseView(holder: "pg1", expiresAt: noon + .seconds(21), ttl: .seconds(30))
+        facts.lease = ObservedLeaderLease(holder: "pg1", expiresAt: noon + .seconds(21), ttl: .seconds(30))
         return facts
     }()
 
@@ -94,7 +94,7 @@ extension ClusterFacts {
     /// The store stopped answering so many seconds ago.
     mutating func loseStore(_ seconds: Int64, sinceFor names: MemberName...) {
         for name in names.isEmpty ? Array(responses.keys) : names {
-            set(name, "dcs_last_seen", .int(at.secondsSince1970 - seconds))
+            set(name, "dcs_last_seen", .int(observedAt.secondsSince1970 - seconds))
         }
         if names.isEmpty { dcsError = "etcd: connection refused" }
     }
@@ -113,7 +113,7 @@ extension ClusterFacts {
     }
 
     mutating func writes(_ outcome: WriteReport.Outcome, names: String = "", level: String = "on") {
-        responses["pg1"]?.writes = WriteReport(outcome, at: at, standbyNames: names, commitLevel: level)
+        responses["pg1"]?.writeReport = WriteReport(outcome, at: observedAt, synchronousStandbyNames: names, synchronousCommit: level)
     }
 
     mutating func why(_ name: MemberName, _ key: String, _ value: JSON) {
@@ -124,7 +124,7 @@ extension ClusterFacts {
 
     /// The member's last task failed three seconds ago.
     mutating func fail(_ name: MemberName, _ task: String, _ why: String) {
-        let at = (at + .seconds(-3)).iso8601()
+        let at = (observedAt + .seconds(-3)).iso8601()
         self.why(name, "last_failure", ["at": .string(at), "task": .string(task), "why": .string(why)])
     }
 

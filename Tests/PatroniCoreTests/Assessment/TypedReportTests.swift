@@ -17,7 +17,7 @@ import Testing
     }
 
     static let troubles: [(Reason, String?, Bool)] = [
-        (.notStreaming(leader: "pg1", .refused("no route")), "no route", false),
+        (.notStreaming(leader: "pg1", .recoverable("no route")), "no route", false),
         (.standbyLeadingNotStreaming(.walRemoved("gone")), "gone; only a new copy helps (patronictl reinit)", true),
         (.needsReinit("diverged"), nil, true),
         (.startFailed("no space"), nil, false),
@@ -25,13 +25,13 @@ import Testing
 
     @Test(arguments: troubles) func `a trouble`(_ reason: Reason, _ obstacle: String?, _ needsReinit: Bool) {
         var page = JSONObject()
-        ReportedTrouble(reason, of: "pg2").add(to: &page)
-        let expected = ReportedTrouble(reason.text("pg2"), streamObstacle: obstacle, needsReinit: needsReinit)
-        #expect(ReportedTrouble(page: .object(page)) == expected)
-        #expect(ReportedTrouble(page: changing(page, ["trouble_details": .none])) == expected)
+        ReportedMemberProblem(reason, of: "pg2").add(to: &page)
+        let expected = ReportedMemberProblem(reason.logLine(for: "pg2"), reasonNotStreaming: obstacle, needsReinit: needsReinit)
+        #expect(ReportedMemberProblem(page: .object(page)) == expected)
+        #expect(ReportedMemberProblem(page: changing(page, ["trouble_details": .none])) == expected)
         #expect(
-            ReportedTrouble(page: changing(page, ["trouble": "reworded"]))
-                == ReportedTrouble("reworded", streamObstacle: obstacle, needsReinit: needsReinit))
+            ReportedMemberProblem(page: changing(page, ["trouble": "reworded"]))
+                == ReportedMemberProblem("reworded", reasonNotStreaming: obstacle, needsReinit: needsReinit))
     }
 
     @Test func `the advice follows the typed value instead of the text`() {
@@ -50,7 +50,7 @@ import Testing
         (.diskFull, "no table can grow: No space left on device"), (.serverError, "the database system is starting up"),
     ])
     func `a refused write`(_ cause: WriteReport.RefusalCause, _ text: String) {
-        var report = WriteReport(.refused(text), at: .noon)
+        var report = WriteReport(.connectionRefused(text), at: .noon)
         report.refusalCause = cause
         #expect(WriteReport(json: changing(report.json, ["cause": .none])) == report)
         #expect(WriteReport(json: changing(report.json, ["says": "reworded"]))?.refusalCause == cause)
@@ -74,14 +74,14 @@ import Testing
             requested.dcs = .cluster(cluster)
         }
         let lines =
-            FlightEntry(at: .noon, member: "beta", event: .requested(.promote)).lines(after: nil)
-            + [requested, .standby.unlocked].flatMap { CycleRecord.of($0).lines(after: nil) }
+            FlightEntry(at: .noon, member: "beta", event: .jobRequested(.promote)).reportLines(after: nil)
+            + [requested, .standby.unlocked].flatMap { CycleRecord.of($0).reportLines(after: nil) }
         #expect(lines.count { $0.kind == .operatorRequest } == 2)
-        #expect(lines.flatMap(\.unreachable) == ["alpha"])
+        #expect(lines.flatMap(\.unreachableMembers) == ["alpha"])
         for line in lines {
             for changes: [String: JSON?] in [["kind": .none, "unreachable": .none], ["text": "reworded"]] {
                 let read = TransitionReport.Line(json: changing(line.json, changes))
-                #expect(read?.kind == line.kind && read?.unreachable == line.unreachable, "\(line.text)")
+                #expect(read?.kind == line.kind && read?.unreachableMembers == line.unreachableMembers, "\(line.text)")
             }
         }
     }

@@ -15,10 +15,10 @@ import Testing
     // MARK: the leader dies
 
     @Test func `the leader dies: any standby that streams, after the lease`() throws {
-        let forecast = LiveCluster.healthy.forecast(.failure("alpha"))
-        #expect(forecast.nextLeaders == ["beta", "gamma"])
+        let forecast = LiveCluster.healthy.forecast(.hostFailure("alpha"))
+        #expect(forecast.possibleNextLeaders == ["beta", "gamma"])
         #expect(forecast.ineligibleMembers.isEmpty)
-        #expect(forecast.loss == .unsent(now: .zero, limit: ByteCount(1_048_576)))
+        #expect(forecast.loss == .unreplicatedWAL(now: .zero, limit: ByteCount(1_048_576)))
         let span = try #require(pause(forecast))
         // The key was renewed up to loop_wait ago.
         #expect(span.lowerBound >= .seconds(20) && span.lowerBound < .seconds(21), "\(span)")
@@ -28,29 +28,29 @@ import Testing
     @Test(arguments: [1, 2, 5, 10])
     func `whose turn comes first by chance is no matter`(_ loopWait: Int) {
         let live = LiveCluster.healthy.settings { ($0.ttl, $0.loopWait) = (.seconds(20), .seconds(loopWait)) }
-        #expect(live.forecast(.failure("alpha")).nextLeaders == ["beta", "gamma"])
+        #expect(live.forecast(.hostFailure("alpha")).possibleNextLeaders == ["beta", "gamma"])
     }
 
     @Test func `who can't lead is named with the reason`() {
         let live = LiveCluster.healthy.tagged("beta", "nofailover")
-        #expect(live.forecast(.failure("alpha")).nextLeaders == ["gamma"])
-        #expect(live.forecast(.failure("alpha")).ineligibleMembers == [.init("beta", .taggedNoFailover)])
+        #expect(live.forecast(.hostFailure("alpha")).possibleNextLeaders == ["gamma"])
+        #expect(live.forecast(.hostFailure("alpha")).ineligibleMembers == [.init("beta", .taggedNoFailover)])
         let behind = LiveCluster.healthy.with { live in
-            live.cluster.status.position = LSN(90_000_000)
+            live.cluster.status.leaderLSN = LSN(90_000_000)
             live.reports["alpha"] = MemberReport(server: .primary(LSN(90_000_000)))
             live.reports["gamma"] = MemberReport(server: .standby(LSN(90_000_000), isStreaming: true))
-        }.forecast(.failure("alpha"))
-        #expect(behind.nextLeaders == ["gamma"])
+        }.forecast(.hostFailure("alpha"))
+        #expect(behind.possibleNextLeaders == ["gamma"])
         #expect(behind.ineligibleMembers == [.init("beta", .tooFarBehind(ByteCount(89_999_900)))])
     }
 
     @Test func `the operator's priority decides between equals, and more log before that`() {
-        let forecast = LiveCluster.healthy.tagged("gamma", "failover_priority", 5).forecast(.failure("alpha"))
-        #expect(forecast.nextLeaders == ["gamma"])
-        #expect(forecast.leadersIfAhead == ["beta"])
+        let forecast = LiveCluster.healthy.tagged("gamma", "failover_priority", 5).forecast(.hostFailure("alpha"))
+        #expect(forecast.possibleNextLeaders == ["gamma"])
+        #expect(forecast.leadersIfTheyHadMoreWAL == ["beta"])
         let preferred = LiveCluster.healthy.tagged("gamma", "failover_priority", 5).with { live in
             live.reports["beta"] = MemberReport(server: .standby(LSN(100), isStreaming: false))
-        }.forecast(.failure("alpha"))
+        }.forecast(.hostFailure("alpha"))
         #expect(preferred.ineligibleMembers == [.init("beta", .lowerPriority(than: "gamma", theirs: 5, ours: 1))])
     }
 
@@ -59,20 +59,20 @@ import Testing
             live.cluster.members.removeAll { $0.name != "alpha" }
             live.reports = ["alpha": live.reports["alpha"]].compactMapValues { $0 }
         }
-        #expect(alone.forecast(.failure("alpha")).nextLeaders.isEmpty)
-        #expect(alone.forecast(.failure("alpha")).maximumDowntime == nil)
-        let paused = LiveCluster.healthy.settings { $0.isPaused = true }.forecast(.failure("alpha"))
-        #expect(paused.nextLeaders.isEmpty)
-        #expect(paused.ineligibleMembers.map(\.obstacle) == [.paused, .paused])
+        #expect(alone.forecast(.hostFailure("alpha")).possibleNextLeaders.isEmpty)
+        #expect(alone.forecast(.hostFailure("alpha")).maximumDowntime == nil)
+        let paused = LiveCluster.healthy.settings { $0.isPaused = true }.forecast(.hostFailure("alpha"))
+        #expect(paused.possibleNextLeaders.isEmpty)
+        #expect(paused.ineligibleMembers.map(\.obstacle) == [.maintenanceMode, .maintenanceMode])
     }
 
     @Test(arguments: [SynchronousMode.on, .quorum])
     func `synchronous standbys take over within seconds, and nothing is lost`(_ mode: SynchronousMode) throws {
         let standbys: [MemberName] = mode == .on ? ["beta"] : ["beta", "gamma"]
-        let forecast = LiveCluster.synchronous(mode, standbys).forecast(.failure("alpha"))
+        let forecast = LiveCluster.synchronous(mode, standbys).forecast(.hostFailure("alpha"))
         // Of equals the first by name.
-        #expect(forecast.nextLeaders == ["beta"])
-        #expect(forecast.leadersIfAhead == (mode == .on ? [] : ["gamma"]))
+        #expect(forecast.possibleNextLeaders == ["beta"])
+        #expect(forecast.leadersIfTheyHadMoreWAL == (mode == .on ? [] : ["gamma"]))
         #expect(forecast.loss == .nothing)
         let span = try #require(pause(forecast))
         // With quorum commit the first commit waits for the other standby, which has to find its new leader.
@@ -82,16 +82,16 @@ import Testing
 
     @Test func `with nobody to confirm it, no commit gets through in strict mode`() {
         let strict = LiveCluster.synchronous().settings { $0.isSynchronousModeStrict = true }
-        #expect(strict.forecast(.failure("alpha")).maximumDowntime != nil)
-        let last = strict.tagged("gamma", "nosync").forecast(.failure("alpha"))
-        #expect(last.nextLeaders == ["beta"])
+        #expect(strict.forecast(.hostFailure("alpha")).maximumDowntime != nil)
+        let last = strict.tagged("gamma", "nosync").forecast(.hostFailure("alpha"))
+        #expect(last.possibleNextLeaders == ["beta"])
         #expect(last.maximumDowntime == nil)
     }
 
     @Test func `without sealed failover a synchronous standby waits for the lease`() throws {
         let forecast = LiveCluster.synchronous().settings { $0.allowsSealedFailover = false }.forecast(
-            .failure("alpha"))
-        #expect(forecast.nextLeaders == ["beta"])
+            .hostFailure("alpha"))
+        #expect(forecast.possibleNextLeaders == ["beta"])
         #expect(try #require(pause(forecast)).lowerBound >= .seconds(20))
         #expect(forecast.loss == .nothing)
     }
@@ -100,16 +100,16 @@ import Testing
         let live = LiveCluster.synchronous()
         var settings = live.settings
         (settings.synchronousMode, settings.allowsAsyncSealedFailover) = (.off, true)
-        let forecast = live.with(settings).forecast(.failure("alpha"))
-        #expect(forecast.nextLeaders == ["beta", "gamma"])
+        let forecast = live.with(settings).forecast(.hostFailure("alpha"))
+        #expect(forecast.possibleNextLeaders == ["beta", "gamma"])
         let span = try #require(pause(forecast))
         #expect(span.lowerBound >= .seconds(4) && span.upperBound <= .seconds(10), "\(span)")
         #expect(forecast.loss != .nothing)
     }
 
     @Test func `a leader that is cut off stops before its lease ends`() throws {
-        let forecast = LiveCluster.healthy.forecast(.partition("alpha"))
-        #expect(forecast.nextLeaders == ["beta", "gamma"])
+        let forecast = LiveCluster.healthy.forecast(.networkPartition("alpha"))
+        #expect(forecast.possibleNextLeaders == ["beta", "gamma"])
         let orphaned = try #require(forecast.lostWriteWindow)
         #expect(orphaned.upperBound < .seconds(30), "\(orphaned)")
         #expect(try #require(pause(forecast)).lowerBound > orphaned.lowerBound)
@@ -118,20 +118,20 @@ import Testing
     // MARK: a standby dies
 
     @Test func `a standby's death costs nothing but redundancy`() {
-        let forecast = LiveCluster.healthy.forecast(.failure("beta"))
+        let forecast = LiveCluster.healthy.forecast(.hostFailure("beta"))
         #expect(forecast.writes == .uninterrupted)
-        #expect(forecast.nextLeaders == ["alpha"])
-        #expect(forecast.successors == ["gamma"])
+        #expect(forecast.possibleNextLeaders == ["alpha"])
+        #expect(forecast.remainingFailoverCandidates == ["gamma"])
     }
 
     @Test func `commits wait for a synchronous standby until it is given up`() {
-        #expect(LiveCluster.synchronous().forecast(.failure("beta")).maximumDowntime == .seconds(16))
-        #expect(LiveCluster.synchronous().forecast(.failure("gamma")).writes == .uninterrupted)
+        #expect(LiveCluster.synchronous().forecast(.hostFailure("beta")).maximumDowntime == .seconds(16))
+        #expect(LiveCluster.synchronous().forecast(.hostFailure("gamma")).writes == .uninterrupted)
         #expect(
-            LiveCluster.synchronous(.quorum, ["beta", "gamma"]).forecast(.failure("beta")).writes == .uninterrupted)
+            LiveCluster.synchronous(.quorum, ["beta", "gamma"]).forecast(.hostFailure("beta")).writes == .uninterrupted)
         let strict = LiveCluster.synchronous().settings { $0.isSynchronousModeStrict = true }
-        #expect(strict.forecast(.failure("beta")).maximumDowntime == .seconds(16), "gamma takes its place")
-        let last = strict.tagged("gamma", "nosync").forecast(.failure("beta"))
+        #expect(strict.forecast(.hostFailure("beta")).maximumDowntime == .seconds(16), "gamma takes its place")
+        let last = strict.tagged("gamma", "nosync").forecast(.hostFailure("beta"))
         #expect(last.maximumDowntime == nil)
     }
 
@@ -139,10 +139,10 @@ import Testing
 
     @Test func `without the store the leader stops in time, and comes back with it`() throws {
         let forecast = LiveCluster.healthy.forecast(.dcsOutage)
-        #expect(forecast.nextLeaders.isEmpty)
+        #expect(forecast.possibleNextLeaders.isEmpty)
         guard case .stop(let after) = forecast.writes else { return #expect(Bool(false), "\(forecast)") }
         #expect(after.lowerBound >= .seconds(10) && after.upperBound < .seconds(30), "\(after)")
-        #expect(try #require(forecast.recoveryTime).upperBound < .seconds(15))
+        #expect(try #require(forecast.downtimeAfterDCSReturns).upperBound < .seconds(15))
     }
 
     @Test func `in failsafe mode it goes on while everybody agrees`() {
@@ -150,33 +150,33 @@ import Testing
             live.cluster.failsafe = ["alpha": "http://a", "beta": "http://b", "gamma": "http://c"]
         }
         #expect(live.forecast(.dcsOutage).writes == .uninterrupted)
-        #expect(live.silent("gamma").forecast(.dcsOutage).nextLeaders.isEmpty)
+        #expect(live.silent("gamma").forecast(.dcsOutage).possibleNextLeaders.isEmpty)
     }
 
     // MARK: an operator's wish
 
     @Test func `a switchover takes a moment, or does not happen`() throws {
         let forecast = LiveCluster.healthy.forecast(.switchover(to: "gamma"))
-        #expect(forecast.nextLeaders == ["gamma"])
+        #expect(forecast.possibleNextLeaders == ["gamma"])
         #expect(try #require(pause(forecast)).upperBound < .seconds(12))
         let refused = LiveCluster.healthy.tagged("gamma", "nofailover").forecast(.switchover(to: "gamma"))
-        #expect(refused.nextLeaders == ["alpha"])
+        #expect(refused.possibleNextLeaders == ["alpha"])
         #expect(refused.writes == .uninterrupted)
         #expect(refused.ineligibleMembers == [.init("gamma", .taggedNoFailover)])
-        #expect(LiveCluster.healthy.forecast(.switchover(to: nil)).nextLeaders == ["beta", "gamma"])
+        #expect(LiveCluster.healthy.forecast(.switchover(to: nil)).possibleNextLeaders == ["beta", "gamma"])
     }
 
     @Test func `other settings have other consequences`() {
         let live = LiveCluster.healthy
         var settings = live.settings
-        #expect(live.reactions(to: settings).isEmpty)
+        #expect(live.predictedOperations(afterApplying: settings).isEmpty)
         settings.ttl = .seconds(20)
-        #expect(live.with(settings).forecast(.failure("alpha")).maximumDowntime ?? .zero < .seconds(26))
+        #expect(live.with(settings).forecast(.hostFailure("alpha")).maximumDowntime ?? .zero < .seconds(26))
         settings.standbyCluster = StandbyClusterSource(["host": "elsewhere"])
-        #expect(live.reactions(to: settings).contains { $0.hasPrefix("alpha: ") })
+        #expect(live.predictedOperations(afterApplying: settings).contains { $0.hasPrefix("alpha: ") })
         settings.standbyCluster = nil
         settings.synchronousMode = .on
-        #expect(live.with(settings).forecast(.failure("alpha")).loss == .nothing)
+        #expect(live.with(settings).forecast(.hostFailure("alpha")).loss == .nothing)
     }
 
     @Test func `times are rounded so that the truth stays inside`() {

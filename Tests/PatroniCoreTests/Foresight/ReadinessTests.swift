@@ -7,8 +7,8 @@ import Testing
 @testable import PatroniSupport
 
 @Suite("Ready") struct ReadinessTests {
-    private func verdict(_ live: LiveCluster, _ seconds: Int? = nil, _ bytes: Int64? = nil) -> Readiness.Verdict {
-        Readiness(live, FailureBudget(downtime: seconds.map { .seconds($0) }, loss: bytes.map { ByteCount($0) }))
+    private func verdict(_ live: LiveCluster, _ seconds: Int? = nil, _ bytes: Int64? = nil) -> FailureReadiness.Verdict {
+        FailureReadiness(live, FailureBudget(maximumDowntime: seconds.map { .seconds($0) }, maximumDataLoss: bytes.map { ByteCount($0) }))
             .verdict
     }
 
@@ -19,7 +19,7 @@ import Testing
 
     @Test func `what is allowed decides`() {
         #expect(verdict(.healthy, 60) == .ready)
-        let slow = Readiness(.healthy, FailureBudget(downtime: .seconds(30)))
+        let slow = FailureReadiness(.healthy, FailureBudget(maximumDowntime: .seconds(30)))
         #expect(slow.verdict == .notReady)
         #expect(slow.findings.filter { $0.verdict == .notReady }.map(\.member) == ["alpha"])
         #expect(verdict(.healthy, nil, 0) == .notReady)
@@ -39,7 +39,7 @@ import Testing
             "slot_problems": ["feed": "needs WAL"],
         ]
         let problems = try #require(MemberReport(statusPage: page)).slotProblems
-        let readiness = Readiness(
+        let readiness = FailureReadiness(
             LiveCluster.healthy.with { $0.reports["beta"]?.slotProblems = problems }, FailureBudget())
         #expect(readiness.verdict == .notReady)
         #expect(readiness.lines.contains("  replication slot \"feed\" on beta needs WAL"))
@@ -55,7 +55,7 @@ import Testing
     }
 
     @Test func `the answer names the member, the price and what to do`() {
-        let lines = Readiness(.healthy, FailureBudget(downtime: .seconds(20))).lines
+        let lines = FailureReadiness(.healthy, FailureBudget(maximumDowntime: .seconds(20))).lines
         #expect(lines.first == "Not ready.")
         #expect(lines.contains { $0.hasPrefix("  If alpha died, nothing could be written for up to ") })
         #expect(lines.contains { $0.contains("synchronous_mode") })

@@ -19,7 +19,7 @@ import Testing
         var remembered = RuleState()
         memory(&remembered)
         let seen = Transcript.of(now, remembered, surroundings)
-        guard case .settled(let reason, _)? = seen.decisions.last else { return nil }
+        guard case .endCycle(let reason, _)? = seen.decisions.last else { return nil }
         let asked = seen.turn.facts.peers == nil ? surroundings.peers.filter { $0.name != now.me } : nil
         return ElectionReport(
             Situation(seen.turn.observation, seen.turn.ruleState, seen.turn.facts), end: reason, peers: asked)
@@ -38,7 +38,7 @@ import Testing
     @Test func `the former leader does not answer, and another member has more`() throws {
         let found = try #require(report(behind, [dead, .standby("gamma", at: 100)]))
         #expect(found["alpha"] == .unreachable)
-        #expect(found["beta"] == .behind("gamma", ByteCount(60)))
+        #expect(found["beta"] == .behindOtherMember("gamma", ByteCount(60)))
         #expect(found["gamma"] == nil)
         #expect(
             found.text
@@ -68,12 +68,12 @@ import Testing
 
     @Test func `in maintenance mode nobody is promoted`() throws {
         let found = try #require(report(.standby.unlocked.paused, [dead, .standby("gamma")]))
-        #expect(found["beta"] == .paused)
-        #expect(found["gamma"] == .paused)
+        #expect(found["beta"] == .maintenanceMode)
+        #expect(found["gamma"] == .maintenanceMode)
     }
 
     @Test func `all are too far behind what the cluster had`() throws {
-        let now = behind.cluster { $0.status.position = LSN(5_000_000) }
+        let now = behind.cluster { $0.status.leaderLSN = LSN(5_000_000) }
         let found = try #require(report(now, [dead, .standby("gamma", at: 100)]))
         #expect(found["beta"] == .tooFarBehind(ByteCount(4_999_960)))
         #expect(found["gamma"] == .tooFarBehind(ByteCount(4_999_900)))
@@ -108,7 +108,7 @@ import Testing
         let theirs = Observation.standby.unlocked.tagged("failover_priority", 5)
         let seen = try #require(
             report(theirs, [dead, .standby("gamma")], memory: { $0.raceBackoffUntil = .start + .seconds(5) }))
-        #expect(seen["beta"] == .backingOff)
+        #expect(seen["beta"] == .backingOffAfterFailedPromotion)
         #expect(seen["gamma"] == .lowerPriority(than: "beta", theirs: 5, ours: 1))
     }
 
@@ -123,14 +123,14 @@ import Testing
         let found = try #require(
             report(.standby.unlocked, [.primary("alpha"), .standby("gamma").with { $0.hasWatchdogFailed = true }]))
         #expect(found["alpha"] == .primaryWithoutLock)
-        #expect(found["beta"] == .primaryElsewhere("alpha"))
+        #expect(found["beta"] == .otherMemberStillPrimary("alpha"))
         #expect(found["gamma"] == .watchdogUnusable)
     }
 
     @Test func `an operator chose somebody`() throws {
         let now = Observation.standby.unlocked.asked(.failover(to: "gamma"))
-        let found = try #require(report(now, [dead, .standby("gamma")], memory: { $0.unlockedSince = .start }))
-        #expect(found["beta"] == .notChosen("gamma"))
+        let found = try #require(report(now, [dead, .standby("gamma")], memory: { $0.leaderLockFreeSince = .start }))
+        #expect(found["beta"] == .otherCandidateRequested("gamma"))
         #expect(found["alpha"] == .unreachable)
         #expect(found["gamma"] == nil)
     }
@@ -146,7 +146,7 @@ import Testing
         let starting = try #require(report(.standby.unlocked.server(.starting)))
         #expect(starting["beta"] == .starting)
         let busy = try #require(report(.standby.unlocked.busy(.rewind(from: "alpha"))))
-        #expect(busy["beta"] == .busy("running pg_rewind from alpha"))
+        #expect(busy["beta"] == .busyWithJob("running pg_rewind from alpha"))
         let empty = try #require(report(.empty.unlocked))
         #expect(empty["beta"] == .withoutData)
         #expect(empty["alpha"] == .unreachable)
@@ -158,7 +158,7 @@ import Testing
         }
         let seen = Transcript.of(now)
         let situation = Situation(seen.turn.observation, seen.turn.ruleState, seen.turn.facts)
-        let found = try #require(ElectionReport(situation, end: .notAllowedToLead))
+        let found = try #require(ElectionReport(situation, end: .taggedNoFailover))
         #expect(found["gamma"] == .taggedNoFailover)
         #expect(found["alpha"] == .notQueried)
     }
@@ -179,11 +179,11 @@ import Testing
         #expect(told4 == nil)
         let told5 = log.updateElection(other)
         #expect(told5 == other)
-        let told6 = log.beginQueryIfDue(first, at: .start)
+        let told6 = log.beginPeerQueryIfDue(first, at: .start)
         #expect(told6)
-        let told7 = log.beginQueryIfDue(closer, at: .start + .seconds(1))
+        let told7 = log.beginPeerQueryIfDue(closer, at: .start + .seconds(1))
         #expect(!told7)
-        let told8 = log.beginQueryIfDue(closer, at: .start + .seconds(31))
+        let told8 = log.beginPeerQueryIfDue(closer, at: .start + .seconds(31))
         #expect(told8)
     }
 
@@ -191,11 +191,11 @@ import Testing
         let all: [PromotionObstacle] = [
             .unreachable, .taggedNoFailover, .watchdogUnusable, .notRunning, .starting, .withoutData,
             .tooFarBehind(ByteCount(1)),
-            .behind("x", ByteCount(1)), .olderTimeline(Timeline(1)), .unknownTimeline,
+            .behindOtherMember("x", ByteCount(1)), .olderTimeline(Timeline(1)), .unknownTimeline,
             .conflictingTimeline(Timeline(1)), .notSynchronous, .tooFewVotes(1, needed: 2),
-            .lowerPriority(than: "x", theirs: 2, ours: 1), .paused, .notChosen("x"),
-            .primaryElsewhere("x"), .primaryWithoutLock, .backingOff, .raceBackoff(left: .zero), .notInFailsafeMap,
-            .failsafePromise(["x"]), .lockOutcomeUnknown, .lostRace, .busy("x"), .notQueried,
+            .lowerPriority(than: "x", theirs: 2, ours: 1), .maintenanceMode, .otherCandidateRequested("x"),
+            .otherMemberStillPrimary("x"), .primaryWithoutLock, .backingOffAfterFailedPromotion, .raceBackoff(left: .zero), .notInFailsafeMap,
+            .boundByFailsafePromise(["x"]), .lockOutcomeUnknown, .lostRace, .busyWithJob("x"), .notQueried,
             .other("x"),
         ]
         #expect(Set(all.map(\.code)).count == all.count)

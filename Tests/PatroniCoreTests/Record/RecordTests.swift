@@ -13,7 +13,7 @@ extension CycleRecord {
         var record = CycleRecord(observation: now, ruleState: memory, steps: [], took: .milliseconds(7))
         var turn = DecisionCycle(now, memory)
         while true {
-            let verdict = turn.next()
+            let verdict = turn.nextVerdict()
             let learned = world.answer(verdict.decision, for: turn.observation)
             let began = turn.observation.now
             record.steps.append(Step(verdict: verdict, result: learned, began: began, took: .milliseconds(2)))
@@ -35,39 +35,39 @@ extension CycleRecord {
     @Test func `every turn survives being written down and read again, and decides the same`() throws {
         for seed in UInt64(1)...200 {
             let record = Self.random(seed)
-            let line = try record.entry.line()
+            let line = try record.entry.encodedLine()
             #expect(!line.contains("\n"))
             let read = try FlightEntry(line: line)
             var wanted = record
-            wanted.observation = Redaction.observation(record.observation)
+            wanted.observation = Redaction.redactObservation(record.observation)
             #expect(read.cycle == wanted, "seed \(seed)")
-            #expect(read.cycle?.replay() == nil, "seed \(seed)")
-            #expect(try FlightEntry(line: read.line()) == read, "seed \(seed)")
-            #expect(try read.line() == line, "seed \(seed)")
+            #expect(read.cycle?.firstReplayDifference() == nil, "seed \(seed)")
+            #expect(try FlightEntry(line: read.encodedLine()) == read, "seed \(seed)")
+            #expect(try read.encodedLine() == line, "seed \(seed)")
         }
     }
 
     @Test func `a rule that decides otherwise today is found`() throws {
-        let record = try FlightEntry(line: CycleRecord.of(.standby.unlocked).entry.line()).cycle
-        let difference = try #require(record?.replay(EveryRule.tables(without: "leader-race/ask-the-others")))
+        let record = try FlightEntry(line: CycleRecord.of(.standby.unlocked).entry.encodedLine()).cycle
+        let difference = try #require(record?.firstReplayDifference(using: EveryRule.tables(without: "leader-race/ask-the-others")))
         #expect(difference.step == 1)
-        #expect(difference.recorded.rule == "leader-race/ask-the-others")
-        #expect(difference.replayed.rule == "leader-race/healthiest")
+        #expect(difference.recorded.ruleName == "leader-race/ask-the-others")
+        #expect(difference.replayed.ruleName == "leader-race/healthiest")
     }
 
     @Test func `a changed byte anywhere is noticed`() throws {
-        let line = Array(try CycleRecord.of(.primary).entry.line().utf8)
+        let line = Array(try CycleRecord.of(.primary).entry.encodedLine().utf8)
         for index in line.indices {
             for mask: UInt8 in [1, 0x20, 0x80] {
                 var damaged = line
                 damaged[index] ^= mask
-                #expect(throws: RecordError.self, "byte \(index)") {
+                #expect(throws: RecordDecodingError.self, "byte \(index)") {
                     try FlightEntry(line: String(decoding: damaged, as: UTF8.self))
                 }
             }
         }
         for length in 0..<line.count {
-            #expect(throws: RecordError.self) {
+            #expect(throws: RecordDecodingError.self) {
                 try FlightEntry(line: String(decoding: line[..<length], as: UTF8.self))
             }
         }
@@ -88,10 +88,10 @@ extension CycleRecord {
     @Test func `what can't be understood is told with its place`() throws {
         var now = try #require(try JSON(encoding: Observation.primary).object)
         now["lease"] = ["held": ["until": "soon"]]
-        let error = #expect(throws: RecordError.self) { try JSON.object(now).decoded(Observation.self) }
+        let error = #expect(throws: RecordDecodingError.self) { try JSON.object(now).decoded(Observation.self) }
         #expect(error?.description == "lease.held.until: expected an object")
-        #expect(throws: RecordError.self) { try JSON.string("x").decoded(CycleRecord.self) }
-        #expect(throws: RecordError.self) { try JSON.object([:]).decoded(FlightEntry.self) }
+        #expect(throws: RecordDecodingError.self) { try JSON.string("x").decoded(CycleRecord.self) }
+        #expect(throws: RecordDecodingError.self) { try JSON.object([:]).decoded(FlightEntry.self) }
     }
 
     @Test func `all kinds of numbers and texts keep their value`() throws {
@@ -145,53 +145,53 @@ extension CycleRecord {
 
     @Test func `the end of an agent is written down too`() throws {
         var now = Observation.primary
-        now.isShuttingDown = true
+        now.isAgentShuttingDown = true
         var record = ShutdownRecord(now)
-        var shutdown = Shutdown(now)
-        let events: [Shutdown.Event] = [
+        var shutdown = ShutdownSequence(now)
+        let events: [ShutdownSequence.Event] = [
             .stopRequested, .checkpointWritten(ShutdownCheckpoint(location: LSN(100)), at: .start),
-            .peers([.standby("beta", at: 128)], at: .start), .lockReleased(.written(nil)), .serverStopped(nil),
+            .peerStatusesReceived([.standby("beta", at: 128)], at: .start), .lockReleased(.written(nil)), .serverStopped(nil),
             .memberPublished,
         ]
         for event in events {
-            record.append(.init(shutdown.next(), event, began: .start))
+            record.append(.init(shutdown.nextStep(), event, began: .start))
             shutdown.record(event)
         }
-        record.append(.init(shutdown.next(), nil, began: .start))
-        let line = try FlightEntry(at: .noon, member: "alpha", event: .shutdown(record)).line()
+        record.append(.init(shutdown.nextStep(), nil, began: .start))
+        let line = try FlightEntry(at: .noon, member: "alpha", event: .shutdown(record)).encodedLine()
         guard case .shutdown(let read) = try FlightEntry(line: line).event else {
             Issue.record("another event")
             return
         }
         #expect(read.steps == record.steps)
-        #expect(read.replay() == nil)
+        #expect(read.firstStepDifferingOnReplay() == nil)
         var changed = read
         changed.observation.dcs = .unreachable(.noAnswer)
         changed.observation.lease = .none
-        #expect(changed.replay() != nil)
+        #expect(changed.firstStepDifferingOnReplay() != nil)
     }
 }
 
 @Suite("Records of stops") struct ShutdownRecordTests {
     @Test func `a stop is replayed for the purpose it had`() throws {
-        var record = ShutdownRecord(.primary, purpose: .becomingStandby(isArchiving: true))
+        var record = ShutdownRecord(.primary, purpose: .becomingStandbyCluster(isArchiving: true))
         var shutdown = record.initialState
         let checkpoint = ShutdownCheckpoint(location: LSN(100))
         for event in [.stopRequested, .checkpointWritten(checkpoint, at: .start), .serverStopped(checkpoint)]
-            as [Shutdown.Event]
+            as [ShutdownSequence.Event]
         {
-            record.append(.init(shutdown.next(), event, began: .start))
+            record.append(.init(shutdown.nextStep(), event, began: .start))
             shutdown.record(event)
         }
-        record.append(.init(shutdown.next(), nil, began: .start))
-        let line = try FlightEntry(at: .noon, member: "alpha", event: .shutdown(record)).line()
+        record.append(.init(shutdown.nextStep(), nil, began: .start))
+        let line = try FlightEntry(at: .noon, member: "alpha", event: .shutdown(record)).encodedLine()
         guard case .shutdown(var read) = try FlightEntry(line: line).event else {
             Issue.record("another event")
             return
         }
-        #expect(read.replay() == nil)
-        read.purpose = .handingOver
-        #expect(read.replay() != nil)
+        #expect(read.firstStepDifferingOnReplay() == nil)
+        read.purpose = .agentExitOrSwitchover
+        #expect(read.firstStepDifferingOnReplay() != nil)
     }
 }
 
@@ -228,11 +228,11 @@ extension CycleRecord {
         }
         var memory = RuleState()
         memory.cloneFailure = .init(reason: "pg_basebackup: connection to password=hunter2 failed", at: .start)
-        let line = try CycleRecord.of(now, memory).entry.line()
+        let line = try CycleRecord.of(now, memory).entry.encodedLine()
         #expect(!line.contains("hunter2"))
         #expect(line.contains("elsewhere"))
         let turn = try #require(try FlightEntry(line: line).cycle)
-        #expect(turn.replay() == nil)
+        #expect(turn.firstReplayDifference() == nil)
     }
 }
 
@@ -247,7 +247,7 @@ extension CycleRecord {
     @Test func `what an earlier run has left comes first, however late it is read`() {
         var log = FlightLog()
         func entry(_ second: Int) -> FlightEntry {
-            FlightEntry(at: WallTime(secondsSince1970: Int64(second)), member: "alpha", event: .started(version: "1"))
+            FlightEntry(at: WallTime(secondsSince1970: Int64(second)), member: "alpha", event: .agentStarted(version: "1"))
         }
         log.record(entry(200))
         log.prepend((1...150).map(entry))
@@ -282,7 +282,7 @@ extension CycleRecord {
         let told7 = log.record(.of(.standby), role: .replica)
         #expect(told7 != nil)
         let won = log.record(.of(.standby.unlocked), role: .replica)
-        #expect(won?.cycle?.actions.last == .begin(.promote))
+        #expect(won?.cycle?.actions.last == .startJob(.promote))
         #expect(won?.cycle?.leaderLastSeen == .start)
         let told8 = log.record(.of(.standby), role: .primary)
         #expect(told8 != nil)
@@ -303,9 +303,9 @@ extension CycleRecord {
     @Test func `only the last changes are kept in memory`() {
         var log = FlightLog()
         for number in 0..<300 {
-            log.record(FlightEntry(at: .noon, member: "beta", event: .started(version: "\(number)")))
+            log.record(FlightEntry(at: .noon, member: "beta", event: .agentStarted(version: "\(number)")))
         }
         #expect(log.entries.count == FlightLog.capacity)
-        #expect(log.entries.last?.event == .started(version: "299"))
+        #expect(log.entries.last?.event == .agentStarted(version: "299"))
     }
 }

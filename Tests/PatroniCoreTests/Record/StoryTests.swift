@@ -32,7 +32,7 @@ import Testing
         log.record(
             FlightEntry(
                 at: .noon + .milliseconds(8110), member: "beta",
-                event: .ended(.promote, .succeeded, took: .milliseconds(110))))
+                event: .jobEnded(.promote, .succeeded, took: .milliseconds(110))))
         var leading = later(.standby.ledBy("beta").server(.primary()), 9)
         leading.lease = .held(until: leading.now + .seconds(20))
         turn(leading, .primary)
@@ -44,7 +44,7 @@ import Testing
         #expect(log.transitions.count == 2)
         let story = try #require(log.transitions.last)
         #expect(story.title == "beta became the leader after alpha")
-        #expect(story.isTakeover)
+        #expect(story.didBecomeLeader)
         #expect(
             story.text(zone: { _ in 0 }) == """
                 beta became the leader after alpha (2026-11-21, 1.01 s)
@@ -67,7 +67,7 @@ import Testing
 
     @Test func `a story survives the way to another program`() throws {
         for story in takeover.transitions {
-            let json = try JSON.parse(JSON.object(story.json).text(.spaced))
+            let json = try JSON.parse(JSON.object(story.json).text(.spaceAfterSeparators))
             let read = try #require(TransitionReport(json: json))
             #expect(read == story)
         }
@@ -79,7 +79,7 @@ import Testing
         var log = takeover
         _ = log.record(.of(later(.primary, 20).storeSilent), role: .primary)
         let story = try #require(log.transitions.last)
-        #expect(story.after == nil)
+        #expect(story.stateAfter == nil)
         #expect(story.title == "beta led before, and has not settled yet" || story.title.hasPrefix("alpha led before"))
         #expect(!story.isLeaderChange)
     }
@@ -108,16 +108,16 @@ import Testing
     @Test func `a restart is a story, a comparison of logs is none`() throws {
         var log = FlightLog()
         _ = log.record(.of(.standby), role: .replica)
-        log.record(FlightEntry(at: .noon, member: "beta", event: .requested(.restart(startTimeout: nil))))
+        log.record(FlightEntry(at: .noon, member: "beta", event: .jobRequested(.restart(startTimeout: nil))))
         log.record(
             FlightEntry(
-                at: .noon, member: "beta", event: .ended(.restart(startTimeout: nil), .succeeded, took: .seconds(2))))
+                at: .noon, member: "beta", event: .jobEnded(.restart(startTimeout: nil), .succeeded, took: .seconds(2))))
         _ = log.record(.of(later(.standby.paused, 3)), role: .replica)
         #expect(log.transitions.last?.title == "beta follows alpha again")
         log.record(
             FlightEntry(
                 at: .noon, member: "beta",
-                event: .ended(.checkDivergence(from: "alpha"), .divergence(.none), took: .seconds(1))))
+                event: .jobEnded(.checkDivergence(from: "alpha"), .divergenceChecked(.none), took: .seconds(1))))
         _ = log.record(.of(later(.standby, 4)), role: .replica)
         #expect(log.transitions.count == 2)
     }

@@ -24,7 +24,7 @@ import Testing
         Row(
             "identity first, then the configuration, then the key, then everybody is told", created, memory: finished,
             fires: "finishing-bootstrap/done",
-            doing: [.writeInitialize(.ours), .restoreConfiguration, .acquireLeaderLock, .assumeInitialRole(.primary)],
+            doing: [.writeInitializeKey(.ours), .writeMissingDynamicConfiguration, .acquireLeaderLock, .setRoleAfterBootstrap(.primary)],
             then: .settles(.initializedCluster)),
         Row(
             "what was written already is not written again",
@@ -32,17 +32,17 @@ import Testing
                 $0.initialize = .done(.ours)
                 $0.configuration = StoredConfiguration(values: ["ttl": 30], version: KeyVersion(3))
             }, memory: finished, fires: "finishing-bootstrap/lead",
-            doing: [.acquireLeaderLock, .assumeInitialRole(.primary)],
+            doing: [.acquireLeaderLock, .setRoleAfterBootstrap(.primary)],
             then: .settles(.initializedCluster)),
         Row(
             "whether the key is ours is not known yet", created, memory: finished,
             world: { $0.acquisition = .unknown(.noAnswer) }, fires: "finishing-bootstrap/unknown",
-            doing: [.writeInitialize(.ours), .restoreConfiguration, .acquireLeaderLock],
-            then: .settles(.raceUndecided(.noAnswer))),
+            doing: [.writeInitializeKey(.ours), .writeMissingDynamicConfiguration, .acquireLeaderLock],
+            then: .settles(.lockAcquisitionOutcomeUnknown(.noAnswer))),
         Row(
             "somebody else leads: our database must not be a second primary", created, memory: finished,
             world: { $0.acquisition = .lostTo("beta") }, fires: "finishing-bootstrap/lost",
-            doing: [.writeInitialize(.ours), .restoreConfiguration, .acquireLeaderLock],
+            doing: [.writeInitializeKey(.ours), .writeMissingDynamicConfiguration, .acquireLeaderLock],
             then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "somebody else's data has become the cluster: ours is not published over it",
@@ -51,7 +51,7 @@ import Testing
             then: .halts(.foreignSystemIdentifier(own: .ours, cluster: .foreign))),
         Row(
             "a failed attempt lets others try, and ends the agent", created.server(.stopped), memory: failed,
-            fires: "finishing-bootstrap/failed", doing: [.cancelInitialize],
+            fires: "finishing-bootstrap/failed", doing: [.removeInitializeKey],
             then: .halts(.bootstrapFailed("initdb failed"))),
         Row(
             "a failed attempt does not take away somebody else's identity",

@@ -7,14 +7,14 @@ import Testing
 @testable import PatroniSupport
 
 @Suite("The cluster's home") struct ClusterHomeTests {
-    private static let data = DataDirectory.initialized(.make(.inProduction))
+    private static let data = DataDirectoryState.initialized(.make(.inProduction))
     private static let silence = DCSError(.unreachable, "no answer")
 
     private static func place(
-        _ kind: AlternateLocation.Kind = .withoutGroup, _ cluster: Cluster = .healthy
-    ) -> AlternateLocation { AlternateLocation(kind, "etcd3 below /service/demo/", .cluster(cluster)) }
+        _ kind: AlternateDCSLocation.Kind = .withoutCitusGroup, _ cluster: Cluster = .healthy
+    ) -> AlternateDCSLocation { AlternateDCSLocation(kind, "etcd3 below /service/demo/", .cluster(cluster)) }
 
-    private static let silent = AlternateLocation(.dcs("etcd3", inUse: "consul"), "etcd3 at h", .unreachable(silence))
+    private static let silent = AlternateDCSLocation(.otherDCSSection("etcd3", inUse: "consul"), "etcd3 at h", .unreachable(silence))
 
     private static func cluster(_ change: (inout Cluster) -> Void) -> Cluster {
         var cluster = Cluster.healthy
@@ -23,51 +23,51 @@ import Testing
     }
 
     private static func find(
-        _ places: [AlternateLocation], _ directory: DataDirectory = data
-    ) -> ClusterLocation { ClusterLocation.find(directory, places, me: "alpha") }
+        _ places: [AlternateDCSLocation], _ directory: DataDirectoryState = data
+    ) -> ClusterDCSLocation { ClusterDCSLocation.locateCluster(owning: directory, among: places, me: "alpha") }
 
     @Test func `only an empty cluster raises the question`() {
-        #expect(ClusterLocation.needsCheck(Cluster()))
-        #expect(!ClusterLocation.needsCheck(.healthy))
-        #expect(!ClusterLocation.needsCheck(Self.cluster { $0.leader = nil }))
-        #expect(!ClusterLocation.needsCheck(Self.cluster { $0.initialize = .absent }))
+        #expect(ClusterDCSLocation.needsSearchOfAlternateLocations(Cluster()))
+        #expect(!ClusterDCSLocation.needsSearchOfAlternateLocations(.healthy))
+        #expect(!ClusterDCSLocation.needsSearchOfAlternateLocations(Self.cluster { $0.leader = nil }))
+        #expect(!ClusterDCSLocation.needsSearchOfAlternateLocations(Self.cluster { $0.initialize = .absent }))
     }
 
     @Test func `data belong where their system identifier is`() {
-        let foreign = Self.place(.withoutGroup, Self.cluster { $0.initialize = .done(.foreign) })
-        #expect(Self.find([]) == .here)
-        #expect(Self.find([Self.place(.withoutGroup, Cluster()), foreign]) == .here)
-        #expect(Self.find([foreign, Self.place()]) == .elsewhere(Self.place()))
+        let foreign = Self.place(.withoutCitusGroup, Self.cluster { $0.initialize = .done(.foreign) })
+        #expect(Self.find([]) == .atConfiguredLocation)
+        #expect(Self.find([Self.place(.withoutCitusGroup, Cluster()), foreign]) == .atConfiguredLocation)
+        #expect(Self.find([foreign, Self.place()]) == .atAlternateLocation(Self.place()))
         // Nobody leads there now: the others of its members may come back later than this one.
         let left = Self.place(
-            .group(0),
+            .citusGroup(0),
             Self.cluster {
                 $0.leader = nil
                 $0.members = []
             })
-        #expect(Self.find([left]) == .elsewhere(left))
+        #expect(Self.find([left]) == .atAlternateLocation(left))
     }
 
     @Test func `without data a cluster of the same name is enough`() {
-        let making = Self.place(.withoutGroup, Self.cluster { $0.initialize = .inProgress })
-        #expect(Self.find([Self.place(.withoutGroup, Cluster())], .empty) == .here)
-        #expect(Self.find([making], .empty) == .elsewhere(making))
-        #expect(Self.find([making]) == .here)
-        #expect(Self.find([Self.place()], .unreadable("x")) == .here)
-        #expect(Self.find([Self.place()], .inaccessible("x")) == .here)
+        let making = Self.place(.withoutCitusGroup, Self.cluster { $0.initialize = .inProgress })
+        #expect(Self.find([Self.place(.withoutCitusGroup, Cluster())], .empty) == .atConfiguredLocation)
+        #expect(Self.find([making], .empty) == .atAlternateLocation(making))
+        #expect(Self.find([making]) == .atConfiguredLocation)
+        #expect(Self.find([Self.place()], .systemIdentifierUnreadable("x")) == .atConfiguredLocation)
+        #expect(Self.find([Self.place()], .inaccessible("x")) == .atConfiguredLocation)
     }
 
     @Test func `no answer is no permission, and a cluster that is found counts for more`() {
-        #expect(Self.find([Self.silent]) == .unknown(Self.silent, Self.silence))
-        #expect(Self.find([Self.silent], .empty) == .unknown(Self.silent, Self.silence))
-        #expect(Self.find([Self.silent, Self.place()]) == .elsewhere(Self.place()))
-        #expect(Self.find([Self.place(), Self.silent]) == .elsewhere(Self.place()))
+        #expect(Self.find([Self.silent]) == .alternateLocationUnreachable(Self.silent, Self.silence))
+        #expect(Self.find([Self.silent], .empty) == .alternateLocationUnreachable(Self.silent, Self.silence))
+        #expect(Self.find([Self.silent, Self.place()]) == .atAlternateLocation(Self.place()))
+        #expect(Self.find([Self.place(), Self.silent]) == .atAlternateLocation(Self.place()))
     }
 
     @Test func `in maintenance mode a cluster moves when its other members have left the old place`() {
-        func place(_ members: [Member], isPaused: JSON) -> AlternateLocation {
+        func place(_ members: [Member], isPaused: JSON) -> AlternateDCSLocation {
             Self.place(
-                .withoutGroup,
+                .withoutCitusGroup,
                 Self.cluster {
                     $0.members = members
                     $0.configuration = StoredConfiguration(values: ["pause": isPaused], version: KeyVersion(8))
@@ -76,30 +76,30 @@ import Testing
         let left = place([.primary("alpha")], isPaused: true)
         #expect(Self.find([left]) == .moved(from: left))
         let alive = place([.primary("alpha")], isPaused: false)
-        #expect(Self.find([alive]) == .elsewhere(alive))
+        #expect(Self.find([alive]) == .atAlternateLocation(alive))
         let shared = place([.primary("alpha"), .replica("beta")], isPaused: true)
-        #expect(Self.find([shared]) == .elsewhere(shared))
+        #expect(Self.find([shared]) == .atAlternateLocation(shared))
     }
 
     @Test func `both places are named, and what to do`() throws {
-        func text(_ home: ClusterLocation, _ directory: DataDirectory = Self.data) -> String {
-            home.text(directory, here: "etcd3 below /service/demo/0/") ?? "nothing"
+        func text(_ home: ClusterDCSLocation, _ directory: DataDirectoryState = Self.data) -> String {
+            home.operatorMessage(directory, configuredLocation: "etcd3 below /service/demo/0/") ?? "nothing"
         }
-        let refusal = text(.elsewhere(Self.place()))
+        let refusal = text(.atAlternateLocation(Self.place()))
         for part in [
             "etcd3 below /service/demo/.", "etcd3 below /service/demo/0/", "7000000000000000001", "take citus.group",
             "two primaries", "patronictl pause",
         ] { #expect(refusal.contains(part), "\(part): \(refusal)") }
-        let other = text(.elsewhere(Self.place(.dcs("etcd3", inUse: "consul"))), .empty)
+        let other = text(.atAlternateLocation(Self.place(.otherDCSSection("etcd3", inUse: "consul"))), .empty)
         #expect(other.contains("take the section consul out of the configuration, so that etcd3 is used"))
-        #expect(text(.unknown(Self.silent, Self.silence)).contains("no answer"))
+        #expect(text(.alternateLocationUnreachable(Self.silent, Self.silence)).contains("no answer"))
         #expect(text(.moved(from: Self.place())).contains("moves from etcd3 below /service/demo/ to"))
-        #expect(text(.here) == "nothing")
+        #expect(text(.atConfiguredLocation) == "nothing")
     }
 
     @Test func `where all data are gone an operator learns how a new cluster begins`() {
         func told(_ change: (inout Cluster) -> Void) -> Bool {
-            ClusterLocation.lostDataMessage(Self.cluster(change), name: "demo", me: "alpha")?.contains(
+            ClusterDCSLocation.messageIfAllMembersLostData(Self.cluster(change), clusterName: "demo", me: "alpha")?.contains(
                 "patronictl remove demo")
                 ?? false
         }

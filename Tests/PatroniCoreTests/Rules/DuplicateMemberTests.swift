@@ -13,11 +13,11 @@ import Testing
         Row(
             "a copy is not elected while the original continues in failsafe mode",
             .primary.server(.standby()).failsafeOn.unlocked,
-            world: { $0.peers = [.standby("beta").with { $0.failsafeLeader = "alpha" }] },
-            fires: "leader-race/promised-to-this-name", then: .settles(.otherAgentInFailsafe)),
+            world: { $0.peers = [.standby("beta").with { $0.failsafePromiseRecipient = "alpha" }] },
+            fires: "leader-race/promised-to-this-name", then: .settles(.sameNamedAgentIsFailsafePrimary)),
         Row(
-            "a proven duplicate exits", .standby.with { $0.nameConflict = .duplicate }, fires: "duplicate-member/exit",
-            then: .halts(.nameIsTaken)),
+            "a proven duplicate exits", .standby.with { $0.nameConflict = .originalAgentIsRunning }, fires: "duplicate-member/exit",
+            then: .halts(.memberNameIsTaken)),
         Row(
             "a copy of the primary's data is started read-only", waiting, fires: "duplicate-member/start-read-only",
             then: .begins(.start(.standby(.nobody)))),
@@ -41,13 +41,13 @@ import Testing
 
     /// One agent that reads and writes the member key of alpha.
     private struct Process {
-        var detector: DuplicateDetector
+        var detector: DuplicateAgentDetector
         var member = Member.replica("alpha")
         var claimsLock = false
 
         init(_ id: String, origin: String, startedAt seconds: Int = 0, server: ServerStatus = .stopped) {
-            detector = DuplicateDetector(AgentInstance(id: id, origin: origin, orderingTime: .noon + .seconds(seconds)))
-            detector.recordFirstStatus(server)
+            detector = DuplicateAgentDetector(AgentInstance(id: id, hostBootAndDataDirectoryID: origin, seniorityTimestamp: .noon + .seconds(seconds)))
+            detector.recordServerStatusAtAgentStart(server)
         }
 
         mutating func cycle(_ cluster: inout Cluster, at seconds: Int = 0) {
@@ -55,7 +55,7 @@ import Testing
                 cluster, me: "alpha", claimsLock: claimsLock, at: .start + .seconds(seconds), ttl: .seconds(30))
             guard let value = detector.memberToPublish(member, replacing: cluster.member("alpha")) else { return }
             cluster.change("alpha") { $0 = Member(name: "alpha", stored: value.json.text()) }
-            detector.recordWrite()
+            detector.recordMemberKeyWrite()
         }
     }
 
@@ -78,7 +78,7 @@ import Testing
             original.cycle(&cluster)
             clone.cycle(&cluster)
         }
-        #expect(clone.detector.conflict == .duplicate && clone.detector.otherAgent?.instance?.id == "1")
+        #expect(clone.detector.conflict == .originalAgentIsRunning && clone.detector.otherAgent?.instance?.id == "1")
         #expect(original.detector.conflict == nil && original.detector.otherAgent?.instance?.id == "2")
     }
 
@@ -90,7 +90,7 @@ import Testing
             original.cycle(&cluster)
             clone.cycle(&cluster)
         }
-        #expect(clone.detector.conflict == .duplicate)
+        #expect(clone.detector.conflict == .originalAgentIsRunning)
         #expect(original.detector.conflict == nil && original.detector.otherAgent?.instance?.id == "2")
     }
 
@@ -117,7 +117,7 @@ import Testing
         var next = Process("3", origin: "host", startedAt: 500)
         next.cycle(&cluster)
         #expect(next.detector.conflict == nil)
-        #expect(next.detector.ownInstance.orderingTime < .noon + .seconds(1))
+        #expect(next.detector.ownInstance.seniorityTimestamp < .noon + .seconds(1))
     }
 
     @Test func `after a reboot the agent waits until the lock has expired`() {

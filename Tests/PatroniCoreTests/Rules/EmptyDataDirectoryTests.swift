@@ -8,8 +8,8 @@ import Testing
 @testable import PatroniSupport
 
 @Suite("Empty data directory") struct EmptyDataDirectoryTests {
-    static let unreadable = Observation.empty.with { $0.directory = .unreadable("global/pg_control is too short") }
-    static let inaccessible = Observation.empty.with { $0.directory = .inaccessible("Input/output error") }
+    static let unreadable = Observation.empty.with { $0.dataDirectory = .systemIdentifierUnreadable("global/pg_control is too short") }
+    static let inaccessible = Observation.empty.with { $0.dataDirectory = .inaccessible("Input/output error") }
     static let failedClone: @Sendable (inout RuleState) -> Void = {
         $0.recordJobEnd(
             .clone(from: .replica("gamma")), .failed("connection refused"), at: .start - .seconds(3),
@@ -27,7 +27,7 @@ import Testing
             fires: "empty-data-directory/create-the-cluster", doing: [.createInitializeKey], then: .begins(.bootstrap)),
         Row(
             "who may not lead without a watchdog creates none", .empty.brandNew.with { $0.watchdogProblem = "gone" },
-            fires: "empty-data-directory/create-without-watchdog", then: .settles(.withoutWatchdog("gone"))),
+            fires: "empty-data-directory/create-without-watchdog", then: .settles(.watchdogUnusable("gone"))),
         Row(
             "somebody else was faster", .empty.brandNew, world: { $0.claim = .conflict },
             fires: "empty-data-directory/claim-answered", doing: [.createInitializeKey],
@@ -71,7 +71,7 @@ import Testing
             fires: "empty-data-directory/wait-for-a-leader", then: .settles(.waitingForLeaderToBootstrap)),
         Row(
             "nobody leads, but a backup will do", .empty.unlocked.with { $0.mayCloneWithoutLeader = true },
-            fires: "empty-data-directory/clone-without-leader", then: .begins(.clone(from: .noLeader))),
+            fires: "empty-data-directory/clone-without-leader", then: .begins(.clone(from: .backup))),
         Row(
             "not while somebody is creating the cluster: the backup may be of another one",
             .empty.brandNew.cluster { $0.initialize = .inProgress }.with { $0.mayCloneWithoutLeader = true },
@@ -86,42 +86,42 @@ import Testing
             then: .begins(.clone(from: .leader("alpha")))),
         Row(
             "paused: nothing is created", .empty.brandNew.paused, fires: "empty-data-directory/paused",
-            then: .settles(.emptyWhilePaused)),
+            then: .settles(.dataDirectoryEmptyWhilePaused)),
         Row(
-            "a leader that has lost its data gives the key away", .crashedPrimary.with { $0.directory = .empty },
+            "a leader that has lost its data gives the key away", .crashedPrimary.with { $0.dataDirectory = .empty },
             fires: "empty-data-directory/leader-without-data", doing: [.releaseLeaderLock],
-            then: .settles(.releasedEmptyDirectory)),
+            then: .settles(.releasedLockDataDirectoryEmpty)),
         Row(
             "so does one whose disk can't be read",
-            .crashedPrimary.with { $0.directory = .inaccessible("Input/output error") },
+            .crashedPrimary.with { $0.dataDirectory = .inaccessible("Input/output error") },
             fires: "empty-data-directory/released", doing: [.releaseLeaderLock],
-            then: .settles(.releasedInaccessibleDirectory)),
+            then: .settles(.releasedLockDataDirectoryInaccessible)),
         Row(
             "a disk that can't be read is not an empty one", inaccessible.brandNew,
-            fires: "empty-data-directory/inaccessible", then: .settles(.directoryInaccessible("Input/output error"))),
+            fires: "empty-data-directory/inaccessible", then: .settles(.dataDirectoryInaccessible("Input/output error"))),
         Row(
             "nor is it copied over", inaccessible, fires: "empty-data-directory/inaccessible",
-            then: .settles(.directoryInaccessible("Input/output error"))),
+            then: .settles(.dataDirectoryInaccessible("Input/output error"))),
         Row(
             "files without a readable identity are somebody's data", unreadable.brandNew,
             fires: "empty-data-directory/unreadable",
-            then: .settles(.directoryUnreadable("global/pg_control is too short"))),
+            then: .settles(.systemIdentifierUnreadable("global/pg_control is too short"))),
         Row(
             "they are not copied over either", unreadable, fires: "empty-data-directory/unreadable",
-            then: .settles(.directoryUnreadable("global/pg_control is too short"))),
+            then: .settles(.systemIdentifierUnreadable("global/pg_control is too short"))),
         Row(
             "the files have vanished under a running leader: stop, and let others lead",
-            .primary.with { $0.directory = .empty }, fires: "empty-data-directory/vanished",
+            .primary.with { $0.dataDirectory = .empty }, fires: "empty-data-directory/vanished",
             then: .begins(.demote(.immediate))),
         Row(
-            "the files have vanished under a running standby", .standby.with { $0.directory = .empty },
+            "the files have vanished under a running standby", .standby.with { $0.dataDirectory = .empty },
             fires: "empty-data-directory/vanished", then: .begins(.demote(.immediateWithoutLock))),
         Row(
-            "paused: even then nothing is stopped", .primary.paused.with { $0.directory = .empty },
-            fires: "empty-data-directory/vanished-paused", then: .settles(.directoryVanished)),
+            "paused: even then nothing is stopped", .primary.paused.with { $0.dataDirectory = .empty },
+            fires: "empty-data-directory/vanished-paused", then: .settles(.dataDirectoryVanished)),
         Row(
             "a disk that is slow for a moment does not stop a running primary",
-            .primary.with { $0.directory = .inaccessible("did not answer in time") },
+            .primary.with { $0.dataDirectory = .inaccessible("did not answer in time") },
             fires: "holding-the-lock/no-action",
             then: .settles(.leading)),
     ]

@@ -25,7 +25,7 @@ import Testing
             world: { $0.acquisition = .unknown(.noAnswer) }, fires: "failsafe/accepted", doing: [.acquireLeaderLock],
             then: .settles(.continuingInFailsafe)),
         Row(
-            "all alone in the map: nobody has to agree", silent.with { $0.failsafe.peers = [:] }.lease(12),
+            "all alone in the map: nobody has to agree", silent.with { $0.failsafe.peersThatMustConsent = [:] }.lease(12),
             world: { $0.failsafe = [] }, fires: "failsafe/accepted", then: .settles(.continuingInFailsafe)),
         Row(
             "one does not answer: there is time to ask again", silent.lease(12),
@@ -36,32 +36,32 @@ import Testing
             world: {
                 $0.failsafe = [.accepted("beta"), .silent("gamma")]
                 $0.takes = .seconds(8)
-            }, fires: "store-silent/lease-ends", then: .begins(.demote(.offline))),
+            }, fires: "store-silent/lease-ends", then: .begins(.demote(.withoutDCS))),
         Row(
             "they agree, but too late: somebody may have led meanwhile", silent.lease(12),
-            world: { $0.takes = .seconds(12) }, fires: "store-silent/lease-ends", then: .begins(.demote(.offline))),
+            world: { $0.takes = .seconds(12) }, fires: "store-silent/lease-ends", then: .begins(.demote(.withoutDCS))),
         Row(
             "one agrees for no longer than our safety margin: that is not enough", silent.lease(6),
             world: {
                 $0.failsafe = [.accepted("beta", for: .seconds(3)), .accepted("gamma")]
                 $0.takes = .seconds(2)
-            }, fires: "store-silent/lease-ends", then: .begins(.demote(.offline))),
+            }, fires: "store-silent/lease-ends", then: .begins(.demote(.withoutDCS))),
         Row(
             "the lease is about to end: too late to ask", silent.lease(5), fires: "store-silent/lease-ends",
-            then: .begins(.demote(.offline))),
+            then: .begins(.demote(.withoutDCS))),
         Row(
             "after a restart of the agent nobody knows whether somebody else leads", silent.noLease,
-            fires: "store-silent/lease-ends", then: .begins(.demote(.offline))),
+            fires: "store-silent/lease-ends", then: .begins(.demote(.withoutDCS))),
         Row(
-            "not in the map: nobody is bound by agreeing", silent.with { $0.failsafe.peers = nil }.lease(4),
-            fires: "store-silent/lease-ends", then: .begins(.demote(.offline))),
+            "not in the map: nobody is bound by agreeing", silent.with { $0.failsafe.peersThatMustConsent = nil }.lease(4),
+            fires: "store-silent/lease-ends", then: .begins(.demote(.withoutDCS))),
         Row(
             "the store says no: that is no silence (HA-220)", .primary.failsafeOn,
             world: { $0.renewal = .lostTo("beta") }, fires: "keeping-the-leader-key/demote",
             then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "failsafe mode is off", silent.settings { $0.isFailsafeModeEnabled = false }.lease(4),
-            fires: "store-silent/lease-ends", then: .begins(.demote(.offline))),
+            fires: "store-silent/lease-ends", then: .begins(.demote(.withoutDCS))),
         Row(
             "a primary that does not answer just now keeps its lease too",
             silent.server(.unresponsive("timeout")).lease(12), memory: { $0.wasPrimary() },
@@ -154,7 +154,7 @@ import Testing
 
     @Test func `the members' time to answer comes out of what is left of the lease`() {
         func patience(_ lease: Int) -> Duration? {
-            for case .fetch(.failsafe(_, by: let deadline)) in Transcript.of(Self.silent.lease(lease)).decisions {
+            for case .fetch(.failsafeConsent(_, by: let deadline)) in Transcript.of(Self.silent.lease(lease)).decisions {
                 return deadline - .start
             }
             return nil
@@ -226,8 +226,8 @@ import Testing
         cluster.change("gamma") { $0 = $0.tagged("replicatefrom", "beta") }
         let promise = FailsafePromise(
             leader: "alpha", connectionURL: "postgres://new:5432/postgres", apiURL: "http://new:8008/patroni",
-            slots: ["gamma": LSN(150), "alpha": LSN(200)], until: .start)
-        let seen = promise.applied(to: cluster)
+            leaderSlotLSNs: ["gamma": LSN(150), "alpha": LSN(200)], until: .start)
+        let seen = promise.insertingLeader(into: cluster)
         #expect(seen.leader?.name == "alpha")
         #expect(seen.leaderMember?.connectionURL == "postgres://new:5432/postgres")
         #expect(seen.leaderMember?.role == .primary)
@@ -245,31 +245,31 @@ import Testing
 
     @Test func `everybody is asked whom the store might list`() {
         var map = FailsafeMap()
-        #expect(map.peers(of: "alpha") == nil)
+        #expect(map.peersThatMustConsent(for: "alpha") == nil)
         map.recordRead(["alpha": a, "beta": b])
-        #expect(map.peers(of: "alpha") == ["beta": b])
-        #expect(map.peers(of: "gamma") == nil)
+        #expect(map.peersThatMustConsent(for: "alpha") == ["beta": b])
+        #expect(map.peersThatMustConsent(for: "gamma") == nil)
         map.recordWrite(["alpha": a, "beta": b, "gamma": g], .unknown(.noAnswer))
-        #expect(map.peers(of: "alpha") == ["beta": b, "gamma": g])
+        #expect(map.peersThatMustConsent(for: "alpha") == ["beta": b, "gamma": g])
         map.recordRead(["alpha": a, "beta": b])
-        #expect(map.peers(of: "alpha") == ["beta": b, "gamma": g], "it may land yet")
+        #expect(map.peersThatMustConsent(for: "alpha") == ["beta": b, "gamma": g], "it may land yet")
         map.recordWrite(["alpha": a], .written(nil))
-        #expect(map.peers(of: "alpha") == [:])
+        #expect(map.peersThatMustConsent(for: "alpha") == [:])
         map.recordRead(nil)
-        #expect(map.peers(of: "alpha") == nil)
+        #expect(map.peersThatMustConsent(for: "alpha") == nil)
     }
 
     @Test func `a map without ourselves that may have landed lets us ask nobody`() {
         var map = FailsafeMap()
         map.recordWrite(["alpha": a, "beta": b], .unknown(.noAnswer))
-        #expect(map.peers(of: "alpha") == nil, "as long as the store may have no map, anybody may race")
+        #expect(map.peersThatMustConsent(for: "alpha") == nil, "as long as the store may have no map, anybody may race")
     }
 
     @Test func `a member whose key has gone keeps its place for a ttl`() {
         var map = FailsafeMap()
         let members = [Member.primary("alpha"), .replica("beta")]
         func next(_ members: [Member], _ seconds: Int) -> Set<MemberName> {
-            let next = map.nextMap(members, me: "alpha", apiURL: a, at: .start + .seconds(seconds), ttl: .seconds(30))
+            let next = map.mapToPublish(members: members, me: "alpha", apiURL: a, at: .start + .seconds(seconds), ttl: .seconds(30))
             map.recordWrite(next, .written(nil))
             return Set(next.keys)
         }

@@ -26,17 +26,17 @@ import Testing
             then: .begins(.promote)),
         Row(
             "paused: a standby gives the key away", standby.paused, fires: "holding-the-lock/paused-standby",
-            doing: [.releaseLeaderLock], then: .settles(.releasedNotPrimary)),
+            doing: [.releaseLeaderLock], then: .settles(.releasedLockBecauseNotPrimary)),
         Row(
             "a standby that was tagged nofailover meanwhile gives it away", standby.tagged("nofailover"),
-            fires: "holding-the-lock/not-allowed", doing: [.releaseLeaderLock], then: .settles(.notAllowedToLead)),
+            fires: "holding-the-lock/not-allowed", doing: [.releaseLeaderLock], then: .settles(.taggedNoFailover)),
         Row(
             "a primary tagged nofailover goes on leading", .primary.tagged("nofailover"),
             fires: "holding-the-lock/no-action", then: .settles(.leading)),
         Row(
             "our promotion was just called off: somebody else shall try", standby,
             memory: { $0.recordJobEnd(.promote, .failed("pre_promote"), at: .start, settings: ClusterSettings()) },
-            fires: "holding-the-lock/backing-off", doing: [.releaseLeaderLock], then: .settles(.backingOff)),
+            fires: "holding-the-lock/backing-off", doing: [.releaseLeaderLock], then: .settles(.backingOffAfterFailedPromotion)),
         Row(
             "a primary without the watchdog that is required", .primary.with { $0.watchdogProblem = "gone" },
             fires: "holding-the-lock/primary-without-watchdog",
@@ -47,7 +47,7 @@ import Testing
         Row(
             "a standby without it gives the key away", standby.with { $0.watchdogProblem = "gone" },
             fires: "holding-the-lock/without-watchdog", doing: [.releaseLeaderLock],
-            then: .settles(.releasedWithoutWatchdog("gone"))),
+            then: .settles(.releasedLockWatchdogUnusable("gone"))),
     ]
 
     @Test(arguments: rows) func row(_ row: Row) { row.check() }
@@ -63,7 +63,7 @@ import Testing
     static func found(_ divergence: Divergence) -> @Sendable (inout RuleState) -> Void { { $0.found(divergence) } }
     /// Timeline 2 was streamed while this one led.
     static func streamed(_ leader: MemberName) -> @Sendable (inout RuleState) -> Void {
-        { $0.lastStreamed = RuleState.LeaderTimeline(leader: leader, timeline: Timeline(2)) }
+        { $0.lastLeaderStreamedFrom = RuleState.LeaderAndTimeline(leader: leader, timeline: Timeline(2)) }
     }
     static func onTimeline(_ own: UInt32, leader: UInt32, _ role: MemberRole = .primary) -> Observation {
         Observation.standby.server(.standby(timeline: own)).cluster { cluster in
@@ -139,13 +139,13 @@ import Testing
             then: .settles(.following(leader: "alpha"))),
 
         Row(
-            "a permanent logical slot is missing: copy it", .standby.with { $0.missingSlots = ["l"] },
+            "a permanent logical slot is missing: copy it", .standby.with { $0.missingLogicalSlots = ["l"] },
             fires: "following/copy-slots", then: .begins(.copySlots(["l"], from: "alpha"))),
         Row(
-            "not in maintenance mode, as it needs a restart", .standby.paused.with { $0.missingSlots = ["l"] },
+            "not in maintenance mode, as it needs a restart", .standby.paused.with { $0.missingLogicalSlots = ["l"] },
             fires: "following/streams", then: .settles(.following(leader: "alpha"))),
         Row(
-            "nor again at once", .standby.with { $0.missingSlots = ["l"] },
+            "nor again at once", .standby.with { $0.missingLogicalSlots = ["l"] },
             memory: {
                 $0.recordJobEnd(.copySlots(["l"], from: "alpha"), .failed("x"), at: .start, settings: ClusterSettings())
             },
@@ -182,7 +182,7 @@ import Testing
         Row(
             "but nothing is streamed over ours when it is known to be another one",
             onTimeline(2, leader: 2, .replica).history(2, by: "alpha"),
-            memory: { $0.ownTimeline = .created(Timeline(2)) }, world: { $0.upstream = .needsReload },
+            memory: { $0.ownTimeline = .createdByOwnPromotion(Timeline(2)) }, world: { $0.upstream = .needsReload },
             fires: "following/not-ready-yet", then: .settles(.waitingForLeaderToPromote("alpha"))),
         Row(
             "it is the same timeline: stream", onTimeline(2, leader: 2), memory: found(.none),
@@ -194,12 +194,12 @@ import Testing
             world: { $0.upstream = .needsReload }, fires: "following/clone-diverged",
             then: .begins(.reinitialize(from: .leader("alpha")))),
         Row(
-            "the leader does not answer: wait", onTimeline(2, leader: 2), memory: found(.unknown("timeout")),
+            "the leader does not answer: wait", onTimeline(2, leader: 2), memory: found(.comparisonFailed("timeout")),
             world: { $0.upstream = .needsReload }, fires: "following/not-compared",
             then: .settles(.divergenceUnknown("timeout"))),
         Row(
             "another member may answer where the leader doesn't",
-            onTimeline(2, leader: 2).tagged("replicatefrom", "gamma"), memory: found(.unknown("timeout")),
+            onTimeline(2, leader: 2).tagged("replicatefrom", "gamma"), memory: found(.comparisonFailed("timeout")),
             world: { $0.upstream = .needsReload }, fires: "following/change-upstream",
             then: .begins(.follow(.member("gamma"), restart: false))),
 
@@ -212,9 +212,9 @@ import Testing
             broken.cluster { cluster in cluster.change("alpha") { $0.role = .replica } }, fires: "following/no-action",
             then: .settles(.following(leader: "alpha"))),
         Row(
-            "upstream says why it sends nothing", broken.with { $0.streamingObstacle = .refused("wrong password") },
+            "upstream says why it sends nothing", broken.with { $0.streamingObstacle = .recoverable("wrong password") },
             memory: found(.none), fires: "following/not-streaming",
-            then: .settles(.notStreaming(leader: "alpha", .refused("wrong password")))),
+            then: .settles(.notStreaming(leader: "alpha", .recoverable("wrong password")))),
         Row(
             "upstream has removed what comes next: the operator must copy anew", withoutLog, memory: found(.none),
             fires: "following/not-streaming", then: .settles(.notStreaming(leader: "alpha", .walRemoved("segment 9")))),
@@ -252,7 +252,7 @@ import Testing
             fires: "following/rewind", then: .begins(.rewind(from: "alpha"))),
         Row(
             "after the leader's checkpoint",
-            broken.settings(rewinds).cluster { cluster in cluster.change("alpha") { $0.awaitsCheckpoint = true } },
+            broken.settings(rewinds).cluster { cluster in cluster.change("alpha") { $0.awaitsCheckpointAfterPromotion = true } },
             memory: found(.diverged), fires: "following/rewind-checkpoint",
             then: .settles(.waitingForCheckpointBeforeRewind("alpha"))),
         Row(

@@ -86,13 +86,13 @@ import Testing
             then: .settles(.renewedLock(during: .promote))),
         Row(
             "somebody else leads: our promotion is called off", .standby.busy(.promote),
-            fires: "job-in-progress/lost-the-key", doing: [.cancelJob], then: .settles(.recheckingAfterCancel)),
+            fires: "job-in-progress/lost-the-key", doing: [.cancelJob], then: .settles(.recheckingAfterJobCancellation)),
         Row(
             "even when PostgreSQL has been told of it", .standby.busy(.promote, isPastReturn: true),
-            fires: "job-in-progress/lost-the-key", doing: [.cancelJob], then: .settles(.recheckingAfterCancel)),
+            fires: "job-in-progress/lost-the-key", doing: [.cancelJob], then: .settles(.recheckingAfterJobCancellation)),
         Row(
             "and in maintenance mode, while it is still a standby", .standby.paused.busy(.promote, isPastReturn: true),
-            fires: "job-in-progress/lost-the-key", doing: [.cancelJob], then: .settles(.recheckingAfterCancel)),
+            fires: "job-in-progress/lost-the-key", doing: [.cancelJob], then: .settles(.recheckingAfterJobCancellation)),
         Row(
             "paused: a promotion that has come through is left alone",
             .primary.ledBy("beta").paused.busy(.promote, isPastReturn: true), fires: "job-in-progress/wait",
@@ -103,7 +103,7 @@ import Testing
             doing: [.cancelJob], then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "the key is gone and no lease protects a promotion", .standby.unlocked.busy(.promote),
-            fires: "job-in-progress/lost-the-key", doing: [.cancelJob], then: .settles(.recheckingAfterCancel)),
+            fires: "job-in-progress/lost-the-key", doing: [.cancelJob], then: .settles(.recheckingAfterJobCancellation)),
         Row(
             "with a good lease an old picture of the store stops no promotion",
             .standby.unlocked.lease(25).busy(.promote), fires: "job-in-progress/wait",
@@ -111,7 +111,7 @@ import Testing
         Row(
             "a primary is not restarted beside another leader",
             .crashedPrimary.ledBy("beta").busy(.restart(startTimeout: nil)), memory: { $0.wasPrimary() },
-            fires: "job-in-progress/look-again", doing: [.cancelJob], then: .settles(.recheckingAfterCancel)),
+            fires: "job-in-progress/look-again", doing: [.cancelJob], then: .settles(.recheckingAfterJobCancellation)),
         Row(
             "a standby's restart does not depend on who leads", .standby.unlocked.busy(.restart(startTimeout: nil)),
             fires: "job-in-progress/wait", then: .settles(.jobInProgress(.restart(startTimeout: nil)))),

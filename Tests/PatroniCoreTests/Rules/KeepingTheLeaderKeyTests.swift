@@ -11,7 +11,7 @@ import Testing
         Row(
             "a key that we have just given away is not renewed, though an old picture shows it as ours",
             .crashedPrimary.noLease, memory: { $0.wasDemoted(secondsAgo: 1) },
-            fires: "keeping-the-leader-key/just-let-go", then: .settles(.waitingForSuccessor)),
+            fires: "keeping-the-leader-key/just-let-go", then: .settles(.waitingForNewLeaderAfterDemotion)),
         Row(
             "when it is still ours two seconds later, nobody else wanted it", .crashedPrimary.noLease,
             memory: { $0.wasDemoted(secondsAgo: 2) }, fires: "keeping-the-leader-key/renew",
@@ -26,11 +26,11 @@ import Testing
         Row(
             "a renewal without an answer stops a primary when its lease is about to end", .primary.lease(5),
             world: { $0.renewal = .unknown(.noAnswer) }, fires: "keeping-the-leader-key/demote",
-            then: .begins(.demote(.offline))),
+            then: .begins(.demote(.withoutDCS))),
         Row(
             "a renewal without an answer stops a primary that never had a lease, after a restart of the agent",
             .primary.noLease, world: { $0.renewal = .unknown(.noAnswer) }, fires: "keeping-the-leader-key/demote",
-            then: .begins(.demote(.offline))),
+            then: .begins(.demote(.withoutDCS))),
         Row(
             "somebody else has the key: stop at once, whatever the lease says", .primary.lease(20),
             world: { $0.renewal = .lostTo("beta") }, fires: "keeping-the-leader-key/demote",
@@ -49,35 +49,35 @@ import Testing
             then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "paused: a primary goes on without its key", .primary.paused, world: { $0.renewal = .lostTo("beta") },
-            fires: "keeping-the-leader-key/paused", then: .settles(.continuingWhilePaused)),
+            fires: "keeping-the-leader-key/paused", then: .settles(.stayingPrimaryAfterFailedRenewalWhilePaused)),
         Row(
             "paused: a primary that is starting goes on too", .primary.paused.server(.starting),
             memory: { $0.wasPrimary() }, world: { $0.renewal = .lostTo("beta") },
             fires: "keeping-the-leader-key/paused",
-            then: .settles(.continuingWhilePaused)),
+            then: .settles(.stayingPrimaryAfterFailedRenewalWhilePaused)),
         Row(
             "paused: no answer and no lease, and a primary goes on", .primary.paused.lease(-1),
             world: { $0.renewal = .unknown(.noAnswer) }, fires: "keeping-the-leader-key/paused",
-            then: .settles(.continuingWhilePaused)),
+            then: .settles(.stayingPrimaryAfterFailedRenewalWhilePaused)),
         Row(
             "a promotion that PostgreSQL has not heard of is called off",
             .primary.server(.standby()).busy(.promote), world: { $0.renewal = .lostTo("beta") },
             fires: "keeping-the-leader-key/cancel-promotion", doing: [.cancelJob],
-            then: .settles(.notPromotingFailedUpdate)),
+            then: .settles(.notPromotingAfterFailedLockRenewal)),
         Row(
             "paused: so is the promotion of an operator's candidate",
             .primary.server(.standby()).paused.busy(.promote), world: { $0.renewal = .lostTo("beta") },
             fires: "keeping-the-leader-key/cancel-promotion", doing: [.cancelJob],
-            then: .settles(.notPromotingFailedUpdate)),
+            then: .settles(.notPromotingAfterFailedLockRenewal)),
         Row(
             "a promotion PostgreSQL has been told of is ended, and looked at again",
             .primary.server(.standby()).busy(.promote, isPastReturn: true), world: { $0.renewal = .lostTo("beta") },
-            fires: "keeping-the-leader-key/cancel-job", doing: [.cancelJob], then: .settles(.notPromotingFailedUpdate)),
+            fires: "keeping-the-leader-key/cancel-job", doing: [.cancelJob], then: .settles(.notPromotingAfterFailedLockRenewal)),
         Row(
             "a primary in the middle of a restart must not come up again",
             .crashedPrimary.busy(.restart(startTimeout: nil)), memory: { $0.wasPrimary() },
             world: { $0.renewal = .lostTo("beta") }, fires: "keeping-the-leader-key/cancel-job", doing: [.cancelJob],
-            then: .settles(.notPromotingFailedUpdate)),
+            then: .settles(.notPromotingAfterFailedLockRenewal)),
         Row(
             "a running primary is stopped, its job comes to an end first",
             .primary.busy(.restart(startTimeout: nil)), world: { $0.renewal = .lostTo("beta") },
@@ -90,11 +90,11 @@ import Testing
         Row(
             "a standby that lost the key is not promoted", .primary.server(.standby()),
             world: { $0.renewal = .lostTo("beta") }, fires: "keeping-the-leader-key/do-not-promote",
-            then: .settles(.notPromotingFailedUpdate)),
+            then: .settles(.notPromotingAfterFailedLockRenewal)),
         Row(
             "a stopped primary that lost the key is not started", .crashedPrimary, memory: { $0.wasPrimary() },
             world: { $0.renewal = .lostTo("beta") }, fires: "keeping-the-leader-key/do-not-promote",
-            then: .settles(.notPromotingFailedUpdate)),
+            then: .settles(.notPromotingAfterFailedLockRenewal)),
         Row(
             "a demotion keeps the key until it hands it over",
             .primary.busy(.demote(.graceful(.switchover()))), fires: "keeping-the-leader-key/renew",

@@ -36,7 +36,7 @@ import Testing
             doing: [.acquireLeaderLock], then: .settles(.lostRace)),
         Row(
             "the store did not say: look again, promote nothing", beta, world: { $0.acquisition = .unknown(.noAnswer) },
-            fires: "leader-race/undecided", doing: [.acquireLeaderLock], then: .settles(.raceUndecided(.noAnswer))),
+            fires: "leader-race/undecided", doing: [.acquireLeaderLock], then: .settles(.lockAcquisitionOutcomeUnknown(.noAnswer))),
 
         // Positions
         Row(
@@ -46,12 +46,12 @@ import Testing
         Row(
             "a primary whose agent is dead goes on writing: that keeps nobody from leading for longer than a loop",
             beta,
-            memory: { $0.unlockedSince = .start - .seconds(11) },
+            memory: { $0.leaderLockFreeSince = .start - .seconds(11) },
             world: { $0.peers = [.standby("gamma", at: 101).with { $0.isReceivingWAL = true }] },
             fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "who is ahead and receives nothing more stays ahead", beta,
-            memory: { $0.unlockedSince = .start - .seconds(11) },
+            memory: { $0.leaderLockFreeSince = .start - .seconds(11) },
             world: { $0.peers = [.standby("gamma", at: 101)] },
             fires: "leader-race/peer-is-ahead", then: .settles(.peerIsAhead("gamma"))),
         Row(
@@ -65,11 +65,11 @@ import Testing
             fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "exactly maximum_lag_on_failover behind the last leader: still good",
-            beta.cluster { $0.status.position = LSN(100 + 1_048_576) }, fires: "leader-race/healthiest",
+            beta.cluster { $0.status.leaderLSN = LSN(100 + 1_048_576) }, fires: "leader-race/healthiest",
             doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "a byte more: that much loss is the operator's choice",
-            beta.cluster { $0.status.position = LSN(101 + 1_048_576) }, fires: "leader-race/too-far-behind",
+            beta.cluster { $0.status.leaderLSN = LSN(101 + 1_048_576) }, fires: "leader-race/too-far-behind",
             then: .settles(.tooFarBehind(ByteCount(1_048_577)))),
 
         // Timelines
@@ -84,21 +84,21 @@ import Testing
         Row(
             "the recorded number, but another timeline: ours was begun without knowing of it",
             beta.history(2, by: "gamma").server(.standby(timeline: 2)),
-            memory: { $0.ownTimeline = .created(Timeline(2)) }, fires: "leader-race/older-timeline",
+            memory: { $0.ownTimeline = .createdByOwnPromotion(Timeline(2)) }, fires: "leader-race/older-timeline",
             then: .settles(.olderTimeline(own: Timeline(2), recorded: Timeline(2)))),
         Row(
             "the recorded one is the one that we have begun", beta.history(2, by: "beta").server(.standby(timeline: 2)),
-            memory: { $0.ownTimeline = .created(Timeline(2)) }, fires: "leader-race/healthiest",
+            memory: { $0.ownTimeline = .createdByOwnPromotion(Timeline(2)) }, fires: "leader-race/healthiest",
             doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "a timeline that this server has left as a primary, and somebody else has made the recorded one",
             beta.history(2, by: "gamma", "noon").server(.standby(timeline: 2)).begun(at: 50, "morning"),
-            memory: { $0.ownTimeline = .inherited(Timeline(2)) }, fires: "leader-race/older-timeline",
+            memory: { $0.ownTimeline = .predatesAgent(Timeline(2)) }, fires: "leader-race/older-timeline",
             then: .settles(.olderTimeline(own: Timeline(2), recorded: Timeline(2)))),
         Row(
             "the same, made when ours was: this member had another name then",
             beta.history(2, by: "gamma", "noon").server(.standby(timeline: 2)).begun(at: 50, "noon"),
-            memory: { $0.ownTimeline = .inherited(Timeline(2)) }, fires: "leader-race/healthiest",
+            memory: { $0.ownTimeline = .predatesAgent(Timeline(2)) }, fires: "leader-race/healthiest",
             doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "the recorded number, but our history file says that ours began elsewhere: no memory is needed",
@@ -137,7 +137,7 @@ import Testing
         // The watchdog that is required
         Row(
             "without it nobody takes the key", beta.with { $0.watchdogProblem = "gone" },
-            fires: "leader-race/without-watchdog", then: .settles(.withoutWatchdog("gone"))),
+            fires: "leader-race/without-watchdog", then: .settles(.watchdogUnusable("gone"))),
         Row(
             "nor does a primary go on", beta.server(.primary()).with { $0.watchdogProblem = "gone" },
             fires: "leader-race/primary-without-watchdog", then: .begins(.demote(.immediateWithoutLock))),
@@ -145,10 +145,10 @@ import Testing
         // Tags
         Row(
             "tagged nofailover", beta.tagged("nofailover"), fires: "leader-race/not-allowed",
-            then: .settles(.notAllowedToLead)),
+            then: .settles(.taggedNoFailover)),
         Row(
             "failover_priority 0 is the same", beta.tagged("failover_priority", 0), fires: "leader-race/not-allowed",
-            then: .settles(.notAllowedToLead)),
+            then: .settles(.taggedNoFailover)),
         Row(
             "equally far, and the other one has priority",
             beta.cluster { cluster in cluster.change("gamma") { $0 = $0.tagged("failover_priority", 5) } },
@@ -171,10 +171,10 @@ import Testing
         Row(
             "a running primary takes its key back", alpha, fires: "leader-race/won-as-primary",
             doing: [.acquireLeaderLock],
-            then: .settles(.acquiredAsPrimary)),
+            then: .settles(.acquiredLockAsPrimary)),
         Row(
             "even one tagged nofailover: it accepts writes already", alpha.tagged("nofailover"),
-            fires: "leader-race/running-primary", doing: [.acquireLeaderLock], then: .settles(.acquiredAsPrimary)),
+            fires: "leader-race/running-primary", doing: [.acquireLeaderLock], then: .settles(.acquiredLockAsPrimary)),
         Row(
             "somebody was faster than a running primary", alpha, world: { $0.acquisition = .lostTo("beta") },
             fires: "leader-race/lost-as-primary", doing: [.acquireLeaderLock],
@@ -182,11 +182,11 @@ import Testing
         Row(
             "the store did not say, and no lease protects a running primary", alpha,
             world: { $0.acquisition = .unknown(.noAnswer) }, fires: "leader-race/undecided-primary",
-            doing: [.acquireLeaderLock], then: .begins(.demote(.offline))),
+            doing: [.acquireLeaderLock], then: .begins(.demote(.withoutDCS))),
         Row(
             "with a good lease there is time to ask again", alpha.lease(20),
             world: { $0.acquisition = .unknown(.noAnswer) },
-            fires: "leader-race/undecided", doing: [.acquireLeaderLock], then: .settles(.raceUndecided(.noAnswer))),
+            fires: "leader-race/undecided", doing: [.acquireLeaderLock], then: .settles(.lockAcquisitionOutcomeUnknown(.noAnswer))),
         Row(
             "a primary of an older timeline is the past", alpha.history(2), fires: "leader-race/older-primary",
             then: .begins(.demote(.immediateWithoutLock))),
@@ -196,36 +196,36 @@ import Testing
             "primary_race_backoff: log still comes in, so the old primary lives",
             beta.server(.standby(at: 120)).settings { $0.primaryRaceBackoff = .seconds(60) },
             memory: {
-                $0.unlockedSince = .start - .seconds(20)
-                $0.earlierPosition = LSN(110)
+                $0.leaderLockFreeSince = .start - .seconds(20)
+                $0.lsnOneLoopWaitAgo = LSN(110)
             }, fires: "leader-race/log-still-grows", then: .settles(.raceBackoff(left: .seconds(40)))),
         Row(
             "in the first loop nobody can tell yet whether it does",
             beta.settings { $0.primaryRaceBackoff = .seconds(60) },
             memory: {
-                $0.unlockedSince = .start - .seconds(9)
-                $0.earlierPosition = LSN(100)
+                $0.leaderLockFreeSince = .start - .seconds(9)
+                $0.lsnOneLoopWaitAgo = LSN(100)
             }, fires: "leader-race/log-still-grows", then: .settles(.raceBackoff(left: .seconds(51)))),
         Row(
             "nothing comes in any more: race", beta.settings { $0.primaryRaceBackoff = .seconds(60) },
             memory: {
-                $0.unlockedSince = .start - .seconds(20)
-                $0.earlierPosition = LSN(100)
+                $0.leaderLockFreeSince = .start - .seconds(20)
+                $0.lsnOneLoopWaitAgo = LSN(100)
             }, fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "an operator's candidate does not wait",
             beta.server(.standby(at: 120)).settings { $0.primaryRaceBackoff = .seconds(60) }
                 .asked(.failover(to: "beta")),
             memory: {
-                $0.unlockedSince = .start - .seconds(20)
-                $0.earlierPosition = LSN(110)
+                $0.leaderLockFreeSince = .start - .seconds(20)
+                $0.lsnOneLoopWaitAgo = LSN(110)
             }, fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderLock, .clearFailoverRequest],
             then: .begins(.promote)),
         Row(
             "the window ends", beta.server(.standby(at: 120)).settings { $0.primaryRaceBackoff = .seconds(60) },
             memory: {
-                $0.unlockedSince = .start - .seconds(60)
-                $0.earlierPosition = LSN(110)
+                $0.leaderLockFreeSince = .start - .seconds(60)
+                $0.lsnOneLoopWaitAgo = LSN(110)
             }, fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
 
         // Our own promotion has failed
@@ -235,7 +235,7 @@ import Testing
                 $0.recordJobEnd(
                     .promote, .failed("pre_promote"), at: .start - .seconds(29), settings: ClusterSettings())
             },
-            fires: "leader-race/backing-off", then: .settles(.backingOff)),
+            fires: "leader-race/backing-off", then: .settles(.backingOffAfterFailedPromotion)),
         Row(
             "nobody else took it: try again after a ttl", beta,
             memory: {
@@ -250,7 +250,7 @@ import Testing
             then: .settles(.notHealthiestWhilePaused)),
         Row(
             "paused: a running primary takes its key back", alpha.paused, fires: "leader-race/won-as-primary",
-            doing: [.acquireLeaderLock], then: .settles(.acquiredAsPrimary)),
+            doing: [.acquireLeaderLock], then: .settles(.acquiredLockAsPrimary)),
         Row(
             "paused: one with exchanged data does not", alpha.foreign.paused,
             fires: "leader-race/paused-foreign-primary",
@@ -269,6 +269,6 @@ import Testing
 
     @Test func `a primary that is demoted for its timeline although tagged nofailover is told so`() {
         let decisions = Transcript.of(Self.alpha.history(2).tagged("nofailover")).decisions
-        #expect(decisions.contains(.act(.begin(.demote(.immediateWithoutLock)), because: .demotedNotAllowed)))
+        #expect(decisions.contains(.act(.startJob(.demote(.immediateWithoutLock)), because: .demotedBecauseTaggedNoFailover)))
     }
 }

@@ -21,10 +21,10 @@ import Testing
         memory.recordJobStart(.promote, at: .start)
         memory.recordJobEnd(.promote, .cancelled, at: .start, settings: ClusterSettings())
         memory.update(with: .crashedPrimary)
-        #expect(memory.ownTimeline == .inheritedUnknown)
+        #expect(memory.ownTimeline == .predatesAgentAndUnread)
         memory.recordJobStart(.promote, at: .start)
         memory.update(with: .stoppedStandby)
-        #expect(memory.ownTimeline == .pending, "it never became a primary")
+        #expect(memory.ownTimeline == .promotionStarted, "it never became a primary")
     }
 
     @Test func `after maintenance mode the log is compared again, though nothing seems to have changed`() {
@@ -65,13 +65,13 @@ import Testing
         var memory = RuleState()
         memory.recordJobStart(.promote, at: .start)
         memory.update(with: .standby.server(.standby(timeline: 2)))
-        #expect(memory.ownTimeline == .pending)
+        #expect(memory.ownTimeline == .promotionStarted)
         memory.update(with: .standby.server(.primary(timeline: 3)))
         memory.recordJobEnd(.promote, .succeeded, at: .start, settings: ClusterSettings())
         memory.update(with: .standby.server(.standby(timeline: 3)))
-        #expect(memory.ownTimeline == .created(Timeline(3)))
+        #expect(memory.ownTimeline == .createdByOwnPromotion(Timeline(3)))
         memory.found(.diverged)
-        #expect(memory.ownTimeline == .created(Timeline(3)))
+        #expect(memory.ownTimeline == .createdByOwnPromotion(Timeline(3)))
         var rewound = memory
         rewound.recordJobEnd(.rewind(from: "alpha"), .succeeded, at: .start, settings: ClusterSettings())
         #expect(rewound.ownTimeline == nil)
@@ -82,12 +82,12 @@ import Testing
     @Test func `what a stopped primary runs on is its own until somebody sends it more`() {
         var memory = RuleState()
         memory.update(with: .crashedPrimary)
-        #expect(memory.ownTimeline == .inheritedUnknown)
+        #expect(memory.ownTimeline == .predatesAgentAndUnread)
         let progress = StandbyProgress(received: nil, replayed: LSN(100))
         let alone = RunningServer(recovery: .standby(progress), timeline: Timeline(3), version: 150_018)
         var streaming = memory
         memory.update(with: .standby.server(.running(alone)))
-        #expect(memory.ownTimeline == .inherited(Timeline(3)))
+        #expect(memory.ownTimeline == .predatesAgent(Timeline(3)))
         streaming.update(with: .standby)
         #expect(streaming.ownTimeline == nil)
         var standby = RuleState()
@@ -97,16 +97,16 @@ import Testing
         var second = RuleState()
         second.role = .primary
         second.recordJobEnd(.demote(.immediate), .succeeded, at: .start, settings: ClusterSettings())
-        #expect(second.ownTimeline == .inheritedUnknown)
+        #expect(second.ownTimeline == .predatesAgentAndUnread)
     }
 
     @Test func `a job that was called off may have done what it was for`() {
         var turn = DecisionCycle(.primary.busy(.promote), RuleState())
-        turn.record(.ended(.cancelJob, .succeeded))
+        turn.record(.cancelledJobEnded(.cancelJob, .succeeded))
         #expect(
             turn.ruleState.role == .primary && turn.ruleState.raceBackoffUntil == nil && turn.observation.job == nil)
         turn = DecisionCycle(.primary.busy(.promote), RuleState())
-        turn.record(.ended(.cancelJob, .failed("PostgreSQL ended")))
+        turn.record(.cancelledJobEnded(.cancelJob, .failed("PostgreSQL ended")))
         #expect(turn.ruleState.raceBackoffUntil != nil)
     }
 

@@ -8,9 +8,9 @@ import Testing
 @Suite struct PointInTimeRestoreTests {
     private static func restored(_ reason: String) -> Observation {
         Observation.standby.unlocked.server(.standby(timeline: 2, streaming: false)).begun(at: 50)
-            .cluster { $0.status.position = LSN(9_000_100) }
+            .cluster { $0.status.leaderLSN = LSN(9_000_100) }
             .with {
-                $0.timelineOrigin?.reason = reason
+                $0.historyRowStartingTimeline?.reason = reason
                 $0.lastClusterWithLeader = nil
             }
     }

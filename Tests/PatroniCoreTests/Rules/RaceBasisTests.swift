@@ -12,42 +12,42 @@ import Testing
 
     private func cluster(_ position: UInt64?, _ history: TimelineHistory? = nil, leader: MemberName? = nil) -> Cluster {
         var cluster = Cluster.healthy
-        cluster.status.position = position.map { LSN($0) }
+        cluster.status.leaderLSN = position.map { LSN($0) }
         cluster.history = history
         cluster.leader = leader.map { Leader(name: $0) }
         return cluster
     }
 
     @Test func `only what a leader writes counts`() {
-        #expect(LeaderRaceSnapshot(cluster(100)).change(in: cluster(100)) == nil)
-        #expect(LeaderRaceSnapshot(cluster(100)).change(in: cluster(101)) == "the position was 0/64 and is 0/65")
-        #expect(LeaderRaceSnapshot(cluster(nil)).change(in: cluster(1)) == "the position was unknown and is 0/1")
+        #expect(LeaderRaceSnapshot(cluster(100)).evidenceOfInterveningLeader(in: cluster(100)) == nil)
+        #expect(LeaderRaceSnapshot(cluster(100)).evidenceOfInterveningLeader(in: cluster(101)) == "the position was 0/64 and is 0/65")
+        #expect(LeaderRaceSnapshot(cluster(nil)).evidenceOfInterveningLeader(in: cluster(1)) == "the position was unknown and is 0/1")
         #expect(
-            LeaderRaceSnapshot(cluster(100, Self.history(1))).change(in: cluster(100, Self.history(1, 2)))
+            LeaderRaceSnapshot(cluster(100, Self.history(1))).evidenceOfInterveningLeader(in: cluster(100, Self.history(1, 2)))
                 == "the timeline was 2 and is 3")
         var other = cluster(100)
         other.members = []
-        #expect(LeaderRaceSnapshot(cluster(100)).change(in: other) == nil)
+        #expect(LeaderRaceSnapshot(cluster(100)).evidenceOfInterveningLeader(in: other) == nil)
     }
 
     @Test func `what is certain needs no second look`() {
         var basis = LeaderRaceSnapshot(cluster(100))
-        #expect(basis.needsVerification)
+        #expect(basis.needsCheckForInterveningLeader)
         basis.recordNoInterveningLeader()
-        #expect(!basis.needsVerification)
-        #expect(basis.change(in: cluster(101)) == nil)
-        #expect(basis.sync == cluster(100).sync)
+        #expect(!basis.needsCheckForInterveningLeader)
+        #expect(basis.evidenceOfInterveningLeader(in: cluster(101)) == nil)
+        #expect(basis.syncAtRace == cluster(100).sync)
         basis.recordOwnSyncWrite()
-        #expect(basis.sync == nil)
+        #expect(basis.syncAtRace == nil)
     }
 
     @Test func `a race can end when the store has said since that the key is ours`() {
         var basis = LeaderRaceSnapshot(cluster(100))
         for leader in [nil, "beta"] as [MemberName?] {
             basis.observe(cluster(100, leader: leader), me: "alpha")
-            #expect(!basis.canEnd)
+            #expect(!basis.canRaceEnd)
         }
         basis.observe(cluster(100, leader: "alpha"), me: "alpha")
-        #expect(basis.canEnd)
+        #expect(basis.canRaceEnd)
     }
 }

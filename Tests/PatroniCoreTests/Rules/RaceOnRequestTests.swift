@@ -36,30 +36,30 @@ import Testing
             fires: "leader-race/paused-standby", then: .settles(.notHealthiestWhilePaused)),
         Row(
             "a candidate tagged nofailover is not promoted", beta.tagged("nofailover").asked(.failover(to: "beta")),
-            fires: "leader-race/not-allowed", then: .settles(.notAllowedToLead)),
+            fires: "leader-race/not-allowed", then: .settles(.taggedNoFailover)),
         Row(
             "another member is the candidate, and able: it shall have it", beta.asked(.switchover(to: "gamma")),
-            fires: "leader-race/yield-to-the-candidate", then: .settles(.yieldingTo("gamma"))),
+            fires: "leader-race/yield-to-the-candidate", then: .settles(.yieldingToCandidate("gamma"))),
         Row(
             "the same is asked even of one that seems too far behind to win",
-            beta.server(.standby(at: 1)).cluster { $0.status.position = LSN(9_000_000) }.asked(
+            beta.server(.standby(at: 1)).cluster { $0.status.leaderLSN = LSN(9_000_000) }.asked(
                 .switchover(to: "gamma")),
-            fires: "leader-race/yield-to-the-candidate", then: .settles(.yieldingTo("gamma"))),
+            fires: "leader-race/yield-to-the-candidate", then: .settles(.yieldingToCandidate("gamma"))),
         Row(
             "the candidate does not answer: an ordinary race", beta.asked(.switchover(to: "gamma")),
             world: { $0.peers = [.silent("gamma")] }, fires: "leader-race/healthiest",
             doing: [.acquireLeaderLock, .clearFailoverRequest], then: .begins(.promote)),
         Row(
             "the candidate answers but does not come for a whole ttl", beta.asked(.switchover(to: "gamma")),
-            memory: { $0.unlockedSince = .start - .seconds(30) }, fires: "leader-race/healthiest",
+            memory: { $0.leaderLockFreeSince = .start - .seconds(30) }, fires: "leader-race/healthiest",
             doing: [.acquireLeaderLock, .clearFailoverRequest], then: .begins(.promote)),
         Row(
             "a switchover forgives the lag",
-            beta.cluster { $0.status.position = LSN(9_000_000) }.asked(.switchover()), fires: "leader-race/healthiest",
+            beta.cluster { $0.status.leaderLSN = LSN(9_000_000) }.asked(.switchover()), fires: "leader-race/healthiest",
             doing: [.acquireLeaderLock, .clearFailoverRequest], then: .begins(.promote)),
         Row(
             "one that is planned for later does not",
-            beta.cluster { $0.status.position = LSN(9_000_000) }.asked(.switchover(at: later)),
+            beta.cluster { $0.status.leaderLSN = LSN(9_000_000) }.asked(.switchover(at: later)),
             fires: "leader-race/too-far-behind", then: .settles(.tooFarBehind(ByteCount(8_999_900)))),
         Row(
             "the leader dies before the planned switchover: an ordinary race",
@@ -75,11 +75,11 @@ import Testing
             doing: [.acquireLeaderLock, .clearFailoverRequest], then: .begins(.promote)),
         Row(
             "who let go waits for others", alpha.asked(.switchover()), fires: "leader-race/former-leader-waits",
-            then: .settles(.yieldingTo("beta"))),
+            then: .settles(.yieldingToCandidate("beta"))),
         Row(
             "the candidate of a switchover failed, another member can", alpha.asked(.switchover(to: "beta")),
             world: { $0.peers = [.silent("beta"), .standby("gamma")] }, fires: "leader-race/former-leader-waits",
-            then: .settles(.yieldingTo("gamma"))),
+            then: .settles(.yieldingToCandidate("gamma"))),
         Row(
             "nobody else can: it takes the key back", alpha.asked(.switchover()),
             world: { $0.peers = [.silent("beta"), .silent("gamma")] }, fires: "leader-race/healthiest",

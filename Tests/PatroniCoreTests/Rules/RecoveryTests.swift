@@ -41,7 +41,7 @@ import Testing
         Row(
             "a leader that failed to start gives the key away", .crashedPrimary, memory: failedStart,
             fires: "recovery/leader-failed-to-start", doing: [.announceRole(.demoted), .releaseLeaderLock],
-            then: .settles(.releasedAfterFailedStart)),
+            then: .settles(.releasedLockAfterFailedStart)),
         Row(
             "a standby that failed to start is not started again at once", .stoppedStandby, memory: failedStart,
             fires: "recovery/start-failed", then: .settles(.startFailed("could not bind"))),
@@ -54,7 +54,7 @@ import Testing
             then: .begins(.checkDivergence(from: "alpha"))),
         Row(
             "paused: a stopped leader gives the key away", .crashedPrimary.paused, memory: { $0.wasPrimary() },
-            fires: "recovery/paused-leader", doing: [.releaseLeaderLock], then: .settles(.releasedNotRunning)),
+            fires: "recovery/paused-leader", doing: [.releaseLeaderLock], then: .settles(.releasedLockBecauseNotRunning)),
         Row(
             "paused: demote-cluster had begun before: it goes on with the key",
             .crashedPrimary.paused.ofStandbyCluster,
@@ -69,7 +69,7 @@ import Testing
             memory: {
                 $0.wasDemoted()
                 $0.recordJobEnd(
-                    .checkDivergence(from: "beta"), .divergence(.none), at: .start, settings: ClusterSettings())
+                    .checkDivergence(from: "beta"), .divergenceChecked(.none), at: .start, settings: ClusterSettings())
             }, fires: "recovery/start", then: .begins(.start(.standby(.member("beta"))))),
         Row(
             "paused: a copy that an operator has asked for is started", .stoppedStandby.paused,
@@ -99,7 +99,7 @@ import Testing
             memory: { $0.wasPrimary() }, fires: "recovery/start-as-secondary", then: .begins(.start(.standby(.nobody)))),
         Row(
             "who has just handed over waits for the successor", .crashedPrimary.unlocked, memory: { $0.wasDemoted() },
-            fires: "recovery/hand-over", then: .settles(.waitingForSuccessor)),
+            fires: "recovery/hand-over", then: .settles(.waitingForNewLeaderAfterDemotion)),
         Row(
             "but not for ever", .crashedPrimary.unlocked, memory: { $0.wasDemoted(secondsAgo: 11) },
             fires: "recovery/start-as-secondary", then: .begins(.start(.standby(.nobody)))),
@@ -119,7 +119,7 @@ import Testing
         {
             $0.wasDemoted(secondsAgo: 20)
             $0.recordJobEnd(
-                .checkDivergence(from: "beta"), .divergence(divergence), at: .start - .seconds(secondsAgo),
+                .checkDivergence(from: "beta"), .divergenceChecked(divergence), at: .start - .seconds(secondsAgo),
                 settings: ClusterSettings())
         }
     }
@@ -147,17 +147,17 @@ import Testing
             "nothing of ours is missing there: follow", former, memory: found(.none), fires: "recovery/start",
             then: .begins(.start(.standby(.member("beta"))))),
         Row(
-            "it could not be found out: follow, and look again later", former, memory: found(.unknown("timeout")),
+            "it could not be found out: follow, and look again later", former, memory: found(.comparisonFailed("timeout")),
             fires: "recovery/start", then: .begins(.start(.standby(.member("beta"))))),
         Row(
-            "later is now", former, memory: found(.unknown("timeout"), secondsAgo: 11), fires: "recovery/compare",
+            "later is now", former, memory: found(.comparisonFailed("timeout"), secondsAgo: 11), fires: "recovery/compare",
             then: .begins(.checkDivergence(from: "beta"))),
         Row(
             "we have more than the leader: rewind", former.settings(rewinds), memory: found(.diverged),
             fires: "recovery/rewind", then: .begins(.rewind(from: "beta"))),
         Row(
             "but only when its first checkpoint is written",
-            former.settings(rewinds).cluster { cluster in cluster.change("beta") { $0.awaitsCheckpoint = true } },
+            former.settings(rewinds).cluster { cluster in cluster.change("beta") { $0.awaitsCheckpointAfterPromotion = true } },
             memory: found(.diverged), fires: "recovery/rewind-checkpoint",
             then: .settles(.waitingForCheckpointBeforeRewind("beta"))
         ),

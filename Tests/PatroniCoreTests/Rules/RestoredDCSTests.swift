@@ -9,11 +9,11 @@ import Testing
 extension Observation {
     /// alpha was the leader and gamma its synchronous standby. The restored DCS has the leader beta.
     fileprivate func restored(_ change: (inout DCSRollback) -> Void = { _ in }) -> Observation {
-        var rollback = DCSRollback(formerSync: SyncState(leader: "alpha", standbys: ["gamma"]))
-        (rollback.formerLeader, rollback.staleLeader) = ("alpha", "beta")
-        if me == "alpha" { rollback.reclaimDeadline = .start + .seconds(10) }
+        var rollback = DCSRollback(syncBeforeRollback: SyncState(leader: "alpha", standbys: ["gamma"]))
+        (rollback.leaderBeforeRollback, rollback.leaderInRestoredDCS) = ("alpha", "beta")
+        if me == "alpha" { rollback.lockReclaimDeadline = .start + .seconds(10) }
         change(&rollback)
-        return with { $0.rollback = rollback }.settings { $0.synchronousMode = .on }
+        return with { $0.dcsRollback = rollback }.settings { $0.synchronousMode = .on }
     }
 
     fileprivate func listing(_ leader: MemberName, _ standby: MemberName) -> Observation {
@@ -32,29 +32,29 @@ extension Observation {
     private static let leaderRows: [Row] = [
         Row(
             "the primary takes its lock back", replaced.restored(), fires: "restored-dcs/reclaim",
-            doing: [.reclaimLeaderLock, .repairRestoredKeys], then: .settles(.repairingRestoredKeys)),
+            doing: [.reclaimLockAfterDCSRestore, .rewriteKeysAfterDCSRestore], then: .settles(.rewritingKeysAfterDCSRestore)),
         Row(
-            "but not after its lease", replaced.restored { $0.reclaimDeadline = .start },
+            "but not after its lease", replaced.restored { $0.lockReclaimDeadline = .start },
             fires: "following/second-primary",
             then: .begins(.demote(.immediateWithoutLock))),
         Row(
-            "and not from a member that has acquired it since", replaced.restored { $0.staleLeader = "gamma" },
+            "and not from a member that has acquired it since", replaced.restored { $0.leaderInRestoredDCS = "gamma" },
             fires: "following/second-primary", then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "a leader that still has its lock repairs its keys", .primary.restored(), fires: "restored-dcs/repair",
-            doing: [.repairRestoredKeys], then: .settles(.leading)),
+            doing: [.rewriteKeysAfterDCSRestore], then: .settles(.leading)),
     ]
 
     private static let electionRows: [Row] = [
         Row(
             "an agent that starts with an empty DCS waits for a running primary",
             election.cluster { $0.configuration = nil },
-            fires: "leader-race/empty-dcs", then: .settles(.waitingInEmptyDCS(left: .seconds(30)))),
+            fires: "leader-race/empty-dcs", then: .settles(.waitingForPrimaryInEmptyDCS(left: .seconds(30)))),
         Row(
-            "the former leader can still have a lease", election.restored { $0.formerLeaseEnd = .start + .seconds(9) },
-            fires: "leader-race/former-lease", then: .settles(.waitingAfterRestore("alpha", left: .seconds(9)))),
+            "the former leader can still have a lease", election.restored { $0.formerLeaderLeaseEnd = .start + .seconds(9) },
+            fires: "leader-race/former-lease", then: .settles(.waitingForOldLeaseAfterDCSRestore("alpha", left: .seconds(9)))),
         Row(
-            "the forgotten history had a newer timeline", election.restored { $0.formerTimeline = Timeline(2) },
+            "the forgotten history had a newer timeline", election.restored { $0.historyTimelineBeforeRollback = Timeline(2) },
             fires: "leader-race/former-timeline",
             then: .settles(.olderTimeline(own: Timeline(1), recorded: Timeline(2)))),
         Row(
@@ -64,15 +64,15 @@ extension Observation {
         Row(
             "an asynchronous replica does not become eligible when /sync vanishes", election.restored(),
             world: { $0.peers = [.silent("alpha"), .silent("gamma")] }, fires: "leader-race/unconfirmed-after-restore",
-            then: .settles(.unconfirmedAfterRestore(["alpha", "gamma"]))),
+            then: .settles(.mightLackCommitsAfterDCSRestore(["alpha", "gamma"]))),
         Row(
             "unless it has all WAL of the synchronous standby", election.restored(),
-            fires: "leader-race/ask-after-restore", doing: [.acquireLeaderLock, .repairRestoredKeys],
-            then: .settles(.repairingRestoredKeys)),
+            fires: "leader-race/ask-after-restore", doing: [.acquireLeaderLock, .rewriteKeysAfterDCSRestore],
+            then: .settles(.rewritingKeysAfterDCSRestore)),
         Row(
             "or an operator chooses it", election.restored().asked(.failover(to: "beta")),
             world: { $0.peers = [.silent("alpha"), .silent("gamma")] }, fires: "leader-race/we-are-the-candidate",
-            doing: [.acquireLeaderLock, .repairRestoredKeys], then: .settles(.repairingRestoredKeys)),
+            doing: [.acquireLeaderLock, .rewriteKeysAfterDCSRestore], then: .settles(.rewritingKeysAfterDCSRestore)),
         Row(
             "an agent that started after the restore finds a timeline that the DCS lacks",
             election.listing("alpha", "beta"), world: { $0.peers = [newer] }, fires: "leader-race/unrecorded-timeline",
@@ -82,16 +82,16 @@ extension Observation {
     private static let lockRows: [Row] = [
         Row(
             "a replica releases the lock that a restore has given it", holder.restored(),
-            fires: "unverified-lock/restored", doing: [.releaseLeaderLock], then: .settles(.releasedRestoredLock)),
+            fires: "unverified-lock/restored", doing: [.releaseLeaderLock], then: .settles(.releasedLockAfterDCSRestore)),
         Row(
             "a lock that it has not won does not make it a second primary", holder,
             world: { $0.peers = [.primary("alpha")] }, fires: "unverified-lock/not-eligible",
             doing: [.releaseLeaderLock],
-            then: .settles(.releasedUnverifiedLock(.primaryElsewhere("alpha")))),
+            then: .settles(.releasedUnverifiedLock(.otherMemberStillPrimary("alpha")))),
         Row(
             "nor the leader while a member outside /sync has a newer timeline", holder.listing("beta", "alpha"),
             world: { $0.peers = [newer] }, fires: "unverified-lock/not-eligible", doing: [.releaseLeaderLock],
-            then: .settles(.releasedUnverifiedLock(.behind("gamma", ByteCount(100))))),
+            then: .settles(.releasedUnverifiedLock(.behindOtherMember("gamma", ByteCount(100))))),
         Row(
             "a stopped former primary is not restarted after it was replaced", .crashedPrimary.noLease,
             world: { $0.peers = [newer] }, fires: "unverified-lock/not-eligible", doing: [.releaseLeaderLock],
@@ -109,14 +109,14 @@ extension Observation {
         var cluster = Cluster.healthy
         cluster.leader = leader.map { Leader(name: $0) }
         cluster.sync = standby.map { SyncState(leader: leader, standbys: [$0], version: KeyVersion(version)) } ?? .none
-        cluster.claimedTimeline = Timeline(timeline)
+        cluster.newestReservedTimeline = Timeline(timeline)
         return cluster
     }
 
     private static let current = view(leader: "alpha", sync: "gamma", version: 50, timeline: 2)
 
-    private func detector(after view: Cluster? = nil) -> RollbackDetector {
-        var detector = RollbackDetector()
+    private func detector(after view: Cluster? = nil) -> DCSRollbackDetector {
+        var detector = DCSRollbackDetector()
         detector.observe(Self.current, me: "beta", at: .start, ttl: .seconds(30))
         guard let view else { return detector }
         detector.recordRollback(to: view, at: .start, ttl: .seconds(30), reclaimDeadline: nil)
@@ -125,23 +125,23 @@ extension Observation {
     }
 
     @Test func `an older version, a vanished key and an older timeline are rollbacks`() {
-        #expect(detector().isAhead(of: Self.view(leader: "alpha", sync: "beta", version: 49, timeline: 2)))
-        #expect(detector().isAhead(of: Self.view(leader: "alpha", sync: nil, version: 0, timeline: 2)))
-        #expect(detector().isAhead(of: Self.view(leader: "alpha", sync: "gamma", version: 50)))
-        #expect(detector().isAhead(of: Cluster()))
+        #expect(detector().hasSeenChangesMissing(from: Self.view(leader: "alpha", sync: "beta", version: 49, timeline: 2)))
+        #expect(detector().hasSeenChangesMissing(from: Self.view(leader: "alpha", sync: nil, version: 0, timeline: 2)))
+        #expect(detector().hasSeenChangesMissing(from: Self.view(leader: "alpha", sync: "gamma", version: 50)))
+        #expect(detector().hasSeenChangesMissing(from: Cluster()))
         var withoutConfiguration = Self.current
         withoutConfiguration.configuration = nil
-        #expect(detector().isAhead(of: withoutConfiguration))
-        #expect(!detector().isAhead(of: Self.current))
-        #expect(!detector().isAhead(of: Self.view(leader: "gamma", sync: "beta", version: 51, timeline: 3)))
+        #expect(detector().hasSeenChangesMissing(from: withoutConfiguration))
+        #expect(!detector().hasSeenChangesMissing(from: Self.current))
+        #expect(!detector().hasSeenChangesMissing(from: Self.view(leader: "gamma", sync: "beta", version: 51, timeline: 3)))
     }
 
     @Test func `a rollback lasts until a leader has rewritten /sync`() {
         let stale = Self.view(leader: "gamma", sync: "beta", version: 20)
         var detector = detector(after: stale)
-        #expect(detector.rollback?.formerSync == Self.current.sync)
-        #expect(detector.rollback?.formerLeaseEnd == .start + .seconds(30))
-        #expect(!detector.isAhead(of: stale))
+        #expect(detector.rollback?.syncBeforeRollback == Self.current.sync)
+        #expect(detector.rollback?.formerLeaderLeaseEnd == .start + .seconds(30))
+        #expect(!detector.hasSeenChangesMissing(from: stale))
         detector.observe(
             Self.view(leader: "alpha", sync: "beta", version: 21), me: "beta", at: .start, ttl: .seconds(30))
         #expect(detector.rollback == nil)
@@ -161,6 +161,6 @@ extension Observation {
         let empty = Self.view(leader: nil, sync: nil, version: 0, timeline: 2)
         var detector = detector(after: empty)
         detector.observe(empty, me: "beta", at: .start + .seconds(3600), ttl: .seconds(30))
-        #expect(detector.rollback?.formerSync == Self.current.sync)
+        #expect(detector.rollback?.syncBeforeRollback == Self.current.sync)
     }
 }

@@ -12,24 +12,24 @@ extension Observation {
         standby.settings { $0.synchronousMode = .quorum }.cluster { cluster in
             cluster.sync = SyncState(leader: "alpha", quorum: 1, standbys: ["beta", "gamma"], version: KeyVersion(5))
             for name in ["alpha", "beta", "gamma"] as [MemberName] {
-                cluster.change(name) { $0.sealing = SealingStatus() }
+                cluster.change(name) { $0.sealedFailoverStatus = SealedFailoverStatus() }
             }
-            cluster.change("gamma") { $0.sealing?.unreachableLeader = "alpha" }
+            cluster.change("gamma") { $0.sealedFailoverStatus?.unreachableLeader = "alpha" }
         }.with { now in
             now.sealing.unreachableLeader = "alpha"
-            now.sealing.isUnreachableForAll = true
+            now.sealing.haveAllStandbysHadTimeToDetectFailure = true
             now.sealing.maySeal = true
         }
     }
 
-    fileprivate func sealing(_ change: (inout SealingView) -> Void) -> Observation { with { change(&$0.sealing) } }
+    fileprivate func sealing(_ change: (inout SealedFailoverView) -> Void) -> Observation { with { change(&$0.sealing) } }
 
     /// beta has sealed, and so has gamma.
     fileprivate static var sealed: Observation {
         deserted.sealing { view in
             view.seal = .against
             view.isSealed = true
-        }.gamma { $0.sealing?.sealedVersion = KeyVersion(5) }
+        }.gamma { $0.sealedFailoverStatus?.sealedTakeoverListVersion = KeyVersion(5) }
     }
 
     fileprivate func gamma(_ change: (inout Member) -> Void) -> Observation {
@@ -40,7 +40,7 @@ extension Observation {
     fileprivate static func replaced(_ mode: SynchronousMode) -> Observation {
         primary.settings { $0.synchronousMode = mode }
             .cluster { $0.sync = SyncState(leader: "beta", standbys: [], version: KeyVersion(6)) }
-            .sealing { $0.isReplaced = true }
+            .sealing { $0.isReplacedAsLeader = true }
     }
 
     /// alpha, the leader, whom nobody answers.
@@ -48,17 +48,17 @@ extension Observation {
         primary.settings { $0.synchronousMode = .quorum }.cluster { cluster in
             cluster.sync = SyncState(leader: "alpha", quorum: 1, standbys: ["beta", "gamma"], version: KeyVersion(5))
             for name in ["alpha", "beta", "gamma"] as [MemberName] {
-                cluster.change(name) { $0.sealing = SealingStatus() }
+                cluster.change(name) { $0.sealedFailoverStatus = SealedFailoverStatus() }
             }
             for name in ["beta", "gamma"] as [MemberName] {
-                cluster.change(name) { $0.sealing?.unreachableLeader = "alpha" }
+                cluster.change(name) { $0.sealedFailoverStatus?.unreachableLeader = "alpha" }
             }
         }.sealing { $0.isReachableByAnyMember = false }
     }
 }
 
 extension Seal {
-    fileprivate static let against = Seal(leader: "alpha", version: KeyVersion(5))
+    fileprivate static let against = Seal(leader: "alpha", takeoverListVersion: KeyVersion(5))
 }
 
 @Suite("The leader is silent") struct SealedFailoverTests {
@@ -68,17 +68,17 @@ extension Seal {
             fires: "sealed-failover/leader-shows-itself", then: .settles(.leaderUnreachable("alpha"))),
         Row(
             "gamma may say in a moment that it misses the leader, too",
-            .deserted.gamma { $0.sealing?.unreachableLeader = nil }.sealing { $0.isUnreachableForAll = false },
+            .deserted.gamma { $0.sealedFailoverStatus?.unreachableLeader = nil }.sealing { $0.haveAllStandbysHadTimeToDetectFailure = false },
             fires: "sealed-failover/wait-for-the-others", then: .settles(.leaderUnreachable("alpha"))),
         Row(
             "gamma has not said that it misses the leader: it is asked",
-            .deserted.gamma { $0.sealing?.unreachableLeader = nil },
-            fires: "sealed-failover/ask-who-hears-it", doing: [.seal(.against)],
+            .deserted.gamma { $0.sealedFailoverStatus?.unreachableLeader = nil },
+            fires: "sealed-failover/ask-who-hears-it", doing: [.sealAgainstLeader(.against)],
             then: .settles(.sealed(against: "alpha"))),
         Row(
-            "gamma still hears the leader", .deserted.gamma { $0.sealing?.unreachableLeader = nil },
+            "gamma still hears the leader", .deserted.gamma { $0.sealedFailoverStatus?.unreachableLeader = nil },
             world: { $0.hearing = ["gamma"] },
-            fires: "sealed-failover/heard-by-another", then: .settles(.leaderReachable("alpha", by: "gamma"))),
+            fires: "sealed-failover/heard-by-another", then: .settles(.leaderReachableByOtherMember("alpha", by: "gamma"))),
         Row(
             "no commit waits for this standby",
             .deserted.cluster { $0.sync.standbys = ["gamma"] },
@@ -90,26 +90,26 @@ extension Seal {
             },
             fires: "sealed-failover/replaced-by-another", then: .settles(.yieldingTakeover(to: "gamma"))),
         Row(
-            "nobody hears the leader", .deserted, fires: "sealed-failover/seal", doing: [.seal(.against)],
+            "nobody hears the leader", .deserted, fires: "sealed-failover/seal", doing: [.sealAgainstLeader(.against)],
             then: .settles(.sealed(against: "alpha"))),
         Row(
             "enough have sealed, and then maintenance has begun", .sealed.settings { $0.isPaused = true },
             fires: "sealed-failover/maintenance", then: .settles(.leaderUnreachable("alpha"))),
         Row(
-            "gamma has not sealed yet", .sealed.gamma { $0.sealing?.sealedVersion = nil },
+            "gamma has not sealed yet", .sealed.gamma { $0.sealedFailoverStatus?.sealedTakeoverListVersion = nil },
             fires: "sealed-failover/too-few-seals", then: .settles(.tooFewSeals(1, needed: 2))),
         Row(
-            "gamma has sealed on an older version", .sealed.gamma { $0.sealing?.sealedVersion = KeyVersion(4) },
+            "gamma has sealed on an older version", .sealed.gamma { $0.sealedFailoverStatus?.sealedTakeoverListVersion = KeyVersion(4) },
             fires: "sealed-failover/too-few-seals", then: .settles(.tooFewSeals(1, needed: 2))),
         Row(
             "beta may not lead", .sealed.with { $0.tags.values["nofailover"] = true },
-            fires: "sealed-failover/not-allowed", then: .settles(.notAllowedToLead)),
+            fires: "sealed-failover/not-allowed", then: .settles(.taggedNoFailover)),
         Row(
             "beta lacks the watchdog that is required", .sealed.with { $0.watchdogProblem = "no device" },
-            fires: "sealed-failover/without-watchdog", then: .settles(.withoutWatchdog("no device"))),
+            fires: "sealed-failover/without-watchdog", then: .settles(.watchdogUnusable("no device"))),
         Row(
             "beta's promotion was just called off", .sealed, memory: { $0.raceBackoffUntil = .start + .seconds(10) },
-            fires: "sealed-failover/backing-off", then: .settles(.backingOff)),
+            fires: "sealed-failover/backing-off", then: .settles(.backingOffAfterFailedPromotion)),
         Row(
             "the recorded timeline is newer than ours",
             .sealed.cluster {
@@ -127,21 +127,21 @@ extension Seal {
             "gamma has the same and a higher priority", .sealed.gamma { $0.tags.values["failover_priority"] = 5 },
             fires: "sealed-failover/another-is-ahead", then: .settles(.yieldingTakeover(to: "gamma"))),
         Row(
-            "enough have sealed, and nobody has more", .sealed, fires: "sealed-failover/take-over", doing: [.takeOver],
+            "enough have sealed, and nobody has more", .sealed, fires: "sealed-failover/take-over", doing: [.takeOverInSealedFailover],
             then: .begins(.promote)),
         Row(
-            "the store gives it to us", .sealed, fires: "sealed-failover/won", doing: [.takeOver],
+            "the store gives it to us", .sealed, fires: "sealed-failover/won", doing: [.takeOverInSealedFailover],
             then: .begins(.promote)),
         Row(
             "the store's answer is lost", .sealed, world: { $0.acquisition = .unknown(.noAnswer) },
-            fires: "sealed-failover/undecided", doing: [.takeOver], then: .settles(.raceUndecided(.noAnswer))),
+            fires: "sealed-failover/undecided", doing: [.takeOverInSealedFailover], then: .settles(.lockAcquisitionOutcomeUnknown(.noAnswer))),
         Row(
             "the leader has written /sync meanwhile", .sealed, world: { $0.acquisition = .lostTo(nil) },
-            fires: "sealed-failover/lost", doing: [.takeOver], then: .settles(.lostRace)),
+            fires: "sealed-failover/lost", doing: [.takeOverInSealedFailover], then: .settles(.lostRace)),
         Row(
             "/sync is ours, and the leader key still the old leader's",
             .deserted.cluster { $0.sync = SyncState(leader: "beta", standbys: [], version: KeyVersion(6)) },
-            fires: "sealed-failover/half-taken", doing: [.takeOver], then: .begins(.promote)),
+            fires: "sealed-failover/half-taken", doing: [.takeOverInSealedFailover], then: .begins(.promote)),
         Row(
             "so many miss the leader that they can lead without it", .unheard, fires: "unheard-leader/give-way",
             then: .begins(.demote(.immediate))),
@@ -158,7 +158,7 @@ extension Seal {
             .replaced(.on).server(.unresponsive("timeout")), memory: { $0.wasPrimary() },
             fires: "unheard-leader/replaced", then: .begins(.demote(.immediate))),
         Row(
-            "one standby alone can't lead without the leader", .unheard.gamma { $0.sealing?.unreachableLeader = nil },
+            "one standby alone can't lead without the leader", .unheard.gamma { $0.sealedFailoverStatus?.unreachableLeader = nil },
             fires: "holding-the-lock/no-action", then: .settles(.leading)),
     ]
 
@@ -169,7 +169,7 @@ extension Seal {
         ("synchronous replication is off", Observation.deserted.settings { $0.synchronousMode = .off }),
         ("it is switched off", .deserted.settings { $0.allowsSealedFailover = false }),
         ("maintenance mode is on", .deserted.settings { $0.isPaused = true }),
-        ("a member can't take part", .deserted.gamma { $0.sealing = nil }),
+        ("a member can't take part", .deserted.gamma { $0.sealedFailoverStatus = nil }),
     ]) func `nobody seals when`(_ why: String, _ now: Observation) {
         let path = Transcript.of(now).path
         #expect(!path.contains { $0.hasPrefix("sealed-failover/") }, "\(why): \(path)")
@@ -183,7 +183,7 @@ extension Seal {
     }
 
     @Test func `a seal survives on disk, and only its own member's`() {
-        let text = Seal.against.text(of: "beta")
+        let text = Seal.against.serialized(for: "beta")
         #expect(Seal(text, of: "beta") == .against)
         #expect(Seal(text, of: "gamma") == nil)
         #expect(Seal("rubbish", of: "beta") == nil)
@@ -196,17 +196,17 @@ extension Seal {
     private func after(_ milliseconds: Int) -> Moment { .start + .milliseconds(milliseconds) }
 
     /// It has written `/sync`, beta has answered, and since then heartbeats carry the version.
-    private func exposed(_ sync: SyncState = quorum, answered names: [MemberName] = ["beta"]) -> WriteAllowance {
-        var allowance = WriteAllowance(.sync)
-        allowance.recordWrite(TakeoverList(sync), .written(sync.version), receivedAt: .start)
+    private func exposed(_ sync: SyncState = quorum, answered names: [MemberName] = ["beta"]) -> PrimaryWriteDeadline {
+        var allowance = PrimaryWriteDeadline(.sync)
+        allowance.recordListWrite(TakeoverList(sync), .written(sync.version), receivedAt: .start)
         #expect(allowance.beginHeartbeatRound(at: .start, by: "alpha") == nil, "nobody has answered yet")
-        for name in names { allowance.recordPromise(by: name, for: .seconds(2), sent: .start) }
+        for name in names { allowance.recordNoTakeoverPromise(by: name, for: .seconds(2), heartbeatSentAt: .start) }
         #expect(allowance.beginHeartbeatRound(at: after(10), by: "alpha") == sync.version)
         return allowance
     }
 
-    private func seen(_ sync: SyncState, mayInherit: Bool = true, isPrimary: Bool = true) -> WriteAllowance {
-        var allowance = WriteAllowance(.sync)
+    private func seen(_ sync: SyncState, mayInherit: Bool = true, isPrimary: Bool = true) -> PrimaryWriteDeadline {
+        var allowance = PrimaryWriteDeadline(.sync)
         allowance.observe(
             TakeoverList(sync), requestedAt: .start, receivedAt: .start, by: "alpha", isPrimary: isPrimary,
             mayInherit: mayInherit)
@@ -215,10 +215,10 @@ extension Seal {
 
     @Test func `a new agent counts nothing before it has written sync`() {
         var allowance = seen(Self.quorum)
-        allowance.recordPromise(by: "beta", for: .seconds(2), sent: .start)
-        #expect(allowance.step(at: .start, "alpha") == .suspend)
-        allowance.recordWrite(TakeoverList(Self.quorum), .written(KeyVersion(6)), receivedAt: after(10))
-        #expect(allowance.step(at: after(20), "alpha") == .allowWrites)
+        allowance.recordNoTakeoverPromise(by: "beta", for: .seconds(2), heartbeatSentAt: .start)
+        #expect(allowance.requiredStep(at: .start, me: "alpha") == .suspendWrites)
+        allowance.recordListWrite(TakeoverList(Self.quorum), .written(KeyVersion(6)), receivedAt: after(10))
+        #expect(allowance.requiredStep(at: after(20), me: "alpha") == .allowWrites)
     }
 
     @Test func `it holds nothing where its predecessor can't have sent heartbeats`() {
@@ -228,11 +228,11 @@ extension Seal {
     }
 
     @Test func `nobody can take over before a heartbeat has carried the version`() {
-        var allowance = WriteAllowance(.sync)
-        allowance.recordWrite(TakeoverList(Self.quorum), .written(KeyVersion(5)), receivedAt: .start)
+        var allowance = PrimaryWriteDeadline(.sync)
+        allowance.recordListWrite(TakeoverList(Self.quorum), .written(KeyVersion(5)), receivedAt: .start)
         #expect(allowance.beginHeartbeatRound(at: .start, by: "alpha") == nil)
         #expect(allowance.writeDeadline(for: "alpha") == nil)
-        allowance.recordPromise(by: "beta", for: .seconds(2), sent: .start)
+        allowance.recordNoTakeoverPromise(by: "beta", for: .seconds(2), heartbeatSentAt: .start)
         // A promise that is over is none.
         #expect(allowance.beginHeartbeatRound(at: after(2000), by: "alpha") == nil)
         #expect(!allowance.isEarlyTakeoverPossible)
@@ -241,14 +241,14 @@ extension Seal {
     @Test func `it ends two seconds after the first heartbeat when nobody answers`() {
         let allowance = exposed()
         #expect(allowance.writeDeadline(for: "alpha") == after(2010))
-        #expect(allowance.step(at: after(500), "alpha") == .allowWrites)
-        #expect(allowance.step(at: after(1100), "alpha") == .rewriteList)
-        #expect(allowance.step(at: after(1710), "alpha") == .suspend)
+        #expect(allowance.requiredStep(at: after(500), me: "alpha") == .allowWrites)
+        #expect(allowance.requiredStep(at: after(1100), me: "alpha") == .rewriteTakeoverList)
+        #expect(allowance.requiredStep(at: after(1710), me: "alpha") == .suspendWrites)
     }
 
     @Test func `a promise counts from before the heartbeat was sent`() {
         var allowance = exposed()
-        allowance.recordPromise(by: "beta", for: .seconds(2), sent: after(1000))
+        allowance.recordNoTakeoverPromise(by: "beta", for: .seconds(2), heartbeatSentAt: after(1000))
         #expect(allowance.writeDeadline(for: "alpha") == after(3000))
     }
 
@@ -256,51 +256,51 @@ extension Seal {
         var both = exposed(
             SyncState(leader: "alpha", quorum: 0, standbys: ["beta", "gamma"], version: KeyVersion(5)),
             answered: ["beta", "gamma"])
-        both.recordPromise(by: "beta", for: .seconds(2), sent: after(1000))
+        both.recordNoTakeoverPromise(by: "beta", for: .seconds(2), heartbeatSentAt: after(1000))
         #expect(both.writeDeadline(for: "alpha") == after(2010))
-        both.recordPromise(by: "Gamma", for: .seconds(2), sent: after(500))
+        both.recordNoTakeoverPromise(by: "Gamma", for: .seconds(2), heartbeatSentAt: after(500))
         #expect(both.writeDeadline(for: "alpha") == after(2500))
     }
 
     @Test func `somebody who isn't synchronous counts for nothing`() {
         var allowance = exposed()
-        allowance.recordPromise(by: "delta", for: .seconds(2), sent: after(1000))
+        allowance.recordNoTakeoverPromise(by: "delta", for: .seconds(2), heartbeatSentAt: after(1000))
         #expect(allowance.writeDeadline(for: "alpha") == after(2010))
     }
 
     @Test func `only a write that was confirmed ends the danger`() {
         var allowance = exposed()
         let lone = SyncState(leader: "alpha", quorum: 0, standbys: ["gamma"])
-        allowance.recordWrite(TakeoverList(lone), .unknown(.noAnswer), receivedAt: after(500))
-        allowance.recordWrite(TakeoverList(lone), .conflict, receivedAt: after(500))
-        allowance.recordWrite(TakeoverList(Self.quorum), .written(Self.quorum.version), receivedAt: after(500))
+        allowance.recordListWrite(TakeoverList(lone), .unknown(.noAnswer), receivedAt: after(500))
+        allowance.recordListWrite(TakeoverList(lone), .conflict, receivedAt: after(500))
+        allowance.recordListWrite(TakeoverList(Self.quorum), .written(Self.quorum.version), receivedAt: after(500))
         #expect(allowance.writeDeadline(for: "alpha") == after(2010))
-        allowance.recordWrite(TakeoverList(lone), .written(KeyVersion(6)), receivedAt: after(1000))
+        allowance.recordListWrite(TakeoverList(lone), .written(KeyVersion(6)), receivedAt: after(1000))
         #expect(allowance.writeDeadline(for: "alpha") == nil)
         // What was asked before is older than the answer.
         allowance.observe(
             TakeoverList(Self.quorum), requestedAt: after(900), receivedAt: after(900), by: "alpha", isPrimary: true,
             mayInherit: true)
-        #expect(allowance.list.version == KeyVersion(6))
+        #expect(allowance.takeoverList.version == KeyVersion(6))
     }
 
     @Test func `without synchronous standbys nobody can take over`() {
-        var allowance = WriteAllowance(.sync)
-        allowance.recordWrite(
+        var allowance = PrimaryWriteDeadline(.sync)
+        allowance.recordListWrite(
             TakeoverList(SyncState(leader: "alpha", standbys: [])), .written(KeyVersion(6)), receivedAt: .start)
-        allowance.recordPromise(by: "beta", for: .seconds(2), sent: .start)
+        allowance.recordNoTakeoverPromise(by: "beta", for: .seconds(2), heartbeatSentAt: .start)
         #expect(allowance.beginHeartbeatRound(at: .start, by: "alpha") == nil)
         #expect(allowance.writeDeadline(for: "alpha") == nil)
     }
 
     @Test func `who is replaced may write nothing more`() {
         var allowance = exposed()
-        allowance.recordPromise(by: "gamma", for: .seconds(2), sent: after(1000))
+        allowance.recordNoTakeoverPromise(by: "gamma", for: .seconds(2), heartbeatSentAt: after(1000))
         let other = SyncState(leader: "beta", standbys: ["gamma"], version: KeyVersion(6))
         allowance.observe(
             TakeoverList(other), requestedAt: after(1000), receivedAt: after(1000), by: "alpha", isPrimary: true,
             mayInherit: true)
-        #expect(allowance.step(at: after(1000), "alpha") == .suspend)
+        #expect(allowance.requiredStep(at: after(1000), me: "alpha") == .suspendWrites)
         // As a standby it starts anew.
         allowance.observe(
             TakeoverList(other), requestedAt: after(2000), receivedAt: after(2000), by: "alpha", isPrimary: false,
@@ -314,21 +314,21 @@ extension Seal {
         allowance.observe(
             TakeoverList(.none), requestedAt: after(1000), receivedAt: after(1000), by: "alpha", isPrimary: true,
             mayInherit: true)
-        #expect(allowance.step(at: after(1000), "alpha") == .suspend)
+        #expect(allowance.requiredStep(at: after(1000), me: "alpha") == .suspendWrites)
         allowance.recordLockHeld(at: after(1000))
-        #expect(allowance.step(at: after(1100), "alpha") == .suspend)
+        #expect(allowance.requiredStep(at: after(1100), me: "alpha") == .suspendWrites)
         allowance.recordLockHeld(at: after(1200))
-        #expect(allowance.step(at: after(1300), "alpha") == .allowWrites)
+        #expect(allowance.requiredStep(at: after(1300), me: "alpha") == .allowWrites)
     }
 
     @Test func `a leader is unheard when nobody has answered for two seconds`() {
-        var allowance = WriteAllowance(.sync)
-        #expect(allowance.isReachable(at: after(9000)))
+        var allowance = PrimaryWriteDeadline(.sync)
+        #expect(allowance.isInContactWithAnyMember(at: after(9000)))
         _ = allowance.beginHeartbeatRound(at: .start, by: "alpha")
-        #expect(allowance.isReachable(at: after(1900)))
-        #expect(!allowance.isReachable(at: after(2000)))
-        allowance.recordPromise(by: "delta", for: .seconds(2), sent: after(2000))
-        #expect(allowance.isReachable(at: after(2100)))
+        #expect(allowance.isInContactWithAnyMember(at: after(1900)))
+        #expect(!allowance.isInContactWithAnyMember(at: after(2000)))
+        allowance.recordNoTakeoverPromise(by: "delta", for: .seconds(2), heartbeatSentAt: after(2000))
+        #expect(allowance.isInContactWithAnyMember(at: after(2100)))
     }
 }
 
@@ -341,7 +341,7 @@ extension Seal {
 
     private var heard: LeaderFailureDetector {
         var silence = LeaderFailureDetector()
-        silence.recordHeartbeat(from: "alpha", on: KeyVersion(5), at: .start, ClusterSettings())
+        silence.recordHeartbeat(from: "alpha", takeoverListVersion: KeyVersion(5), at: .start, ClusterSettings())
         return silence
     }
 
@@ -353,7 +353,7 @@ extension Seal {
 
     @Test func `it is missed after two seconds, if its PostgreSQL is silent too`() {
         var silence = heard
-        #expect(silence.nextProbe == after(1000))
+        #expect(silence.nextPostgresProbeAt == after(1000))
         silence.recordProbe(isServerAlive: false, at: after(1100))
         #expect(silence.unreachableLeader(at: after(1900)) == nil)
         #expect(silence.unreachableLeader(at: after(2000)) == "alpha")
@@ -365,13 +365,13 @@ extension Seal {
         // Whatever comes later: such an agent can't hold the writes.
         silence.recordProbe(isServerAlive: false, at: after(9000))
         #expect(silence.unreachableLeader(at: after(9000)) == nil)
-        #expect(silence.nextProbe == nil)
+        #expect(silence.nextPostgresProbeAt == nil)
     }
 
     @Test func `it comes back with the next heartbeat`() {
         var silence = heard
         silence.recordProbe(isServerAlive: false, at: after(1100))
-        silence.recordHeartbeat(from: "alpha", on: KeyVersion(5), at: after(3000), ClusterSettings())
+        silence.recordHeartbeat(from: "alpha", takeoverListVersion: KeyVersion(5), at: after(3000), ClusterSettings())
         #expect(silence.unreachableLeader(at: after(3100)) == nil)
     }
 
@@ -387,7 +387,7 @@ extension Seal {
 
     @Test func `who only asks for promises can't be replaced by seals`() {
         var silence = LeaderFailureDetector()
-        silence.recordHeartbeat(from: "alpha", on: nil, at: .start, ClusterSettings())
+        silence.recordHeartbeat(from: "alpha", takeoverListVersion: nil, at: .start, ClusterSettings())
         silence.recordProbe(isServerAlive: false, at: after(1100))
         #expect(silence.unreachableLeader(at: after(2000)) == "alpha")
         #expect(!silence.maySeal(on: list(nil), at: after(9000)))

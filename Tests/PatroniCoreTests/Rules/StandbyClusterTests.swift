@@ -27,7 +27,7 @@ extension RuleState {
     mutating func wasStandbyLeader() { recordRole(.standbyLeader) }
     mutating func comparedWithRemote(_ divergence: Divergence, secondsAgo: Int = 0) {
         recordJobEnd(
-            .checkDivergence(from: .remote), .divergence(divergence), at: .start - .seconds(secondsAgo),
+            .checkDivergence(from: .remote), .divergenceChecked(divergence), at: .start - .seconds(secondsAgo),
             settings: Observation.standby.ofStandbyCluster.settings)
     }
 }
@@ -57,13 +57,13 @@ extension RuleState {
             "the standby leader streams from the remote", .standbyLeader, memory: leads,
             fires: "standby-leader/streams", then: .settles(.standbyLeading)),
         Row(
-            "the remote says why it sends nothing", silent.with { $0.streamingObstacle = .refused("no slot") },
+            "the remote says why it sends nothing", silent.with { $0.streamingObstacle = .recoverable("no slot") },
             memory: led(.none), fires: "standby-leader/not-streaming",
-            then: .settles(.standbyLeadingNotStreaming(.refused("no slot")))),
+            then: .settles(.standbyLeadingNotStreaming(.recoverable("no slot")))),
         Row(
             "a standby that has the key becomes standby leader, and is not promoted", .standbyLeader,
             fires: "standby-leader/become", doing: [.announceRole(.standbyLeader)],
-            then: .settles(.standbyLeaderByHolding)),
+            then: .settles(.becameStandbyLeaderWhileHoldingLock)),
         Row(
             "it follows the remote from then on", .standbyLeader, memory: leads, world: { $0.upstream = .needsReload },
             fires: "standby-leader/change-upstream", then: .begins(.follow(.remote, restart: false))),
@@ -87,10 +87,10 @@ extension RuleState {
             "it does not stream: has it more than the remote?", silent, memory: leads, fires: "standby-leader/compare",
             then: .begins(.checkDivergence(from: .remote))),
         Row(
-            "the remote is away: wait for it", silent, memory: led(.unknown("refused"), secondsAgo: 15),
+            "the remote is away: wait for it", silent, memory: led(.comparisonFailed("refused"), secondsAgo: 15),
             fires: "standby-leader/no-action", then: .settles(.standbyLeading)),
         Row(
-            "and ask again later", silent, memory: led(.unknown("refused"), secondsAgo: 31),
+            "and ask again later", silent, memory: led(.comparisonFailed("refused"), secondsAgo: 31),
             fires: "standby-leader/compare", then: .begins(.checkDivergence(from: .remote))),
         Row(
             "it has more than the remote: rewind", silent.settings(rewinds), memory: led(.diverged),
@@ -114,7 +114,7 @@ extension RuleState {
         Row(
             "it puts back what the store has lost, but records no history",
             .standbyLeader.history(4).cluster { $0.configuration = nil }, memory: leads,
-            fires: "leader-repairs/configuration", doing: [.restoreConfiguration], then: .settles(.standbyLeading)),
+            fires: "leader-repairs/configuration", doing: [.writeMissingDynamicConfiguration], then: .settles(.standbyLeading)),
         Row(
             "an operator's switchover moves it (HA-114)", .standbyLeader.asked(.switchover(to: "beta")), memory: leads,
             fires: "switching-over/hand-over", then: .begins(.demote(.graceful(.switchover(to: "beta"))))),
@@ -171,45 +171,45 @@ extension RuleState {
         Row(
             "the healthiest member takes the key and stays a standby", .standby.unlocked.ofStandbyCluster,
             fires: "leader-race/won-standby-cluster", doing: [.acquireLeaderLock, .announceRole(.standbyLeader)],
-            then: .settles(.standbyLeaderByAcquiring)),
+            then: .settles(.becameStandbyLeaderByAcquiringLock)),
         Row(
             "an older timeline does not matter",
             .standby.unlocked.history(9).settings { $0.checkTimeline = true }.ofStandbyCluster,
             fires: "leader-race/won-standby-cluster", doing: [.acquireLeaderLock, .announceRole(.standbyLeader)],
-            then: .settles(.standbyLeaderByAcquiring)),
+            then: .settles(.becameStandbyLeaderByAcquiringLock)),
         Row(
             "synchronous mode does not matter either (HA-193)",
             .standby.unlocked.cluster { $0.sync = SyncState(leader: "alpha", standbys: ["gamma"]) }
                 .settings { $0.synchronousMode = .on }.ofStandbyCluster,
             fires: "leader-race/won-standby-cluster", doing: [.acquireLeaderLock, .announceRole(.standbyLeader)],
-            then: .settles(.standbyLeaderByAcquiring)),
+            then: .settles(.becameStandbyLeaderByAcquiringLock)),
         Row(
             "positions do", .standby.unlocked.ofStandbyCluster, world: { $0.peers = [.standby("gamma", at: 101)] },
             fires: "leader-race/peer-is-ahead", then: .settles(.peerIsAhead("gamma"))),
         Row(
             "a remote that goes on writing keeps nobody from leading for longer than a loop",
-            .standby.unlocked.ofStandbyCluster, memory: { $0.unlockedSince = .start - .seconds(11) },
+            .standby.unlocked.ofStandbyCluster, memory: { $0.leaderLockFreeSince = .start - .seconds(11) },
             world: { $0.peers = [.standby("gamma", at: 101)] }, fires: "leader-race/won-standby-cluster",
-            doing: [.acquireLeaderLock, .announceRole(.standbyLeader)], then: .settles(.standbyLeaderByAcquiring)),
+            doing: [.acquireLeaderLock, .announceRole(.standbyLeader)], then: .settles(.becameStandbyLeaderByAcquiringLock)),
         Row(
             "nor when the cluster was promoted while nobody led it",
             .standby.unlocked,
             memory: {
-                $0.unlockedSince = .start - .seconds(11)
+                $0.leaderLockFreeSince = .start - .seconds(11)
                 $0.configuredUpstream = .remote
             }, world: { $0.peers = [.standby("gamma", at: 101)] }, fires: "leader-race/won",
             doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "what does not stream gets no more than it has",
             .standby.unlocked.ofStandbyCluster.server(.standby(streaming: false)),
-            memory: { $0.unlockedSince = .start - .seconds(11) }, world: { $0.peers = [.standby("gamma", at: 101)] },
+            memory: { $0.leaderLockFreeSince = .start - .seconds(11) }, world: { $0.peers = [.standby("gamma", at: 101)] },
             fires: "leader-race/peer-is-ahead", then: .settles(.peerIsAhead("gamma"))),
         Row(
             "paused: the operator's candidate takes over, and the request is done with",
             .standby.unlocked.paused.asked(.failover(to: "beta")).ofStandbyCluster,
             fires: "leader-race/won-clear-request",
             doing: [.acquireLeaderLock, .clearFailoverRequest, .announceRole(.standbyLeader)],
-            then: .settles(.standbyLeaderByAcquiring)),
+            then: .settles(.becameStandbyLeaderByAcquiringLock)),
     ]
 
     @Test(arguments: rows) func row(_ row: Row) { row.check() }
@@ -234,7 +234,7 @@ extension RuleState {
             "the copy runs: publish it, as a standby leader", new, memory: created,
             fires: "finishing-bootstrap/announce",
             doing: [
-                .writeInitialize(.ours), .restoreConfiguration, .acquireLeaderLock, .assumeInitialRole(.standbyLeader),
+                .writeInitializeKey(.ours), .writeMissingDynamicConfiguration, .acquireLeaderLock, .setRoleAfterBootstrap(.standbyLeader),
             ],
             then: .settles(.initializedCluster)),
         Row(
@@ -253,7 +253,7 @@ extension RuleState {
             fires: "recovery/start-as-standby-leader", then: .begins(.start(.standbyLeader))),
         Row(
             "the remote is away: start it all the same", .stoppedStandbyLeader,
-            memory: StandbyClusterTests.led(.unknown("refused")), fires: "recovery/start-as-standby-leader",
+            memory: StandbyClusterTests.led(.comparisonFailed("refused")), fires: "recovery/start-as-standby-leader",
             then: .begins(.start(.standbyLeader))),
         Row(
             "with an archive alone there is nobody to compare with", .stoppedStandbyLeader.ofArchiveCluster,
@@ -287,7 +287,7 @@ extension RuleState {
                 leads(&$0)
                 $0.recordJobEnd(.start(.standbyLeader), .failed("x"), at: .start, settings: ClusterSettings())
             }, fires: "recovery/leader-failed-to-start", doing: [.announceRole(.demoted), .releaseLeaderLock],
-            then: .settles(.releasedAfterFailedStart)),
+            then: .settles(.releasedLockAfterFailedStart)),
         Row(
             "a primary that was stopped to become standby leader",
             .crashedPrimary.control { $0.state = .shutDown }

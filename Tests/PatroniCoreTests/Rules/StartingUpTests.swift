@@ -74,8 +74,8 @@ import Testing
         let decisions = Transcript.of(Self.leader, memory).decisions.drop { $0 != .fetch(.statusOfPeers) }
         #expect(
             Array(decisions.prefix(3)) == [
-                .fetch(.statusOfPeers), .fetch(.liveness),
-                .act(.begin(.demote(.immediate)), because: .stoppedUnresponsive),
+                .fetch(.statusOfPeers), .fetch(.ownPrimaryLiveness),
+                .act(.startJob(.demote(.immediate)), because: .stoppedUnresponsivePrimary),
             ])
     }
 
@@ -154,7 +154,7 @@ import Testing
             fires: "paused-replay/resume", doing: [.resumeReplay], then: .settles(.following(leader: "alpha"))),
         Row(
             "also while nobody leads", standby().unlocked.tagged("nofailover"), fires: "paused-replay/resume",
-            doing: [.resumeReplay], then: .settles(.notAllowedToLead)),
+            doing: [.resumeReplay], then: .settles(.taggedNoFailover)),
         Row(
             "not in maintenance mode", standby().paused, fires: "following/streams",
             then: .settles(.following(leader: "alpha"))),

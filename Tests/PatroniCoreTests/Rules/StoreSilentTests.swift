@@ -24,22 +24,22 @@ import Testing
             .primary.paused.storeSilent.noLease.busy(.promote, isPastReturn: true),
             fires: "store-silent/paused", then: .settles(.dcsUnreachable(.noAnswer))),
         Row(
-            "a demotion under way is not called off", .primary.storeSilent.noLease.busy(.demote(.offline)),
-            fires: "store-silent/already-demoting", then: .settles(.jobInProgress(.demote(.offline)))),
+            "a demotion under way is not called off", .primary.storeSilent.noLease.busy(.demote(.withoutDCS)),
+            fires: "store-silent/already-demoting", then: .settles(.jobInProgress(.demote(.withoutDCS)))),
         Row(
             "a primary with a lease goes on writing", .primary.storeSilent.lease(12), fires: "store-silent/lease-valid",
             then: .settles(.dcsUnreachableLeaseValid(left: .seconds(12), .noAnswer))),
         Row(
             "a primary whose lease is about to end stops, in time to be down before it ends",
             .primary.storeSilent.lease(4),
-            fires: "store-silent/lease-ends", then: .begins(.demote(.offline))),
+            fires: "store-silent/lease-ends", then: .begins(.demote(.withoutDCS))),
         Row(
             "a primary whose lease has ended stops", .primary.storeSilent.lease(-3), fires: "store-silent/lease-ends",
-            then: .begins(.demote(.offline))),
+            then: .begins(.demote(.withoutDCS))),
         Row(
             "a primary that does not answer is stopped as well: it may still accept writes",
             .primary.server(.unresponsive("timeout")).storeSilent.lease(1), memory: { $0.wasPrimary() },
-            fires: "store-silent/lease-ends", then: .begins(.demote(.offline))),
+            fires: "store-silent/lease-ends", then: .begins(.demote(.withoutDCS))),
         Row(
             "a promotion under way is called off when the lease ends", .standby.storeSilent.lease(1).busy(.promote),
             fires: "store-silent/free-the-hands", doing: [.cancelJob], then: .settles(.dcsUnreachable(.noAnswer))),

@@ -12,7 +12,7 @@ extension TakeoverList {
 }
 
 extension Seal {
-    fileprivate static let against = Seal(leader: "alpha", version: KeyVersion("successors 5"))
+    fileprivate static let against = Seal(leader: "alpha", takeoverListVersion: KeyVersion("successors 5"))
 }
 
 extension ClusterSettings {
@@ -27,9 +27,9 @@ extension Observation {
     private var missingAlpha: Observation {
         settings { $0.allowsAsyncSealedFailover = true }.cluster { cluster in
             cluster.successors = .both
-            cluster.change("alpha") { $0.sealing = SealingStatus() }
+            cluster.change("alpha") { $0.sealedFailoverStatus = SealedFailoverStatus() }
             for name in ["beta", "gamma"] as [MemberName] {
-                cluster.change(name) { $0.sealing = SealingStatus(unreachableLeader: "alpha") }
+                cluster.change(name) { $0.sealedFailoverStatus = SealedFailoverStatus(unreachableLeader: "alpha") }
             }
         }
     }
@@ -38,7 +38,7 @@ extension Observation {
     fileprivate static var deserted: Observation {
         standby.missingAlpha.with { now in
             now.sealing.unreachableLeader = "alpha"
-            now.sealing.isUnreachableForAll = true
+            now.sealing.haveAllStandbysHadTimeToDetectFailure = true
             now.sealing.maySeal = true
         }
     }
@@ -65,13 +65,13 @@ extension Observation {
 
     static let rows: [Row] = [
         Row(
-            "no member hears the leader", .deserted, fires: "sealed-failover/seal", doing: [.seal(.against)],
+            "no member hears the leader", .deserted, fires: "sealed-failover/seal", doing: [.sealAgainstLeader(.against)],
             then: .settles(.sealed(against: "alpha"))),
         Row(
-            "one seal is enough", .sealed, fires: "sealed-failover/succeed", doing: [.takeOver], then: .begins(.promote)
+            "one seal is enough", .sealed, fires: "sealed-failover/succeed", doing: [.takeOverInSealedFailover], then: .begins(.promote)
         ),
         Row(
-            "more than maximum_lag_on_failover is missing", .sealed.cluster { $0.status.position = LSN(2_000_100) },
+            "more than maximum_lag_on_failover is missing", .sealed.cluster { $0.status.leaderLSN = LSN(2_000_100) },
             fires: "sealed-failover/too-far-behind", then: .settles(.tooFarBehind(ByteCount(2_000_000)))),
         Row(
             "gamma has more", .sealed, world: { $0.peers = gamma(at: 200) },
@@ -83,7 +83,7 @@ extension Observation {
             "all miss a leader that reaches the store", .unheard, fires: "unheard-leader/give-way-without-sync",
             then: .begins(.demote(.immediate))),
         Row(
-            "gamma still hears it", .unheard.cluster { $0.change("gamma") { $0.sealing?.unreachableLeader = nil } },
+            "gamma still hears it", .unheard.cluster { $0.change("gamma") { $0.sealedFailoverStatus?.unreachableLeader = nil } },
             fires: "holding-the-lock/no-action", then: .settles(.leading)),
         Row(
             "giving way would lose too much",
@@ -101,7 +101,7 @@ extension Observation {
     @Test(arguments: [
         ("it is only for synchronous clusters", Observation.deserted.settings { $0.allowsAsyncSealedFailover = false }),
         ("maintenance mode is on", .deserted.settings { $0.isPaused = true }),
-        ("a member can't take part", .deserted.cluster { $0.change("gamma") { $0.sealing = nil } }),
+        ("a member can't take part", .deserted.cluster { $0.change("gamma") { $0.sealedFailoverStatus = nil } }),
         (
             "the list doesn't name it",
             .deserted.cluster { $0.successors = TakeoverList(of: "alpha", ["gamma"], after: .zero) }
@@ -111,7 +111,7 @@ extension Observation {
             .deserted.cluster { $0.successors = TakeoverList(of: "gamma", ["beta"], after: .zero) }
         ),
         ("commits wait since it sealed", .sealed.settings { $0.synchronousMode = .on }),
-        ("the list has changed since it sealed", .sealed.cluster { $0.successors = .noSuccessors.with(KeyVersion(6)) }),
+        ("the list has changed since it sealed", .sealed.cluster { $0.successors = .noSuccessors.withVersion(KeyVersion(6)) }),
     ]) func `no standby takes over when`(_ why: String, _ now: Observation) {
         let path = Transcript.of(now).path
         #expect(!path.contains { $0.hasPrefix("sealed-failover/") }, "\(why): \(path)")
@@ -121,7 +121,7 @@ extension Observation {
         var cluster = Cluster()
         cluster.successors = .both
         #expect(Seal.against.applies(to: cluster))
-        #expect(!Seal(leader: "alpha", version: KeyVersion(5)).applies(to: cluster))
+        #expect(!Seal(leader: "alpha", takeoverListVersion: KeyVersion(5)).applies(to: cluster))
     }
 
     @Test func `the key reads as it was written, and rubbish names no standby`() {
@@ -132,7 +132,7 @@ extension Observation {
             "", "{}", "[1]", #"{"leader":"alpha","standbys":["beta"]}"#,
             #"{"leader":"a","silence":9223372036854775807}"#,
         ] {
-            #expect(TakeoverList(stored: text, version: KeyVersion(7)) == .noSuccessors.with(KeyVersion(7)), "\(text)")
+            #expect(TakeoverList(stored: text, version: KeyVersion(7)) == .noSuccessors.withVersion(KeyVersion(7)), "\(text)")
         }
     }
 }
@@ -141,41 +141,41 @@ extension Observation {
     private func after(_ milliseconds: Int) -> Moment { .start + .milliseconds(milliseconds) }
 
     /// Both standbys have answered at the start, and since then heartbeats carry the list.
-    private var exposed: WriteAllowances {
-        var allowances = WriteAllowances()
-        allowances.recordWrite(.both, .written(KeyVersion(5)), receivedAt: .start)
-        for name in TakeoverList.both.standbys { allowances.recordPromise(by: name, for: .seconds(2), sent: .start) }
-        #expect(allowances.beginHeartbeatRound(.successors, at: .start, by: "alpha") == Seal.against.version)
+    private var exposed: CombinedWriteDeadlines {
+        var allowances = CombinedWriteDeadlines()
+        allowances.recordListWrite(.both, .written(KeyVersion(5)), receivedAt: .start)
+        for name in TakeoverList.both.standbys { allowances.recordNoTakeoverPromise(by: name, for: .seconds(2), heartbeatSentAt: .start) }
+        #expect(allowances.beginHeartbeatRound(.successors, at: .start, by: "alpha") == Seal.against.takeoverListVersion)
         return allowances
     }
 
     @Test func `each standby of the list has to promise`() {
         var allowances = exposed
-        allowances.recordPromise(by: "beta", for: .seconds(2), sent: after(3000))
+        allowances.recordNoTakeoverPromise(by: "beta", for: .seconds(2), heartbeatSentAt: after(3000))
         #expect(allowances.writeDeadline(for: "alpha") == after(4900))
-        #expect(!allowances.mustSuspend(at: after(4500), "alpha") && allowances.mustSuspend(at: after(4600), "alpha"))
-        allowances.recordPromise(by: "gamma", for: .seconds(2), sent: after(2000))
+        #expect(!allowances.mustSuspendWrites(at: after(4500), me: "alpha") && allowances.mustSuspendWrites(at: after(4600), me: "alpha"))
+        allowances.recordNoTakeoverPromise(by: "gamma", for: .seconds(2), heartbeatSentAt: after(2000))
         #expect(allowances.writeDeadline(for: "alpha") == after(6900))
     }
 
     @Test func `a silent standby leaves the list long before the hold, and returns with a fresh promise`() {
         var allowances = exposed
         let all = TakeoverList.both.standbys
-        allowances.recordPromise(by: "beta", for: .seconds(2), sent: after(2000))
-        #expect(allowances.successors.eligibleStandbys(among: all, at: after(2300)) == all)
-        #expect(allowances.successors.eligibleStandbys(among: all, at: after(2400)) == ["beta"])
-        allowances.recordWrite(
+        allowances.recordNoTakeoverPromise(by: "beta", for: .seconds(2), heartbeatSentAt: after(2000))
+        #expect(allowances.forSuccessorsKey.standbysEligibleForTakeoverList(among: all, at: after(2300)) == all)
+        #expect(allowances.forSuccessorsKey.standbysEligibleForTakeoverList(among: all, at: after(2400)) == ["beta"])
+        allowances.recordListWrite(
             TakeoverList(of: "alpha", ["beta"], after: .seconds(5)), .written(KeyVersion(6)), receivedAt: after(2500))
         #expect(allowances.writeDeadline(for: "alpha") == nil)
-        allowances.recordPromise(by: "gamma", for: .seconds(2), sent: after(1500))
-        #expect(allowances.successors.eligibleStandbys(among: all, at: after(3000)) == ["beta"])
-        allowances.recordPromise(by: "gamma", for: .seconds(2), sent: after(2900))
-        #expect(allowances.successors.eligibleStandbys(among: all, at: after(3000)) == all)
+        allowances.recordNoTakeoverPromise(by: "gamma", for: .seconds(2), heartbeatSentAt: after(1500))
+        #expect(allowances.forSuccessorsKey.standbysEligibleForTakeoverList(among: all, at: after(3000)) == ["beta"])
+        allowances.recordNoTakeoverPromise(by: "gamma", for: .seconds(2), heartbeatSentAt: after(2900))
+        #expect(allowances.forSuccessorsKey.standbysEligibleForTakeoverList(among: all, at: after(3000)) == all)
     }
 
     @Test func `a write of sync doesn't end what successors allows`() {
         var allowances = exposed
-        allowances.recordWrite(
+        allowances.recordListWrite(
             TakeoverList(SyncState(leader: "alpha", standbys: [])), .written(KeyVersion(9)), receivedAt: after(10))
         #expect(allowances.writeDeadline(for: "alpha") == after(4900))
     }
@@ -183,7 +183,7 @@ extension Observation {
     @Test func `a standby waits as long as the list says, whatever its settings say`() {
         var (silence, settings) = (LeaderFailureDetector(), ClusterSettings.always)
         settings.sealedFailoverSilence = .seconds(2)
-        silence.recordHeartbeat(from: "alpha", on: Seal.against.version, at: .start, settings)
+        silence.recordHeartbeat(from: "alpha", takeoverListVersion: Seal.against.takeoverListVersion, at: .start, settings)
         silence.recordProbe(isServerAlive: false, at: after(1100))
         #expect(silence.unreachableLeader(at: after(2000)) == "alpha")
         #expect(!silence.maySeal(on: .both, at: after(4999)) && silence.maySeal(on: .both, at: after(5000)))
@@ -191,13 +191,13 @@ extension Observation {
 
     @Test func `a PostgreSQL without an agent is asked until its fencer has struck`() {
         var silence = LeaderFailureDetector()
-        silence.recordHeartbeat(from: "alpha", on: Seal.against.version, at: .start, .always)
+        silence.recordHeartbeat(from: "alpha", takeoverListVersion: Seal.against.takeoverListVersion, at: .start, .always)
         silence.recordProbe(isServerAlive: true, at: after(4500))
-        #expect(silence.unreachableLeader(at: after(5000)) == nil && silence.nextProbe == after(5000))
+        #expect(silence.unreachableLeader(at: after(5000)) == nil && silence.nextPostgresProbeAt == after(5000))
         var survivor = silence
         silence.recordProbe(isServerAlive: false, at: after(5100))
         #expect(silence.maySeal(on: .both, at: after(5100)))
         survivor.recordProbe(isServerAlive: true, at: after(7000))
-        #expect(survivor.nextProbe == nil)
+        #expect(survivor.nextPostgresProbeAt == nil)
     }
 }

@@ -9,7 +9,7 @@ import Testing
 @Suite("A suspended primary") struct SuspensionTests {
     static func suspended(for span: Duration) -> Observation {
         var observation = Observation.primary.server(.unresponsive("timeout"))
-        observation.suspendedSince = observation.now - span
+        observation.postgresSuspendedSince = observation.now - span
         return observation
     }
 
@@ -29,6 +29,6 @@ import Testing
     @Test(arguments: rows) func decides(_ row: Row) { row.check() }
 
     @Test func `a shorter suspension is left alone`() {
-        #expect(Suspension.table.verdict(Situation(Self.suspended(for: .seconds(29)), RuleState())) == nil)
+        #expect(SuspendedPrimaryRules.table.firstMatchingVerdict(for: Situation(Self.suspended(for: .seconds(29)), RuleState())) == nil)
     }
 }

@@ -43,7 +43,7 @@ import Testing
             fires: "switching-over/nobody-can", doing: [.clearFailoverRequest], then: .settles(.leading)),
         Row(
             "a candidate too far behind",
-            .primary.cluster { $0.status.position = LSN(5_000_000) }.asked(.failover(to: "gamma")),
+            .primary.cluster { $0.status.leaderLSN = LSN(5_000_000) }.asked(.failover(to: "gamma")),
             fires: "switching-over/nobody-can", doing: [.clearFailoverRequest], then: .settles(.leading)),
         Row(
             "a candidate on an unknown timeline, when timelines count",
@@ -87,7 +87,7 @@ import Testing
             then: .settles(.leading)),
         Row(
             "it is due before the next turn: wait for the moment", .primary.asked(.switchover(at: soon)),
-            fires: "switching-over/scheduled", then: .settles(.awaitingSchedule(ScheduledTime(soon)))),
+            fires: "switching-over/scheduled", then: .settles(.awaitingScheduledSwitchover(ScheduledTime(soon)))),
         Row(
             "its time has come", .primary.asked(.switchover(at: justNow)), fires: "switching-over/hand-over",
             then: .begins(.demote(.graceful(.switchover(at: justNow))))),

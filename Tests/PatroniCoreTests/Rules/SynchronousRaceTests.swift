@@ -56,7 +56,7 @@ import Testing
             doing: [.disconnectUpstream], then: .settles(.disconnectingFromFormerLeader)),
         Row(
             "quorum commit: a voter that still receives is not counted yet",
-            beta(.quorum, quorum).cluster { $0.change("gamma") { $0.sealing = SealingStatus() } },
+            beta(.quorum, quorum).cluster { $0.change("gamma") { $0.sealedFailoverStatus = SealedFailoverStatus() } },
             world: { $0.peers = [.standby("gamma").with { $0.isReceivingWAL = true }] },
             fires: "leader-race/too-few-votes", then: .settles(.tooFewVotes(0, quorum: 1))),
         Row(
@@ -99,20 +99,20 @@ import Testing
             then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "chosen by an operator, it crashed before it led: nobody else may, however far it is behind",
-            beta(.on, SyncState(leader: "beta", standbys: [])).cluster { $0.status.position = LSN(9_000_000) },
+            beta(.on, SyncState(leader: "beta", standbys: [])).cluster { $0.status.leaderLSN = LSN(9_000_000) },
             fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "a primary in it takes its key back", alpha(.on, SyncState(leader: "alpha", standbys: [])),
-            fires: "leader-race/won-as-primary", doing: [.acquireLeaderLock], then: .settles(.acquiredAsPrimary)),
+            fires: "leader-race/won-as-primary", doing: [.acquireLeaderLock], then: .settles(.acquiredLockAsPrimary)),
         Row(
             "so does one before the first synchronous standby", alpha(.on, .none),
-            fires: "leader-race/won-as-primary", doing: [.acquireLeaderLock], then: .settles(.acquiredAsPrimary)),
+            fires: "leader-race/won-as-primary", doing: [.acquireLeaderLock], then: .settles(.acquiredLockAsPrimary)),
         Row(
             "paused: a primary outside is not stopped", alpha(.on, SyncState(leader: "gamma", standbys: [])).paused,
-            fires: "leader-race/won-as-primary", doing: [.acquireLeaderLock], then: .settles(.acquiredAsPrimary)),
+            fires: "leader-race/won-as-primary", doing: [.acquireLeaderLock], then: .settles(.acquiredLockAsPrimary)),
         Row(
             "paused: one whose standbys have given it up gets no key, though it was the first to ask",
-            alpha(.on, SyncState(leader: "gamma", standbys: [])).paused.with { $0.sealing.isReplaced = true },
+            alpha(.on, SyncState(leader: "gamma", standbys: [])).paused.with { $0.sealing.isReplacedAsLeader = true },
             fires: "leader-race/paused-replaced-primary", then: .settles(.primaryWithoutLockWhilePaused)),
         Row(
             "a voter on a later timeline is ahead, however short its log",

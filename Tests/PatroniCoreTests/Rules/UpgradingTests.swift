@@ -7,35 +7,35 @@ import Testing
 
 extension Observation {
     fileprivate func upgrade(_ change: (MajorUpgrade) -> MajorUpgrade) -> Observation {
-        cluster { $0.upgrade = change(MajorUpgrade(UpgradeRequest(version: 17)).begun(by: "alpha")) }
+        cluster { $0.upgrade = change(MajorUpgrade(UpgradeRequest(version: 17)).startingAttempt(by: "alpha")) }
     }
-    fileprivate var upgraded: Observation { upgrade { $0.opened(.foreign, insteadOf: .ours) } }
+    fileprivate var upgraded: Observation { upgrade { $0.activatingDatabase(.foreign, insteadOf: .ours) } }
 }
 
 @Suite("A major upgrade") struct UpgradingTests {
     static let rows: [Row] = [
         Row(
             "the primary brings the database to the new version", .primary.upgrade { $0 }, fires: "upgrading/convert",
-            then: .begins(.upgrade)),
+            then: .begins(.majorUpgrade)),
         Row(
             "whichever member leads by now",
-            .standby.server(.primary()).ledBy("beta").upgrade { $0.advanced(to: .convert) },
-            fires: "upgrading/convert", then: .begins(.upgrade)),
+            .standby.server(.primary()).ledBy("beta").upgrade { $0.advanced(to: .runPgUpgrade) },
+            fires: "upgrading/convert", then: .begins(.majorUpgrade)),
         Row(
             "not in maintenance mode", .primary.paused.upgrade { $0 }, fires: "holding-the-lock/no-action",
             then: .settles(.leading)),
         Row(
-            "nor after it has failed", .primary.upgrade { $0.failed("no space") }, fires: "holding-the-lock/no-action",
+            "nor after it has failed", .primary.upgrade { $0.markedAsFailed(because: "no space") }, fires: "holding-the-lock/no-action",
             then: .settles(.leading)),
         Row(
-            "standbys follow meanwhile, and serve readers", .standby.upgrade { $0.advanced(to: .convert) },
+            "standbys follow meanwhile, and serve readers", .standby.upgrade { $0.advanced(to: .runPgUpgrade) },
             fires: "following/streams", then: .settles(.following(leader: "alpha"))),
         Row(
             "a standby with the old database copies the new primary", .standby.upgraded, fires: "upgrading/copy-anew",
             then: .begins(.reinitialize(from: .leader("alpha")))),
         Row(
             "so does a member that was away, long after the upgrade",
-            .stoppedStandby.upgrade { $0.opened(.foreign, insteadOf: .ours).advanced(to: .done) }
+            .stoppedStandby.upgrade { $0.activatingDatabase(.foreign, insteadOf: .ours).advanced(to: .done) }
                 .cluster { $0.initialize = .done(.foreign) },
             fires: "upgrading/copy-anew", then: .begins(.reinitialize(from: .leader("alpha")))),
         Row(
@@ -43,16 +43,16 @@ extension Observation {
             fires: "upgrading/retry-later", then: .settles(.cloneFailed("no"))),
         Row(
             "while nobody leads it keeps its data, and doesn't race", .standby.unlocked.upgraded,
-            fires: "upgrading/wait", then: .settles(.hasOldDatabase)),
+            fires: "upgrading/wait", then: .settles(.dataPredatesMajorUpgrade)),
         Row(
             "a stopped leader with the old database lets the key go", .crashedPrimary.upgraded,
-            fires: "upgrading/let-the-key-go", doing: [.releaseLeaderLock], then: .settles(.hasOldDatabase)),
+            fires: "upgrading/let-the-key-go", doing: [.releaseLeaderLock], then: .settles(.dataPredatesMajorUpgrade)),
         Row(
             "a running one is stopped", .primary.upgraded, fires: "upgrading/old-primary",
             then: .begins(.demote(.immediateWithoutLock))),
         Row(
             "a start with the old database would never end", .stoppedStandby.upgraded.busy(.start(.standby(.nobody))),
-            fires: "job-in-progress/old-database", doing: [.cancelJob], then: .settles(.recheckingAfterCancel)),
+            fires: "job-in-progress/old-database", doing: [.cancelJob], then: .settles(.recheckingAfterJobCancellation)),
         Row(
             "a plan from before the cluster was made anew means nothing",
             .standby.foreign.upgraded.cluster { $0.initialize = .done(.foreign) }, fires: "following/streams",

@@ -99,11 +99,11 @@ import Testing
             // A random member is practically never ready to bootstrap, so every second one gets an empty data directory.
             var one = one
             if one.seed.isMultiple(of: 2) {
-                (one.now.directory, one.now.server, one.now.job) = (.empty, .stopped, nil)
+                (one.now.dataDirectory, one.now.server, one.now.job) = (.empty, .stopped, nil)
                 one.seen = .of(one.now, one.memory, one.world)
             }
             guard one.seen.jobs.contains(.bootstrap) else { return nil }
-            return one.seen.turn.facts.initializeClaim?.isWritten == true && one.cluster?.initialize == .absent
+            return one.seen.turn.facts.initializeKeyCreation?.isWritten == true && one.cluster?.initialize == .absent
         }
     }
 
@@ -112,7 +112,7 @@ import Testing
             for job in one.seen.jobs {
                 switch job {
                 case .bootstrap, .bootstrapStandbyLeader, .clone:
-                    return one.now.directory == .empty && one.now.server == .stopped
+                    return one.now.dataDirectory == .empty && one.now.server == .stopped
                 case .reinitialize:
                     let may =
                         one.now.settings.removeDataDirectoryOnDivergedTimelines
@@ -151,7 +151,7 @@ import Testing
                 !one.now.lease.isValid(at: one.now.now)
             else { return nil }
             if case .demote? = one.now.job?.job { return nil }
-            return one.seen.end == .begins(.demote(.offline))
+            return one.seen.end == .begins(.demote(.withoutDCS))
         }
     }
 

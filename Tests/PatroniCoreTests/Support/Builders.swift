@@ -62,7 +62,7 @@ extension Cluster {
         cluster.initialize = .done(.ours)
         cluster.configuration = StoredConfiguration(values: ["ttl": 30], version: KeyVersion(7))
         cluster.leader = Leader(name: "alpha")
-        cluster.status.position = LSN(100)
+        cluster.status.leaderLSN = LSN(100)
         cluster.members = [.primary("alpha"), .replica("beta"), .replica("gamma")]
         return cluster
     }
@@ -104,7 +104,7 @@ extension Observation {
     private static func make(_ me: MemberName, _ server: ServerStatus, _ control: ControlState) -> Observation {
         Observation(
             now: .start, wallTime: .noon, me: me, dcs: .cluster(.healthy), lastClusterWithLeader: .healthy,
-            directory: .initialized(.make(control)), server: server,
+            dataDirectory: .initialized(.make(control)), server: server,
             lease: me == "alpha" ? .held(until: .start + .seconds(20)) : .none)
     }
 
@@ -117,7 +117,7 @@ extension Observation {
     /// beta, a standby that is stopped while alpha leads.
     static var stoppedStandby: Observation { make("beta", .stopped, .shutDownInRecovery) }
     /// beta, without any data.
-    static var empty: Observation { make("beta", .stopped, .shutDown).with { $0.directory = .empty } }
+    static var empty: Observation { make("beta", .stopped, .shutDown).with { $0.dataDirectory = .empty } }
 
     func with(_ change: (inout Observation) -> Void) -> Observation {
         var copy = self
@@ -162,7 +162,7 @@ extension Observation {
             "gamma": "http://gamma:8008/patroni",
         ]
         return settings { $0.isFailsafeModeEnabled = true }.cluster { $0.failsafe = addresses }.with { now in
-            now.failsafe.peers = addresses.filter { $0.key != now.me }
+            now.failsafe.peersThatMustConsent = addresses.filter { $0.key != now.me }
         }
     }
     /// Not to take over from `leader` for this long.
@@ -170,7 +170,7 @@ extension Observation {
         with {
             $0.failsafe.promise = FailsafePromise(
                 leader: leader, connectionURL: "postgres://\(leader):5432/postgres",
-                apiURL: "http://\(leader):8008/patroni", slots: [:], until: .start + .seconds(seconds))
+                apiURL: "http://\(leader):8008/patroni", leaderSlotLSNs: [:], until: .start + .seconds(seconds))
         }
     }
     var noLease: Observation { with { $0.lease = .none } }
@@ -192,16 +192,16 @@ extension Observation {
     /// Our history file says where our timeline, the second one, began.
     func begun(at switchpoint: UInt64, _ time: String? = nil) -> Observation {
         with {
-            $0.timelineOrigin = .init(
+            $0.historyRowStartingTimeline = .init(
                 timeline: Timeline(1), switchpoint: LSN(switchpoint), reason: "no recovery target", time: time)
         }
     }
 
-    var control: ControlData? { if case .initialized(let control) = directory { control } else { nil } }
+    var control: ControlData? { if case .initialized(let control) = dataDirectory { control } else { nil } }
     func control(_ change: (inout ControlData) -> Void) -> Observation {
         guard var control else { return self }
         change(&control)
-        return with { $0.directory = .initialized(control) }
+        return with { $0.dataDirectory = .initialized(control) }
     }
     var foreign: Observation { control { $0.systemIdentifier = .foreign } }
 }

@@ -10,7 +10,7 @@ extension LiveCluster {
     /// Commits wait for one of them; sealed failover is possible.
     static func synchronous(_ mode: SynchronousMode = .on, _ standbys: [MemberName] = ["beta"]) -> LiveCluster {
         var cluster = Cluster.healthy
-        for index in cluster.members.indices { cluster.members[index].sealing = SealingStatus() }
+        for index in cluster.members.indices { cluster.members[index].sealedFailoverStatus = SealedFailoverStatus() }
         cluster.sync = SyncState(
             leader: "alpha", quorum: mode == .quorum ? standbys.count - 1 : 0, standbys: standbys,
             version: KeyVersion(5))
@@ -38,7 +38,7 @@ extension LiveCluster {
     func settings(_ change: (inout ClusterSettings) -> Void) -> LiveCluster {
         with { live in
             change(&live.settings)
-            live.shortestLease = live.settings.ttl
+            live.minimumLeaderLockLifetime = live.settings.ttl
         }
     }
 

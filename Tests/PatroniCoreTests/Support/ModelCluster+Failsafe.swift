@@ -13,7 +13,7 @@ extension ModelCluster {
     mutating func loseStore() { for member in members { cutOff(member.name) } }
 
     mutating func readStore(_ index: Int) {
-        if !store.isUnlocked { members[index].lastClusterWithLeader = store }
+        if !store.isLeaderLockFree { members[index].lastClusterWithLeader = store }
         members[index].failsafeMap.recordRead(store.failsafe)
         members[index].failsafe.lastLeader = store.leader.map { .init(name: $0.name, at: now) }
     }
@@ -21,11 +21,11 @@ extension ModelCluster {
     func observation(_ index: Int) -> Observation {
         let member = members[index]
         var failsafe = member.failsafe
-        failsafe.peers = member.failsafeMap.peers(of: member.name)
+        failsafe.peersThatMustConsent = member.failsafeMap.peersThatMustConsent(for: member.name)
         return Observation(
             now: now, wallTime: .noon + (now - .start), me: member.name, tags: member.tags, settings: member.settings,
             dcs: member.canReachStore ? .cluster(store) : .unreachable(.noAnswer),
-            lastClusterWithLeader: member.lastClusterWithLeader, directory: member.directory,
+            lastClusterWithLeader: member.lastClusterWithLeader, dataDirectory: member.directory,
             server: member.status, job: member.job, lease: member.lease, failsafe: failsafe)
     }
 
@@ -33,15 +33,15 @@ extension ModelCluster {
         let member = members[index]
         guard member.settings.isFailsafeModeEnabled, store.leader?.name == member.name, member.lease.isValid(at: now)
         else { return }
-        let map = members[index].failsafeMap.nextMap(
-            store.members, me: member.name, apiURL: "http://\(member.name):8008/patroni", at: now,
+        let map = members[index].failsafeMap.mapToPublish(
+            members: store.members, me: member.name, apiURL: "http://\(member.name):8008/patroni", at: now,
             ttl: member.settings.ttl)
         store.failsafe = map
         members[index].failsafeMap.recordWrite(map, .written(nil))
     }
 
     /// Answers get lost now and then, so a member may have promised what nobody has heard.
-    mutating func askFailsafe(_ circle: [MemberName: String], _ index: Int) -> StepResult {
+    mutating func askFailsafe(_ circle: [MemberName: String], _ index: Int) -> CycleStepResult {
         let asker = members[index]
         var replies: [FailsafeReply] = []
         for name in circle.keys.sorted() {
@@ -55,7 +55,7 @@ extension ModelCluster {
         let answers = FailsafeResponses(replies)
         let lease = answers.extendedLease(asker.lease, sentAt: now, receivedAt: now, asker.settings)
         members[index].lease = lease
-        return .failsafe(answers, lease)
+        return .failsafeResponses(answers, lease)
     }
 
     private mutating func takeFailsafe(_ name: MemberName, from asker: MemberName) -> FailsafeReply {

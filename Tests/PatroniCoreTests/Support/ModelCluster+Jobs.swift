@@ -23,9 +23,9 @@ extension ModelCluster {
         case .bootstrap, .bootstrapStandbyLeader, .clone, .reinitialize, .reinitializeFromLeader: .seconds(2)
         case .start, .restart: .milliseconds(600)
         case .promote: .milliseconds(300)
-        case .demote(.graceful), .demote(.offline): .milliseconds(500)
+        case .demote(.graceful), .demote(.withoutDCS): .milliseconds(500)
         case .demote: .milliseconds(100)
-        case .checkDivergence, .follow, .copySlots, .upgrade: .milliseconds(200)
+        case .checkDivergence, .follow, .copySlots, .majorUpgrade: .milliseconds(200)
         case .rewind: .seconds(1)
         }
     }
@@ -63,9 +63,9 @@ extension ModelCluster {
             members[index].log.begin(writer: newWriter())
             members[index].server = .primary
         case .demote(let demotion): stop(demotion, index)
-        case .checkDivergence(.remote), .rewind(.remote), .copySlots, .upgrade: return .cancelled
+        case .checkDivergence(.remote), .rewind(.remote), .copySlots, .majorUpgrade: return .cancelled
         case .checkDivergence(.member(let leader)):
-            return .divergence(members[index].log.isPart(of: self[leader].log) ? .none : .diverged)
+            return .divergenceChecked(members[index].log.isPart(of: self[leader].log) ? .none : .diverged)
         case .rewind(.member(let leader)):
             guard self[leader].server == .primary else { return .cancelled }
             members[index].log.rewind(to: self[leader].log)
@@ -83,7 +83,7 @@ extension ModelCluster {
         let from: ModelMember
         switch source {
         case .leader(let name), .replica(let name): from = self[name]
-        case .noLeader, .remote: return .failed("no backup")
+        case .backup, .remote: return .failed("no backup")
         }
         members[index].server = .stopped
         members[index].hasData = false
@@ -94,7 +94,7 @@ extension ModelCluster {
         return .succeeded
     }
 
-    private mutating func stop(_ demotion: Demotion, _ index: Int) {
+    private mutating func stop(_ demotion: DemotionMode, _ index: Int) {
         let wasPrimary = members[index].server == .primary
         members[index].server = .stopped
         members[index].wasPrimary = wasPrimary || members[index].wasPrimary
@@ -111,7 +111,7 @@ extension ModelCluster {
         case .immediate:
             if members[index].canReachStore { release(index) }
             members[index].lease = .none
-        case .immediateWithoutLock, .offline, .toStandbyCluster: members[index].lease = .none
+        case .immediateWithoutLock, .withoutDCS, .toStandbyCluster: members[index].lease = .none
         }
     }
 

@@ -117,31 +117,31 @@ struct ModelCluster {
         var turn = DecisionCycle(observation(index), member.memory)
         var again: Duration?
         deciding: while true {
-            let verdict = turn.next()
-            members[index].rules.append(verdict.rule)
+            let verdict = turn.nextVerdict()
+            members[index].rules.append(verdict.ruleName)
             members[index].memory = turn.ruleState
             switch verdict.decision {
             case .fetch(.statusOfPeers):
                 turn.record(
-                    .peers(
+                    .peerStatuses(
                         Situation.otherMembers(
-                            cluster: store, last: member.lastClusterWithLeader, me: member.name,
+                            cluster: store, lastClusterWithLeader: member.lastClusterWithLeader, me: member.name,
                             isFailsafe: member.settings.isFailsafeModeEnabled
                         )
                         .map { PeerStatus(name: $0.name, response: self[$0.name].answer(at: now)) }))
             // Nobody takes part in sealed failover here; the simulator has it.
             case .fetch(.leaderReachability): turn.record(.membersReachingLeader([]))
-            case .fetch(.liveness): turn.record(.liveness(.noSign))
-            case .fetch(.failsafe(let circle, by: _)): turn.record(askFailsafe(circle, index))
-            case .fetch(.upstream(let target)):
-                turn.record(.upstream(members[index].upstream == target ? .upToDate : .needsReload))
+            case .fetch(.ownPrimaryLiveness): turn.record(.ownPrimaryLiveness(.noSignOfLife))
+            case .fetch(.failsafeConsent(let circle, by: _)): turn.record(askFailsafe(circle, index))
+            case .fetch(.upstreamSettingsCheck(let target)):
+                turn.record(.upstreamSettingsChecked(members[index].upstream == target ? .upToDate : .needsReload))
             case .act(let action, _): turn.record(perform(action, index))
-            case .settled(let reason, let pause):
+            case .endCycle(let reason, let pause):
                 members[index].lastReason = reason
-                if reason == .tooManySteps { violations.append("\(member.name): a turn without an end") }
+                if reason == .cycleStepLimitExceeded { violations.append("\(member.name): a turn without an end") }
                 again = pause
                 break deciding
-            case .halt(let reason), .withdraw(let reason):
+            case .exitAgent(let reason), .exitLeavingPostgresUntouched(let reason):
                 members[index].halted = reason
                 break deciding
             }
@@ -161,62 +161,62 @@ struct ModelCluster {
             store.members.append(member.published)
             store.members.sort { $0.name < $1.name }
             if store.leader?.name == member.name, member.server == .primary {
-                store.status.position = LSN(member.log.position)
+                store.status.leaderLSN = LSN(member.log.position)
             }
         }
     }
 
-    private mutating func perform(_ action: Action, _ index: Int) -> StepResult {
+    private mutating func perform(_ action: Action, _ index: Int) -> CycleStepResult {
         let member = members[index]
         guard member.canReachStore || !action.needsStore else {
             switch action {
-            case .renewLeaderLock, .acquireLeaderLock: return .leaderLock(action, .unknown(.noAnswer), member.lease)
-            default: return .written(action, .unknown(.noAnswer))
+            case .renewLeaderLock, .acquireLeaderLock: return .leaderLockOutcome(action, .unknown(.noAnswer), member.lease)
+            default: return .dcsWriteOutcome(action, .unknown(.noAnswer))
             }
         }
         switch action {
         case .renewLeaderLock, .acquireLeaderLock: return leaderKey(action, index)
         case .createInitializeKey:
-            guard store.initialize == .absent else { return .written(action, .conflict) }
+            guard store.initialize == .absent else { return .dcsWriteOutcome(action, .conflict) }
             store.initialize = .inProgress
-            return .written(action, .written(nil))
-        case .begin(let job):
+            return .dcsWriteOutcome(action, .written(nil))
+        case .startJob(let job):
             begin(job, index)
-            return .done(action)
+            return .actionPerformed(action)
         case .cancelJob:
             members[index].job = nil
             if case .starting = members[index].server { members[index].server = .stopped }
             members[index].nextTurn = now
-            return .done(action)
-        case .takeOver, .reclaimLeaderLock: return .leaderLock(action, .lostTo(nil), .none)
-        case .repairRestoredKeys: break
-        case .announceRole, .assumeInitialRole, .recordHistory, .resumeReplay, .seal, .disconnectUpstream:
-            if action == .recordHistory { recordHistory(member) }
-            return .done(action)
+            return .actionPerformed(action)
+        case .takeOverInSealedFailover, .reclaimLockAfterDCSRestore: return .leaderLockOutcome(action, .lostTo(nil), .none)
+        case .rewriteKeysAfterDCSRestore: break
+        case .announceRole, .setRoleAfterBootstrap, .recordTimelineHistory, .resumeReplay, .sealAgainstLeader, .disconnectUpstream:
+            if action == .recordTimelineHistory { recordHistory(member) }
+            return .actionPerformed(action)
         case .releaseLeaderLock:
             release(index)
-            return .written(action, .written(nil))
+            return .dcsWriteOutcome(action, .written(nil))
         case .clearFailoverRequest: change { $0.failover = nil }
-        case .writeInitialize(let identifier): store.initialize = .done(identifier)
-        case .cancelInitialize: store.initialize = .absent
-        case .restoreConfiguration:
+        case .writeInitializeKey(let identifier): store.initialize = .done(identifier)
+        case .removeInitializeKey: store.initialize = .absent
+        case .writeMissingDynamicConfiguration:
             store.configuration = StoredConfiguration(values: ["ttl": 30], version: KeyVersion(1))
         }
-        return .written(action, .written(nil))
+        return .dcsWriteOutcome(action, .written(nil))
     }
 
-    private mutating func leaderKey(_ action: Action, _ index: Int) -> StepResult {
+    private mutating func leaderKey(_ action: Action, _ index: Int) -> CycleStepResult {
         let name = members[index].name
-        let isFree = store.isUnlocked && action == .acquireLeaderLock
+        let isFree = store.isLeaderLockFree && action == .acquireLeaderLock
         guard isFree || store.leader?.name == name else {
             members[index].lease = .none
-            return .leaderLock(action, .lostTo(store.leader?.name), .none)
+            return .leaderLockOutcome(action, .lostTo(store.leader?.name), .none)
         }
         members[index].failsafe.promise = nil
         keyExpires = now + members[index].settings.ttl
         members[index].lease = .held(until: keyExpires)
         change { $0.leader = Leader(name: name) }
-        return .leaderLock(action, .held, members[index].lease)
+        return .leaderLockOutcome(action, .held, members[index].lease)
     }
 
     mutating func release(_ index: Int) {
@@ -240,7 +240,7 @@ struct ModelCluster {
 extension Action {
     fileprivate var needsStore: Bool {
         switch self {
-        case .begin, .cancelJob, .announceRole, .recordHistory: false
+        case .startJob, .cancelJob, .announceRole, .recordTimelineHistory: false
         default: true
         }
     }

@@ -51,7 +51,7 @@ struct ModelMember {
     }
     var isStreaming = false
 
-    var directory: DataDirectory {
+    var directory: DataDirectoryState {
         guard hasData else { return .empty }
         let state: ControlState =
             switch server {

@@ -38,11 +38,11 @@ extension SeededRandom {
         }
     }
 
-    mutating func directory() -> DataDirectory {
+    mutating func directory() -> DataDirectoryState {
         switch number(0...11) {
         case 0: return .empty
         case 1: return .inaccessible("Input/output error")
-        case 2: return .unreadable("too short")
+        case 2: return .systemIdentifierUnreadable("too short")
         default:
             let states: [ControlState] = [
                 .startingUp, .shutDown, .shutDownInRecovery, .shuttingDown, .inCrashRecovery, .inArchiveRecovery,
@@ -67,7 +67,7 @@ extension SeededRandom {
         if chance(40) { cluster.failsafe = chance(20) ? [:] : [pick(Self.names): "http://x:8008/patroni"] }
         cluster.leader = maybe(65, Leader(name: pick(Self.names)))
         if chance(20) { cluster.configuration = nil }
-        cluster.status.position = maybe(80, LSN(position()))
+        cluster.status.leaderLSN = maybe(80, LSN(position()))
         cluster.failover = request()
         if chance(20) { cluster.sync = SyncState(leader: pick(Self.names), quorum: number(0...2), standbys: ["beta"]) }
         if chance(50) {
@@ -79,7 +79,7 @@ extension SeededRandom {
             cluster.members[index].role = pick([.primary, .replica, .demoted, nil])
             if chance(10) { cluster.members[index].connectionURL = nil }
             if chance(10) { cluster.members[index].apiURL = nil }
-            if chance(20) { cluster.members[index].awaitsCheckpoint = true }
+            if chance(20) { cluster.members[index].awaitsCheckpointAfterPromotion = true }
             cluster.members[index].timeline = timeline()
         }
         cluster.members.removeAll { _ in chance(15) }
@@ -103,7 +103,7 @@ extension SeededRandom {
 
     mutating func failsafe() -> FailsafeView {
         FailsafeView(
-            peers: maybe(60, ["gamma": "http://gamma:8008/patroni"]),
+            peersThatMustConsent: maybe(60, ["gamma": "http://gamma:8008/patroni"]),
             promise: maybe(40, FailsafePromise(leader: pick(Self.names), until: moment(-5...20))),
             lastLeader: maybe(40, .init(name: pick(Self.names), at: moment(-30...0))),
             startedAt: maybe(60, moment(-40...0)))
@@ -112,7 +112,7 @@ extension SeededRandom {
     mutating func job() -> Job {
         pick([
             .bootstrap, .clone(from: .leader("alpha")), .start(.primary), .start(.standby(.nobody)), .promote,
-            .demote(.offline), .demote(.immediate), .demote(.immediateWithoutLock), .demote(.graceful(.switchover())),
+            .demote(.withoutDCS), .demote(.immediate), .demote(.immediateWithoutLock), .demote(.graceful(.switchover())),
             .restart(startTimeout: maybe(50, .seconds(10))), .reinitialize(from: .leader("alpha")),
             .checkDivergence(from: "alpha"), .rewind(from: "alpha"), .follow(.member("alpha"), restart: true),
             .start(.standbyLeader), .checkDivergence(from: .remote), .demote(.toStandbyCluster),
@@ -124,7 +124,7 @@ extension SeededRandom {
             now: .start, wallTime: .noon, me: pick(Self.names), tags: tags(), settings: settings(),
             dcs: chance(85) ? .cluster(cluster()) : .unreachable(.noAnswer),
             lastClusterWithLeader: maybe(60, cluster()),
-            directory: directory(), server: server())
+            dataDirectory: directory(), server: server())
         if chance(25) {
             now.job = RunningJob(job: job(), since: moment(-400...0), isIrreversible: chance(40))
         }
@@ -134,7 +134,7 @@ extension SeededRandom {
         now.watchdogProblem = maybe(10, "gone")
         if now.settings.isFailsafeModeEnabled { now.failsafe = failsafe() }
         if chance(30), let timeline = now.server.running?.timeline, timeline > Timeline(1) {
-            now.timelineOrigin = .init(
+            now.historyRowStartingTimeline = .init(
                 timeline: Timeline(timeline.rawValue - 1), switchpoint: LSN(pick([50, 60])), reason: "")
         }
         return now
@@ -144,21 +144,21 @@ extension SeededRandom {
         var memory = RuleState()
         memory.role = pick([.primary, .replica, .demoted, .uninitialized, .standbyLeader])
         memory.divergence = pick([
-            .unchecked, .none, .diverged, .unknown("timeout"), .rewindFailed("exit code 1"), .needsReinit("forked"),
+            .unchecked, .none, .diverged, .comparisonFailed("timeout"), .rewindFailed("exit code 1"), .needsReinit("forked"),
         ])
-        memory.bootstrap = chance(85) ? .inactive : pick([.running, .finished, .failed("initdb failed")])
+        memory.bootstrap = chance(85) ? .inactive : pick([.running, .awaitingPublicationInDCS, .failed("initdb failed")])
         memory.startFailure = maybe(15, .init(reason: "x", at: moment(-20...0)))
         memory.cloneFailure = maybe(15, .init(reason: "x", at: moment(-20...0)))
         memory.stoppedSince = maybe(50, moment(-30...0))
         memory.startingSince = maybe(50, moment(-400...0))
         memory.unresponsiveSince = maybe(50, moment(-60...0))
         memory.raceBackoffUntil = maybe(15, moment(-10...30))
-        memory.unlockedSince = maybe(50, moment(-60...0))
+        memory.leaderLockFreeSince = maybe(50, moment(-60...0))
         memory.configuredUpstream = maybe(40, pick([.nobody, .member("alpha")]))
-        memory.earlierPosition = maybe(50, LSN(position()))
+        memory.lsnOneLoopWaitAgo = maybe(50, LSN(position()))
         memory.upstreamChangedAt = maybe(30, moment(-20...0))
         memory.divergenceCheckedAt = maybe(50, moment(-20...0))
-        memory.lastFollowed = maybe(60, .init(leader: pick(Self.names), timeline: nil))
+        memory.lastFollowedLeader = maybe(60, .init(leader: pick(Self.names), timeline: nil))
         return memory
     }
 

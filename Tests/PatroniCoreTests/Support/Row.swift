@@ -10,8 +10,8 @@ import Testing
 struct World: Sendable, Hashable {
     var peers: [PeerStatus] = [.silent("alpha"), .standby("beta"), .standby("gamma")]
     var hearing: [MemberName] = []
-    var liveness = Liveness.noSign
-    var upstream: UpstreamState = .upToDate
+    var liveness = PrimaryLiveness.noSignOfLife
+    var upstream: RecoverySettingsStatus = .upToDate
     var failsafe: [FailsafeReply] = [.accepted("beta"), .accepted("gamma")]
     /// How long each question and each deed takes.
     var takes: Duration = .zero
@@ -19,7 +19,7 @@ struct World: Sendable, Hashable {
     var acquisition: LeaderLockOutcome = .held
     var claim: WriteOutcome = .written(nil)
 
-    func answer(_ decision: Decision, for now: Observation) -> StepResult? {
+    func answer(_ decision: Decision, for now: Observation) -> CycleStepResult? {
         let fresh = Lease.held(until: now.now + now.settings.ttl)
         func lease(_ outcome: LeaderLockOutcome) -> Lease {
             switch outcome {
@@ -29,27 +29,27 @@ struct World: Sendable, Hashable {
             }
         }
         switch decision {
-        case .fetch(.liveness): return .liveness(liveness)
+        case .fetch(.ownPrimaryLiveness): return .ownPrimaryLiveness(liveness)
         case .fetch(.leaderReachability): return .membersReachingLeader(hearing)
-        case .act(.takeOver, _): return .leaderLock(.takeOver, acquisition, lease(acquisition))
-        case .act(.reclaimLeaderLock, _): return .leaderLock(.reclaimLeaderLock, acquisition, lease(acquisition))
-        case .fetch(.statusOfPeers): return .peers(peers.filter { $0.name != now.me })
-        case .fetch(.upstream): return .upstream(upstream)
-        case .fetch(.failsafe):
+        case .act(.takeOverInSealedFailover, _): return .leaderLockOutcome(.takeOverInSealedFailover, acquisition, lease(acquisition))
+        case .act(.reclaimLockAfterDCSRestore, _): return .leaderLockOutcome(.reclaimLockAfterDCSRestore, acquisition, lease(acquisition))
+        case .fetch(.statusOfPeers): return .peerStatuses(peers.filter { $0.name != now.me })
+        case .fetch(.upstreamSettingsCheck): return .upstreamSettingsChecked(upstream)
+        case .fetch(.failsafeConsent):
             let answers = FailsafeResponses(failsafe)
-            return .failsafe(
+            return .failsafeResponses(
                 answers,
                 answers.extendedLease(
                     now.lease, sentAt: now.now, receivedAt: now.now + takes, now.settings))
-        case .act(.renewLeaderLock, _): return .leaderLock(.renewLeaderLock, renewal, lease(renewal))
-        case .act(.acquireLeaderLock, _): return .leaderLock(.acquireLeaderLock, acquisition, lease(acquisition))
-        case .act(.createInitializeKey, _): return .written(.createInitializeKey, claim)
+        case .act(.renewLeaderLock, _): return .leaderLockOutcome(.renewLeaderLock, renewal, lease(renewal))
+        case .act(.acquireLeaderLock, _): return .leaderLockOutcome(.acquireLeaderLock, acquisition, lease(acquisition))
+        case .act(.createInitializeKey, _): return .dcsWriteOutcome(.createInitializeKey, claim)
         case .act(let action, _):
             switch action {
-            case .recordHistory, .announceRole, .assumeInitialRole, .begin, .cancelJob, .seal: return .done(action)
-            default: return .written(action, .written(nil))
+            case .recordTimelineHistory, .announceRole, .setRoleAfterBootstrap, .startJob, .cancelJob, .sealAgainstLeader: return .actionPerformed(action)
+            default: return .dcsWriteOutcome(action, .written(nil))
             }
-        case .settled, .halt, .withdraw: return nil
+        case .endCycle, .exitAgent, .exitLeavingPostgresUntouched: return nil
         }
     }
 }
@@ -71,25 +71,25 @@ struct Transcript: Sendable {
     var deeds: [Action] {
         decisions.compactMap { decision in
             guard case .act(let action, _) = decision, action != .renewLeaderLock else { return nil }
-            if case .begin = action { return nil }
+            if case .startJob = action { return nil }
             return action
         }
     }
 
     var jobs: [Job] {
-        decisions.compactMap { if case .act(.begin(let job), _) = $0 { job } else { nil } }
+        decisions.compactMap { if case .act(.startJob(let job), _) = $0 { job } else { nil } }
     }
 
     var end: Then? {
         if let job = jobs.first { return .begins(job) }
         switch decisions.last {
-        case .settled(let reason, _)?: return .settles(reason)
-        case .halt(let reason)?, .withdraw(let reason)?: return .halts(reason)
+        case .endCycle(let reason, _)?: return .settles(reason)
+        case .exitAgent(let reason)?, .exitLeavingPostgresUntouched(let reason)?: return .halts(reason)
         default: return nil
         }
     }
 
-    var again: Duration? { if case .settled(_, let again)? = decisions.last { again } else { nil } }
+    var again: Duration? { if case .endCycle(_, let again)? = decisions.last { again } else { nil } }
 
     /// Drives a turn until it settles.
     static func of(
@@ -98,8 +98,8 @@ struct Transcript: Sendable {
     ) -> Transcript {
         var transcript = Transcript(turn: DecisionCycle(now, memory))
         while true {
-            let verdict = transcript.turn.next(tables)
-            transcript.path.append(verdict.rule)
+            let verdict = transcript.turn.nextVerdict(using: tables)
+            transcript.path.append(verdict.ruleName)
             transcript.decisions.append(verdict.decision)
             guard let learned = world.answer(verdict.decision, for: transcript.turn.observation) else { break }
             transcript.turn.record(learned, at: transcript.turn.observation.now + world.takes)
@@ -160,8 +160,8 @@ extension RuleState {
     }
     mutating func found(_ divergence: Divergence, secondsAgo: Int = 0) {
         recordJobEnd(
-            .checkDivergence(from: "alpha"), .divergence(divergence), at: .start - .seconds(secondsAgo),
+            .checkDivergence(from: "alpha"), .divergenceChecked(divergence), at: .start - .seconds(secondsAgo),
             settings: ClusterSettings())
-        lastFollowed = LeaderTimeline(leader: "alpha", timeline: nil)
+        lastFollowedLeader = LeaderAndTimeline(leader: "alpha", timeline: nil)
     }
 }

@@ -20,8 +20,8 @@ private enum Small {
                                 for wanted in 1...3 {
                                     body(
                                         QuorumState(
-                                            voters: voters, quorum: quorum, count: count, names: synchronous,
-                                            confirmed: confirmed, desiredStandbys: active, desiredCount: wanted))
+                                            voters: voters, quorum: quorum, requiredConfirmations: count, synchronousStandbyNames: synchronous,
+                                            caughtUpStandbys: confirmed, desiredStandbys: active, desiredCount: wanted))
                                 }
                             }
                         }
@@ -40,18 +40,18 @@ extension QuorumState {
 
     /// Who may hold an acknowledged commit: it came before the names were in force, or after.
     fileprivate func mayHave(_ holders: Set<String>) -> Bool {
-        confirmed.isSubset(of: holders) || (count > 0 && holders.intersection(names).count >= count)
-            || (count == 0)
+        caughtUpStandbys.isSubset(of: holders) || (requiredConfirmations > 0 && holders.intersection(synchronousStandbyNames).count >= requiredConfirmations)
+            || (requiredConfirmations == 0)
     }
 
     /// The state after the step has been carried out.
     fileprivate func after(_ transition: Transition) -> QuorumState {
         var next = self
         switch transition {
-        case .publish(let voters, let quorum), .reset(let voters, let quorum):
+        case .writeSyncKey(let voters, let quorum), .resetUnsafeSyncKey(let voters, let quorum):
             (next.voters, next.quorum) = (voters, quorum)
-        case .wait(let count, let names): (next.count, next.names, next.confirmed) = (count, names, [])
-        case .checkAgain: next.confirmed = names
+        case .setSynchronousStandbyNames(let count, let names): (next.requiredConfirmations, next.synchronousStandbyNames, next.caughtUpStandbys) = (count, names, [])
+        case .waitForStandbysToCatchUp: next.caughtUpStandbys = synchronousStandbyNames
         case .done: break
         }
         return next
@@ -64,8 +64,8 @@ extension QuorumState {
         Small.states { state in
             guard state.isSafe else { return }
             steps += 1
-            let next = state.after(state.next())
-            #expect(next.isSafe, "\(state) -> \(state.next())")
+            let next = state.after(state.nextTransition())
+            #expect(next.isSafe, "\(state) -> \(state.nextTransition())")
         }
         #expect(steps > 10_000)
     }
@@ -74,8 +74,8 @@ extension QuorumState {
         var commits = 0
         Small.states { state in
             guard state.isSafe else { return }
-            let transition = state.next()
-            guard case .publish(let voters, let quorum) = transition else { return }
+            let transition = state.nextTransition()
+            guard case .writeSyncKey(let voters, let quorum) = transition else { return }
             for holders in Small.all
             where state.mayHave(holders) && QuorumState.keeps(holders, state.voters, state.quorum) {
                 commits += 1
@@ -89,11 +89,11 @@ extension QuorumState {
         var commits = 0
         Small.states { state in
             guard !state.isSafe else { return }
-            guard case .reset(let voters, let quorum) = state.next() else {
+            guard case .resetUnsafeSyncKey(let voters, let quorum) = state.nextTransition() else {
                 Issue.record("\(state)")
                 return
             }
-            #expect(state.after(state.next()).isSafe)
+            #expect(state.after(state.nextTransition()).isSafe)
             for holders in Small.all where state.mayHave(holders) {
                 commits += 1
                 #expect(QuorumState.keeps(holders, voters, quorum), "\(state), held by \(holders)")
@@ -106,14 +106,14 @@ extension QuorumState {
         Small.states { start in
             var state = start
             var steps = 0
-            while state.next() != .done, steps < 8 {
-                state = state.after(state.next())
+            while state.nextTransition() != .done, steps < 8 {
+                state = state.after(state.nextTransition())
                 steps += 1
             }
             #expect(steps < 8, "\(start)")
-            #expect(state.voters == start.desiredStandbys && state.names == start.desiredStandbys)
-            #expect(state.count == min(start.desiredCount, start.desiredStandbys.count))
-            #expect(state.quorum == start.desiredStandbys.count - state.count)
+            #expect(state.voters == start.desiredStandbys && state.synchronousStandbyNames == start.desiredStandbys)
+            #expect(state.requiredConfirmations == min(start.desiredCount, start.desiredStandbys.count))
+            #expect(state.quorum == start.desiredStandbys.count - state.requiredConfirmations)
         }
     }
 
@@ -124,13 +124,13 @@ extension QuorumState {
             let old = SyncState(
                 leader: "l", quorum: state.quorum, standbys: state.voters.sorted().map { MemberName($0) })
             for winner in Small.names + ["l"] {
-                let takeover = QuorumTakeover(old, me: MemberName(winner))
+                let takeover = QuorumStateAfterPromotion(old, me: MemberName(winner))
                 let voters = Set(takeover.sync.standbys.map(\.text))
-                let names = Set(takeover.names.map(\.text))
+                let names = Set(takeover.standbyNames.map(\.text))
                 #expect(!voters.contains(winner) && !names.contains(winner))
                 #expect(
                     QuorumState.isSafe(
-                        voters: voters, quorum: takeover.sync.quorum, count: takeover.count, names: names))
+                        voters: voters, quorum: takeover.sync.quorum, count: takeover.requiredConfirmations, names: names))
                 // The winner has every commit, so each of those is with it and with enough others.
                 for holders in Small.all
                 where QuorumState.keeps(holders, state.voters, state.quorum)
@@ -151,56 +151,56 @@ extension QuorumState {
         active: Set<String>, wanted: Int = 1
     ) -> QuorumState {
         QuorumState(
-            voters: voters, quorum: quorum, count: count, names: names, confirmed: confirmed ?? names,
+            voters: voters, quorum: quorum, requiredConfirmations: count, synchronousStandbyNames: names, caughtUpStandbys: confirmed ?? names,
             desiredStandbys: active,
             desiredCount: wanted)
     }
 
     @Test func `a standby that is gone lowers the quorum: PostgreSQL first, then the key (HA-205)`() {
         let start = state(["a", "b"], 1, 1, ["a", "b"], active: ["a"])
-        #expect(start.next() == .wait(count: 1, of: ["a"]))
-        #expect(state(["a", "b"], 1, 1, ["a"], confirmed: [], active: ["a"]).next() == .checkAgain)
-        #expect(state(["a", "b"], 1, 1, ["a"], active: ["a"]).next() == .publish(voters: ["a"], quorum: 0))
+        #expect(start.nextTransition() == .setSynchronousStandbyNames(count: 1, of: ["a"]))
+        #expect(state(["a", "b"], 1, 1, ["a"], confirmed: [], active: ["a"]).nextTransition() == .waitForStandbysToCatchUp)
+        #expect(state(["a", "b"], 1, 1, ["a"], active: ["a"]).nextTransition() == .writeSyncKey(voters: ["a"], quorum: 0))
     }
 
     @Test func `with nothing to lower the quorum is raised first (HA-205)`() {
         let start = state(["a", "b"], 0, 2, ["a", "b"], active: ["a"], wanted: 2)
-        #expect(start.next() == .publish(voters: ["a", "b"], quorum: 1))
-        #expect(state(["a", "b"], 1, 2, ["a", "b"], active: ["a"], wanted: 2).next() == .wait(count: 1, of: ["a"]))
+        #expect(start.nextTransition() == .writeSyncKey(voters: ["a", "b"], quorum: 1))
+        #expect(state(["a", "b"], 1, 2, ["a", "b"], active: ["a"], wanted: 2).nextTransition() == .setSynchronousStandbyNames(count: 1, of: ["a"]))
     }
 
     @Test func `when all are gone nobody is waited for and nobody can be elected (HA-205)`() {
-        #expect(state(["a"], 0, 1, ["a"], active: []).next() == .publish(voters: [], quorum: 0))
-        #expect(state([], 0, 1, ["a"], active: []).next() == .wait(count: 0, of: []))
+        #expect(state(["a"], 0, 1, ["a"], active: []).nextTransition() == .writeSyncKey(voters: [], quorum: 0))
+        #expect(state([], 0, 1, ["a"], active: []).nextTransition() == .setSynchronousStandbyNames(count: 0, of: []))
     }
 
     @Test func `a standby up to the wanted number: PostgreSQL first, then the key (HA-206)`() {
-        #expect(state(["a"], 0, 1, ["a"], active: ["a", "b"], wanted: 2).next() == .wait(count: 2, of: ["a", "b"]))
+        #expect(state(["a"], 0, 1, ["a"], active: ["a", "b"], wanted: 2).nextTransition() == .setSynchronousStandbyNames(count: 2, of: ["a", "b"]))
         let second = state(["a"], 0, 2, ["a", "b"], active: ["a", "b"], wanted: 2)
-        #expect(second.next() == .publish(voters: ["a", "b"], quorum: 0))
+        #expect(second.nextTransition() == .writeSyncKey(voters: ["a", "b"], quorum: 0))
     }
 
     @Test func `one more than wanted: the key first, then PostgreSQL (HA-206)`() {
-        #expect(state(["a"], 0, 1, ["a"], active: ["a", "b"]).next() == .publish(voters: ["a", "b"], quorum: 1))
+        #expect(state(["a"], 0, 1, ["a"], active: ["a", "b"]).nextTransition() == .writeSyncKey(voters: ["a", "b"], quorum: 1))
         #expect(
-            state(["a", "b"], 1, 1, ["a"], active: ["a", "b"]).next() == .wait(count: 1, of: ["a", "b"]))
+            state(["a", "b"], 1, 1, ["a"], active: ["a", "b"]).nextTransition() == .setSynchronousStandbyNames(count: 1, of: ["a", "b"]))
     }
 
     @Test func `more copies: PostgreSQL first; fewer: the key first (HA-207)`() {
         let both: Set<String> = ["a", "b"]
-        #expect(state(both, 1, 1, both, active: both, wanted: 2).next() == .wait(count: 2, of: both))
-        #expect(state(both, 1, 2, both, active: both, wanted: 2).next() == .publish(voters: both, quorum: 0))
-        #expect(state(both, 0, 2, both, active: both).next() == .publish(voters: both, quorum: 1))
+        #expect(state(both, 1, 1, both, active: both, wanted: 2).nextTransition() == .setSynchronousStandbyNames(count: 2, of: both))
+        #expect(state(both, 1, 2, both, active: both, wanted: 2).nextTransition() == .writeSyncKey(voters: both, quorum: 0))
+        #expect(state(both, 0, 2, both, active: both).nextTransition() == .writeSyncKey(voters: both, quorum: 1))
     }
 
     @Test func `who has not confirmed yet is made up for by votes (HA-208)`() {
         let both: Set<String> = ["a", "b"]
         let start = state([], 0, 2, both, confirmed: ["b"], active: both, wanted: 2)
-        #expect(start.next() == .publish(voters: both, quorum: 1))
-        #expect(state([], 0, 2, both, confirmed: [], active: both, wanted: 2).next() == .checkAgain)
+        #expect(start.nextTransition() == .writeSyncKey(voters: both, quorum: 1))
+        #expect(state([], 0, 2, both, confirmed: [], active: both, wanted: 2).nextTransition() == .waitForStandbysToCatchUp)
     }
 
     @Test func `what is as it should be stays, confirmed by this agent or by the one before`() {
-        #expect(state(["a", "b"], 1, 1, ["a", "b"], confirmed: [], active: ["a", "b"]).next() == .done)
+        #expect(state(["a", "b"], 1, 1, ["a", "b"], confirmed: [], active: ["a", "b"]).nextTransition() == .done)
     }
 }

@@ -111,10 +111,10 @@ struct QuorumWorld {
     private mutating func acknowledge() {
         guard let log = nodes[leader]?.log else { return }
         var reached = log.count
-        if commitsWait, inForce.count > 0 {
+        if commitsWait, inForce.requiredConfirmations > 0 {
             let candidates = inForce.hasWildcard ? standbys : inForce.names.filter { $0 != leader }
             let positions = candidates.compactMap { nodes[$0] }.filter(\.isStreaming).map(\.log.count).sorted(by: >)
-            reached = positions.count >= inForce.count ? positions[inForce.count - 1] : 0
+            reached = positions.count >= inForce.requiredConfirmations ? positions[inForce.requiredConfirmations - 1] : 0
         }
         if reached > acknowledged.count { acknowledged = Array(log.prefix(reached)) }
     }
@@ -164,44 +164,44 @@ struct QuorumWorld {
         return SynchronousReplication.StepInput(
             me: leader, settings: settings, members: members, sync: read,
             status: SynchronousStatus(
-                standbyNames: inForce.text ?? "", commitLevel: "on", position: LSN(UInt64(end) + 1), streams: streams),
+                standbyNames: inForce.settingValue ?? "", synchronousCommitLevel: "on", endOfWAL: LSN(UInt64(end) + 1), streams: streams),
             now: moment)
     }
 
     @discardableResult mutating func act() -> SynchronousReplication.Step {
         if random.chance(80) { read = stored }
-        let step = machine.step(view)
+        let step = machine.nextStep(view)
         trace.append("\(step)")
         switch step {
-        case .publish(let state, _):
+        case .writeSyncKey(let state, _):
             switch random.number(0...11) {
-            case 0: machine.recordWrite(.unknown(.noAnswer))
+            case 0: machine.recordSyncKeyWrite(.unknown(.noAnswer))
             case 1:
                 late.append(LateWrite(state: state, ifVersion: read.version))
-                machine.recordWrite(.unknown(.noAnswer))
+                machine.recordSyncKeyWrite(.unknown(.noAnswer))
             case 2:
                 _ = apply(state, read.version)
-                machine.recordWrite(.unknown(.noAnswer))
+                machine.recordSyncKeyWrite(.unknown(.noAnswer))
             case 3:
                 // Written, and the agent is gone before it hears of it.
                 _ = apply(state, read.version)
                 restartAgent()
-            default: machine.recordWrite(apply(state, read.version) ? .written(stored.version) : .conflict)
+            default: machine.recordSyncKeyWrite(apply(state, read.version) ? .written(stored.version) : .conflict)
             }
-        case .setNames(let names):
+        case .setSynchronousStandbyNames(let names):
             file = names
             if random.chance(50) { commitsWait = names != .noStandby }
             if random.chance(5) {
                 restartAgent()
             } else {
                 if names == .noStandby || commitsWait {
-                    machine.recordNamesApplied(names)
+                    machine.recordStandbyNamesApplied(names)
                 } else {
-                    machine.recordNamesUnconfirmed()
+                    machine.recordStandbyNamesUnconfirmed()
                 }
                 if random.chance(70) { inForce = file }
             }
-        case .useConfigured, .steady, .wait: break
+        case .restoreConfiguredStandbyNames, .noChangeNeeded, .waitForStandbys: break
         }
         return step
     }
@@ -215,7 +215,7 @@ struct QuorumWorld {
         cluster.leader = nil
         cluster.members = members
         cluster.sync = stored
-        cluster.status = ClusterStatus(position: .zero)
+        cluster.status = ClusterStatus(leaderLSN: .zero)
         var now = Observation.standby.with { $0.me = name }
         now.dcs = .cluster(cluster)
         now.lastClusterWithLeader = cluster
@@ -228,7 +228,7 @@ struct QuorumWorld {
             return .standby(peer, at: UInt64(other.log.count) + 1, timeline: other.timeline)
                 .with { $0.tags = other.tags }
         }
-        return Transcript.of(now, RuleState(), world).decisions.contains(.act(.acquireLeaderLock, because: .healthiest))
+        return Transcript.of(now, RuleState(), world).decisions.contains(.act(.acquireLeaderLock, because: .healthiestInLeaderRace))
     }
 
     private func lacksCommits(_ name: MemberName) -> Bool {
@@ -267,8 +267,8 @@ struct QuorumWorld {
         let isReady = random.chance(70)
         let takeover =
             settings.synchronousMode == .quorum
-            ? QuorumTakeover(seen.publishable(isReady: isReady), me: winner)
-            : QuorumTakeover(SyncState(leader: winner, standbys: []), me: winner)
+            ? QuorumStateAfterPromotion(seen.safeToPublish(isFirstCommitSynchronous: isReady), me: winner)
+            : QuorumStateAfterPromotion(SyncState(leader: winner, standbys: []), me: winner)
         guard apply(takeover.sync, seen.version) else { return }
         failovers += 1
         trace.append("  \(winner) leads, \(takeover.sync.standbys) \(takeover.sync.quorum)")
@@ -278,7 +278,7 @@ struct QuorumWorld {
         lastRecord += 1
         let timeline = nodes[winner]?.timeline ?? 1
         nodes[winner]?.log.append(Record(number: lastRecord, timeline: timeline + 1))
-        file = takeover.count == 0 ? .noStandby : .any(takeover.count, of: takeover.names)
+        file = takeover.requiredConfirmations == 0 ? .noStandby : .any(takeover.requiredConfirmations, of: takeover.standbyNames)
         inForce = file
         commitsWait = isReady && file != .noStandby
         machine = SynchronousReplication()

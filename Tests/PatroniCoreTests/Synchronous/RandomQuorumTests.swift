@@ -43,14 +43,14 @@ import Testing
                 if world.random.chance(3) { world.failOver() }
             }
             world.calmDown()
-            var step = SynchronousReplication.Step.wait
-            for _ in 0..<80 where step != .steady {
+            var step = SynchronousReplication.Step.waitForStandbys
+            for _ in 0..<80 where step != .noChangeNeeded {
                 step = world.act()
                 world.flow()
             }
-            #expect(step == .steady, "seed \(seed): \(world.trace.suffix(20).joined(separator: "\n"))")
+            #expect(step == .noChangeNeeded, "seed \(seed): \(world.trace.suffix(20).joined(separator: "\n"))")
             #expect(world.stored.standbys.count == 3 && world.stored.quorum == 1, "seed \(seed)")
-            #expect(world.inForce.text?.hasPrefix("ANY 2 (") == true, "seed \(seed)")
+            #expect(world.inForce.settingValue?.hasPrefix("ANY 2 (") == true, "seed \(seed)")
         }
     }
 

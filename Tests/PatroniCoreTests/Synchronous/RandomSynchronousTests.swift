@@ -125,39 +125,39 @@ private struct SynchronousModel {
         return SynchronousReplication.StepInput(
             me: "alpha", settings: settings, members: members.sorted { $0.name < $1.name }, sync: read,
             status: SynchronousStatus(
-                standbyNames: inForce.text ?? "", commitLevel: "on", position: LSN(position), streams: streams))
+                standbyNames: inForce.settingValue ?? "", synchronousCommitLevel: "on", endOfWAL: LSN(position), streams: streams))
     }
 
     mutating func act() -> SynchronousReplication.Step {
         if random.chance(80) { read = stored }
-        let step = machine.step(view)
+        let step = machine.nextStep(view)
         trace.append("\(step)")
         switch step {
-        case .publish(let state, _):
+        case .writeSyncKey(let state, _):
             switch random.number(0...9) {
-            case 0: machine.recordWrite(.unknown(DCSError(.unreachable, "")))
+            case 0: machine.recordSyncKeyWrite(.unknown(DCSError(.unreachable, "")))
             case 1:
                 late.append(LateWrite(state: state, ifVersion: read.version))
-                machine.recordWrite(.unknown(DCSError(.unreachable, "")))
+                machine.recordSyncKeyWrite(.unknown(DCSError(.unreachable, "")))
             case 2:
                 _ = apply(state, read.version)
-                machine.recordWrite(.unknown(DCSError(.unreachable, "")))
+                machine.recordSyncKeyWrite(.unknown(DCSError(.unreachable, "")))
             default:
-                machine.recordWrite(apply(state, read.version) ? .written(stored.version) : .conflict)
+                machine.recordSyncKeyWrite(apply(state, read.version) ? .written(stored.version) : .conflict)
             }
-        case .setNames(let names):
+        case .setSynchronousStandbyNames(let names):
             file = names
             if random.chance(70) { inForce = file }
             if random.chance(50) { commitsWait = names != .noStandby }
             if names == .noStandby || commitsWait {
-                machine.recordNamesApplied(names)
+                machine.recordStandbyNamesApplied(names)
             } else {
-                machine.recordNamesUnconfirmed()
+                machine.recordStandbyNamesUnconfirmed()
             }
-        case .useConfigured:
+        case .restoreConfiguredStandbyNames:
             file = .noStandby
             machine = SynchronousReplication()
-        case .steady, .wait: break
+        case .noChangeNeeded, .waitForStandbys: break
         }
         return step
     }
@@ -205,14 +205,14 @@ private struct SynchronousModel {
                 _ = model.act()
             }
             model.calmDown()
-            var step = SynchronousReplication.Step.wait
-            for _ in 0..<60 where step != .steady {
+            var step = SynchronousReplication.Step.waitForStandbys
+            for _ in 0..<60 where step != .noChangeNeeded {
                 step = model.act()
                 model.inForce = model.file
                 model.commitsWait = model.file != .noStandby
                 for name in model.standbys.keys { model.standbys[name]?.position = model.position }
             }
-            #expect(step == .steady, "seed \(seed): \(model.trace.suffix(20).joined(separator: "\n"))")
+            #expect(step == .noChangeNeeded, "seed \(seed): \(model.trace.suffix(20).joined(separator: "\n"))")
             #expect(model.stored.standbys.count == 2, "seed \(seed)")
         }
     }

@@ -17,19 +17,19 @@ import Testing
             (["a", "b-c"], #"2 (a,"b-c")"#),
         ] as [([MemberName], String?)])
     func `names are sorted, and quoted where PostgreSQL needs it`(_ names: [MemberName], _ text: String?) {
-        #expect(SynchronousNames.all(names).text == text)
+        #expect(SynchronousNames.waitingForAll(of: names).settingValue == text)
     }
 
     @Test func `a star is anybody`() {
-        #expect(SynchronousNames.anyStandby.text == "*")
+        #expect(SynchronousNames.anyStandby.settingValue == "*")
         #expect(SynchronousNames(parsing: " * ")?.isEquivalent(to: .anyStandby) == true)
         #expect(SynchronousNames(parsing: "*")?.waitsFor("beta") == false)
     }
 
     @Test func `what is written is understood again`() {
         for names in [[], ["beta"], ["beta", "gamma"], ["first"], [#"a"b"#, "c d", "e"]] as [[MemberName]] {
-            let written = SynchronousNames.all(names)
-            #expect(SynchronousNames(parsing: written.text ?? "")?.isEquivalent(to: written) == true, "\(written)")
+            let written = SynchronousNames.waitingForAll(of: names)
+            #expect(SynchronousNames(parsing: written.settingValue ?? "")?.isEquivalent(to: written) == true, "\(written)")
         }
     }
 

@@ -17,7 +17,7 @@ extension StandbyStream {
     /// Something that bears the name of a member and doesn't hold its slot.
     static func stranger(_ name: MemberName, _ syncState: String, at position: UInt64) -> StandbyStream {
         var stream = of(name, syncState, at: position)
-        stream.isImpostor = true
+        stream.isOtherClientUsingMemberName = true
         return stream
     }
 }
@@ -35,7 +35,7 @@ extension SynchronousReplication.StepInput {
         return SynchronousReplication.StepInput(
             me: "alpha", settings: settings, members: members,
             sync: SyncState(leader: "alpha", standbys: listed, version: KeyVersion(7)),
-            status: SynchronousStatus(standbyNames: names, commitLevel: "on", position: LSN(100), streams: streams))
+            status: SynchronousStatus(standbyNames: names, synchronousCommitLevel: "on", endOfWAL: LSN(100), streams: streams))
     }
 }
 
@@ -46,121 +46,121 @@ extension SynchronousReplication.StepInput {
     /// The step of an agent all of whose writes have been answered.
     private func step(_ view: View) -> Step {
         var machine = SynchronousReplication()
-        machine.recordWrite(.written(KeyVersion(7)))
+        machine.recordSyncKeyWrite(.written(KeyVersion(7)))
         // What is in force has been ordered by this agent, and it has had a look since.
         let names = SynchronousNames(parsing: view.status.standbyNames) ?? .noStandby
-        machine.recordNamesApplied(names)
-        return machine.step(view)
+        machine.recordStandbyNamesApplied(names)
+        return machine.nextStep(view)
     }
 
     private func publish(_ names: [MemberName], _ cause: SynchronousReplication.SyncWriteReason) -> Step {
-        .publish(SyncState(leader: "alpha", standbys: names), because: cause)
+        .writeSyncKey(SyncState(leader: "alpha", standbys: names), because: cause)
     }
 
     @Test func `an empty key is filled with the leader alone`() {
         var view = View.make()
         view.sync = .none
-        #expect(step(view) == publish([], .enabled))
+        #expect(step(view) == publish([], .synchronousModeEnabled))
     }
 
     @Test func `a key of another leader is reset`() {
         var view = View.make(listed: ["alpha", "beta"], names: "beta")
         view.sync.leader = "gamma"
-        #expect(step(view) == publish([], .otherLeader("gamma")))
+        #expect(step(view) == publish([], .syncKeyNamesOtherLeader("gamma")))
     }
 
     @Test func `PostgreSQL waits for a standby before it is listed`() {
-        #expect(step(.make()) == .setNames(.all(["beta"])))
+        #expect(step(.make()) == .setSynchronousStandbyNames(.waitingForAll(of: ["beta"])))
     }
 
     @Test func `who is waited for and has caught up is listed`() {
-        #expect(step(.make(names: "beta", streams: [.of("beta", "sync")])) == publish(["beta"], .confirmed))
+        #expect(step(.make(names: "beta", streams: [.of("beta", "sync")])) == publish(["beta"], .standbyCaughtUp))
     }
 
     @Test func `who has not caught up is not listed yet`() {
-        #expect(step(.make(names: "beta", streams: [.of("beta", "sync", at: 99)])) == .wait)
+        #expect(step(.make(names: "beta", streams: [.of("beta", "sync", at: 99)])) == .waitForStandbys)
     }
 
     @Test func `who is not yet synchronous for PostgreSQL is not listed yet`() {
-        #expect(step(.make(names: "beta", streams: [.of("beta", "async")])) == .wait)
+        #expect(step(.make(names: "beta", streams: [.of("beta", "async")])) == .waitForStandbys)
     }
 
     @Test func `what is as it should be stays`() {
-        #expect(step(.make(listed: ["beta"], names: "beta", streams: [.of("beta", "sync", at: 50)])) == .steady)
+        #expect(step(.make(listed: ["beta"], names: "beta", streams: [.of("beta", "sync", at: 50)])) == .noChangeNeeded)
     }
 
     @Test func `a synchronous standby is kept although another one is further`() {
         let streams: [StandbyStream] = [.of("beta", "sync", at: 50), .of("gamma", "async", at: 100)]
-        #expect(step(.make(listed: ["beta"], names: "beta", streams: streams)) == .steady)
+        #expect(step(.make(listed: ["beta"], names: "beta", streams: streams)) == .noChangeNeeded)
     }
 
     @Test func `the list shrinks before PostgreSQL waits for fewer`() {
         var machine = SynchronousReplication()
-        machine.recordWrite(.written(KeyVersion(7)))
+        machine.recordSyncKeyWrite(.written(KeyVersion(7)))
         let gone: [StandbyStream] = [.of("gamma")]
-        #expect(machine.step(.make(listed: ["beta"], names: "beta", streams: gone)) == publish([], .shrinking))
-        #expect(machine.step(.make(names: "beta", streams: gone)) == .setNames(.all(["gamma"])))
+        #expect(machine.nextStep(.make(listed: ["beta"], names: "beta", streams: gone)) == publish([], .removingStandby))
+        #expect(machine.nextStep(.make(names: "beta", streams: gone)) == .setSynchronousStandbyNames(.waitingForAll(of: ["gamma"])))
     }
 
     @Test func `a write without an answer is outrun before PostgreSQL waits for fewer`() {
         var machine = SynchronousReplication()
-        machine.recordWrite(.unknown(DCSError(.unreachable, "")))
+        machine.recordSyncKeyWrite(.unknown(DCSError(.unreachable, "")))
         let gone: [StandbyStream] = [.of("gamma")]
-        #expect(machine.step(.make(names: "beta", streams: gone)) == publish([], .invalidatingPendingWrite))
-        machine.recordWrite(.written(KeyVersion(8)))
+        #expect(machine.nextStep(.make(names: "beta", streams: gone)) == publish([], .invalidatingPendingWrite))
+        machine.recordSyncKeyWrite(.written(KeyVersion(8)))
         var view = View.make(names: "beta", streams: gone)
-        #expect(machine.step(view) == .wait, "the picture of the store is older than what was written")
+        #expect(machine.nextStep(view) == .waitForStandbys, "the picture of the store is older than what was written")
         view.sync.version = KeyVersion(8)
-        #expect(machine.step(view) == .setNames(.all(["gamma"])))
+        #expect(machine.nextStep(view) == .setSynchronousStandbyNames(.waitingForAll(of: ["gamma"])))
     }
 
     @Test func `whom PostgreSQL does not wait for is taken off the list`() {
-        #expect(step(.make(listed: ["beta", "gamma"], names: "beta")) == publish(["beta"], .mismatch))
+        #expect(step(.make(listed: ["beta", "gamma"], names: "beta")) == publish(["beta"], .syncKeyDiffersFromPostgres))
     }
 
     @Test func `what another agent may just have ordered is ordered once more`() {
         var machine = SynchronousReplication()
-        machine.recordWrite(.written(KeyVersion(7)))
+        machine.recordSyncKeyWrite(.written(KeyVersion(7)))
         let view = View.make(listed: ["beta"], names: "beta", streams: [.of("beta", "sync")])
-        #expect(machine.step(view) == .setNames(.all(["beta"])))
-        machine.recordNamesApplied(.all(["beta"]))
-        #expect(machine.step(view) == .steady)
+        #expect(machine.nextStep(view) == .setSynchronousStandbyNames(.waitingForAll(of: ["beta"])))
+        machine.recordStandbyNamesApplied(.waitingForAll(of: ["beta"]))
+        #expect(machine.nextStep(view) == .noChangeNeeded)
     }
 
     @Test func `nobody is listed before commits have been seen to wait`() {
         var machine = SynchronousReplication()
-        machine.recordWrite(.written(KeyVersion(7)))
-        #expect(machine.step(.make()) == .setNames(.all(["beta"])))
+        machine.recordSyncKeyWrite(.written(KeyVersion(7)))
+        #expect(machine.nextStep(.make()) == .setSynchronousStandbyNames(.waitingForAll(of: ["beta"])))
         // PostgreSQL shows the name, and beta has everything; its checkpointer is busy.
         let shown = View.make(names: "beta", streams: [.of("beta", "sync")])
         for _ in 0..<3 {
-            machine.recordNamesUnconfirmed()
-            #expect(machine.step(shown) == .setNames(.all(["beta"])))
+            machine.recordStandbyNamesUnconfirmed()
+            #expect(machine.nextStep(shown) == .setSynchronousStandbyNames(.waitingForAll(of: ["beta"])))
         }
-        machine.recordNamesApplied(.all(["beta"]))
+        machine.recordStandbyNamesApplied(.waitingForAll(of: ["beta"]))
         var later = shown
-        later.status.position = LSN(101)
-        #expect(machine.step(later) == .wait, "what was acknowledged meanwhile beta may not have")
+        later.status.endOfWAL = LSN(101)
+        #expect(machine.nextStep(later) == .waitForStandbys, "what was acknowledged meanwhile beta may not have")
         later.status.streams = [.of("beta", "sync", at: 101)]
-        #expect(machine.step(later) == publish(["beta"], .confirmed))
+        #expect(machine.nextStep(later) == publish(["beta"], .standbyCaughtUp))
     }
 
     @Test func `something that bears a member's name is waited for beside the member`() {
         let both: [StandbyStream] = [.of("beta", "sync", at: 50), .stranger("beta", "sync", at: 100)]
         let two = SynchronousNames(parsing: "2 (beta)") ?? .noStandby
-        #expect(two.text == "2 (beta)")
-        #expect(step(.make(listed: ["beta"], names: "beta", streams: both)) == publish([], .mismatch))
-        #expect(step(.make(names: "beta", streams: both)) == .setNames(two))
-        #expect(step(.make(names: "2 (beta)", streams: both)) == .wait, "the member hasn't got it yet")
-        #expect(step(.make(listed: ["beta"], names: "2 (beta)", streams: both)) == .steady)
+        #expect(two.settingValue == "2 (beta)")
+        #expect(step(.make(listed: ["beta"], names: "beta", streams: both)) == publish([], .syncKeyDiffersFromPostgres))
+        #expect(step(.make(names: "beta", streams: both)) == .setSynchronousStandbyNames(two))
+        #expect(step(.make(names: "2 (beta)", streams: both)) == .waitForStandbys, "the member hasn't got it yet")
+        #expect(step(.make(listed: ["beta"], names: "2 (beta)", streams: both)) == .noChangeNeeded)
         let gone: [StandbyStream] = [.of("beta", "sync")]
-        #expect(step(.make(listed: ["beta"], names: "2 (beta)", streams: gone)) == .setNames(.all(["beta"])))
+        #expect(step(.make(listed: ["beta"], names: "2 (beta)", streams: gone)) == .setSynchronousStandbyNames(.waitingForAll(of: ["beta"])))
     }
 
     @Test func `alone it is nobody, unless members stream without slots`() {
         let alone: [StandbyStream] = [.stranger("beta", "async", at: 100)]
-        #expect(step(.make(streams: alone)) == .steady)
-        #expect(step(.make(streams: alone) { $0.useSlots = false }) == .setNames(.all(["beta"])))
+        #expect(step(.make(streams: alone)) == .noChangeNeeded)
+        #expect(step(.make(streams: alone) { $0.useSlots = false }) == .setSynchronousStandbyNames(.waitingForAll(of: ["beta"])))
     }
 
     @Test func `a member whose name PostgreSQL cuts is found again`() {
@@ -168,53 +168,53 @@ extension SynchronousReplication.StepInput {
         let shown = MemberName(String(name.text.prefix(63)))
         let members = [Member.primary("alpha"), .replica(name)]
         let wanted = step(.make(streams: [.of(shown)], members: members))
-        #expect(wanted == .setNames(.all([name])))
-        #expect(SynchronousNames.all([name]).text == "\"\(shown)\"")
+        #expect(wanted == .setSynchronousStandbyNames(.waitingForAll(of: [name])))
+        #expect(SynchronousNames.waitingForAll(of: [name]).settingValue == "\"\(shown)\"")
         let view = View.make(names: "\"\(shown)\"", streams: [.of(shown, "sync")], members: members)
         var machine = SynchronousReplication()
-        machine.recordWrite(.written(KeyVersion(7)))
-        machine.recordNamesApplied(.all([name]))
-        #expect(machine.step(view) == publish([name], .confirmed))
+        machine.recordSyncKeyWrite(.written(KeyVersion(7)))
+        machine.recordStandbyNamesApplied(.waitingForAll(of: [name]))
+        #expect(machine.nextStep(view) == publish([name], .standbyCaughtUp))
         #expect(!name.matches(MemberName(name.text + "2")), "two whole names stay two")
     }
 
     @Test func `as many as are wanted`() {
         let two = step(.make { $0.synchronousNodeCount = 2 })
-        #expect(two == .setNames(.all(["beta", "gamma"])))
+        #expect(two == .setSynchronousStandbyNames(.waitingForAll(of: ["beta", "gamma"])))
         let synced: [StandbyStream] = [.of("beta", "sync"), .of("gamma", "sync")]
         let view = View.make(listed: ["beta"], names: "2 (beta,gamma)", streams: synced) { $0.synchronousNodeCount = 2 }
-        #expect(step(view) == publish(["beta", "gamma"], .confirmed))
+        #expect(step(view) == publish(["beta", "gamma"], .standbyCaughtUp))
     }
 
     @Test func `a quorum that another mode left is rewritten`() {
         var view = View.make(listed: ["beta"], names: "ANY 1 (beta,gamma)")
         view.sync.quorum = 1
-        #expect(step(view) == .setNames(.all(["beta"])))
+        #expect(step(view) == .setSynchronousStandbyNames(.waitingForAll(of: ["beta"])))
         view.status.standbyNames = "beta"
         view.status.streams = [.of("beta", "sync")]
-        #expect(step(view) == publish(["beta"], .quorum))
-        #expect(step(.make(names: "ANY 1 (beta)")) == .setNames(.all(["beta"])))
+        #expect(step(view) == publish(["beta"], .quorumTransition))
+        #expect(step(.make(names: "ANY 1 (beta)")) == .setSynchronousStandbyNames(.waitingForAll(of: ["beta"])))
     }
 
     @Test func `without standbys commits wait for nobody, or for anybody in strict mode`() {
-        #expect(step(.make(names: "beta", streams: [])) == .setNames(.noStandby))
-        #expect(step(.make(names: "beta", streams: []) { $0.isSynchronousModeStrict = true }) == .setNames(.anyStandby))
-        #expect(step(.make(names: "*", streams: []) { $0.isSynchronousModeStrict = true }) == .steady)
+        #expect(step(.make(names: "beta", streams: [])) == .setSynchronousStandbyNames(.noStandby))
+        #expect(step(.make(names: "beta", streams: []) { $0.isSynchronousModeStrict = true }) == .setSynchronousStandbyNames(.anyStandby))
+        #expect(step(.make(names: "*", streams: []) { $0.isSynchronousModeStrict = true }) == .noChangeNeeded)
     }
 
     @Test(arguments: [true, false])
     func `switched off, the key is emptied before the names go back`(isListed: Bool) {
         let view = View.make(listed: isListed ? ["beta"] : [], names: "beta") { $0.synchronousMode = .off }
-        #expect(step(view) == .publish(.none, because: .disabled))
+        #expect(step(view) == .writeSyncKey(.none, because: .synchronousModeDisabled))
         var emptied = view
         emptied.sync = SyncState(leader: nil, standbys: [], version: KeyVersion(8))
-        #expect(step(emptied) == .useConfigured)
+        #expect(step(emptied) == .restoreConfiguredStandbyNames)
     }
 
     @Test func `a standby cluster has no synchronous standbys`() {
         var view = View.make { $0.standbyCluster = StandbyClusterSource(["host": "elsewhere"]) }
         view.sync = .none
-        #expect(step(view) == .useConfigured)
+        #expect(step(view) == .restoreConfiguredStandbyNames)
     }
 
     // MARK: who is chosen
@@ -223,7 +223,7 @@ extension SynchronousReplication.StepInput {
         let view = View.make(streams: streams, members: members + [.primary("alpha")]) {
             $0.maximumLagOnSyncNode = lag.map { ByteCount($0) }
         }
-        if case .setNames(let names) = step(view) { return names.names.first }
+        if case .setSynchronousStandbyNames(let names) = step(view) { return names.names.first }
         return nil
     }
 
@@ -280,16 +280,16 @@ extension SynchronousReplication.StepInput {
                     name: "beta", isStreaming: true, syncState: "sync", written: LSN(100), flushed: LSN(90),
                     replayed: LSN(80))
             ])
-        #expect(step(view) == .wait)
-        view.status.commitLevel = "remote_write"
-        #expect(step(view) == publish(["beta"], .confirmed))
+        #expect(step(view) == .waitForStandbys)
+        view.status.synchronousCommitLevel = "remote_write"
+        #expect(step(view) == publish(["beta"], .standbyCaughtUp))
     }
 
     @Test func `a standby knows whether a commit waits for it`() {
         let sync = SyncState(leader: "alpha", standbys: ["beta"])
-        #expect(sync.isWaiting(for: "beta", leader: "alpha"))
-        #expect(!sync.isWaiting(for: "beta", leader: "gamma"))
-        #expect(!sync.isWaiting(for: "gamma", leader: "alpha"))
-        #expect(!sync.isWaiting(for: "beta", leader: nil))
+        #expect(sync.commitsWait(for: "beta", onLeader: "alpha"))
+        #expect(!sync.commitsWait(for: "beta", onLeader: "gamma"))
+        #expect(!sync.commitsWait(for: "gamma", onLeader: "alpha"))
+        #expect(!sync.commitsWait(for: "beta", onLeader: nil))
     }
 }

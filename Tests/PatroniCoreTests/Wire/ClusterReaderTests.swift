@@ -24,7 +24,7 @@ import Testing
 
     @Test func `whatever changes in whatever order`() {
         var random = SystemRandomNumberGenerator()
-        var reader = ClusterReader()
+        var reader = IncrementalClusterParser()
         var keys: [String: StoredKey] = [:]
         for version in 1...2000 {
             for (key, texts) in Self.texts where Int.random(in: 0..<4, using: &random) == 0 {

@@ -12,14 +12,14 @@ import Testing
 
     @Test func `the leader's report is written as Patroni writes it`() {
         let status = ClusterStatus(
-            position: LSN(67_109_480), slots: ["b": LSN(2), "a": LSN(1)], retainedSlots: ["b", "a"])
+            leaderLSN: LSN(67_109_480), slots: ["b": LSN(2), "a": LSN(1)], retainedSlots: ["b", "a"])
         #expect(status.json.text() == #"{"optime":67109480,"slots":{"a":1,"b":2},"retain_slots":["a","b"]}"#)
         #expect(ClusterStatus(stored: status.json.text()).slots == status.slots)
-        #expect(ClusterStatus(position: LSN(5)).json.text() == #"{"optime":5}"#)
+        #expect(ClusterStatus(leaderLSN: LSN(5)).json.text() == #"{"optime":5}"#)
     }
 
     @Test func `older reports are understood`() {
-        #expect(ClusterStatus(stored: "67109480").position == LSN(67_109_480))
+        #expect(ClusterStatus(stored: "67109480").leaderLSN == LSN(67_109_480))
         let text = JSONObject(dictionaryLiteral: ("slots", .string(#"{"a":7}"#)), ("retain_slots", .string(#"["a"]"#)))
         let quoted = ClusterStatus(stored: text.text())
         #expect(quoted.slots == ["a": LSN(7)])
@@ -123,7 +123,7 @@ import Testing
         #expect(cluster.leader == Leader(name: "alpha", version: KeyVersion(9)))
         #expect(cluster.configuration?.version == KeyVersion(4))
         #expect(cluster.members.map(\.name) == ["alpha", "beta"])
-        #expect(cluster.status.position == LSN(5))
+        #expect(cluster.status.leaderLSN == LSN(5))
         #expect(cluster.failover == nil)
         #expect(cluster.failsafe == ["alpha": "http://a:8008/patroni"])
         #expect(cluster.warnings.isEmpty)
@@ -133,12 +133,12 @@ import Testing
     @Test func `nothing there is an empty cluster`() {
         let cluster = Cluster(keys: [:])
         #expect(cluster.isEmpty)
-        #expect(cluster.isUnlocked)
+        #expect(cluster.isLeaderLockFree)
         #expect(cluster.initialize == .absent)
     }
 
     @Test func `the bare position of old versions is read when there is no report`() {
-        #expect(Cluster(keys: ["optime/leader": Self.key("77")]).status.position == LSN(77))
+        #expect(Cluster(keys: ["optime/leader": Self.key("77")]).status.leaderLSN == LSN(77))
     }
 
     @Test func `garbage is named, and stops nothing`() {
@@ -148,7 +148,7 @@ import Testing
         ])
         #expect(cluster.initialize == .invalid("abc"))
         #expect(cluster.configuration == nil)
-        #expect(cluster.isUnlocked)
+        #expect(cluster.isLeaderLockFree)
         #expect(cluster.warnings.count == 4)
     }
 

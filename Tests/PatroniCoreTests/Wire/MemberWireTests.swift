@@ -30,9 +30,9 @@ import Testing
         member.pendingRestartReason = ["max_connections": ["old_value": "100", "new_value": "200"]]
         member.pendingRestart = true
         member.tags = Tags(["clonefrom": true])
-        member.awaitsCheckpoint = true
+        member.awaitsCheckpointAfterPromotion = true
         member.proxyURL = "postgres://p:6432/postgres"
-        member.version = "4.1.5"
+        member.patroniVersion = "4.1.5"
         member.role = .standbyLeader
         member.state = .starting
         member.apiURL = "http://a:8008/patroni"
@@ -76,9 +76,9 @@ import Testing
 
     @Test func `false tags are not published, unless their priority is`() {
         let plain = Tags(["nofailover": false, "noloadbalance": false, "clonefrom": true, "zone": "", "nosync": false])
-        #expect(plain.published.keys == ["clonefrom", "zone"])
+        #expect(plain.valuesForMemberKey.keys == ["clonefrom", "zone"])
         let priority = Tags(["nofailover": false, "failover_priority": 5, "nosync": false, "sync_priority": 2])
-        #expect(priority.published.keys == ["nofailover", "failover_priority", "nosync", "sync_priority"])
+        #expect(priority.valuesForMemberKey.keys == ["nofailover", "failover_priority", "nosync", "sync_priority"])
     }
 
     @Test(

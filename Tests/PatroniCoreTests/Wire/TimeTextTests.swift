@@ -5,7 +5,7 @@ import Testing
 
 @Suite("Typed times") struct TimeTextTests {
     /// 2026-12-17.
-    private static let today = WallTime(secondsSince1970: 1797498000).parts()
+    private static let today = WallTime(secondsSince1970: 1797498000).calendarParts()
 
     /// As Python writes it: without a zone when there was none.
     private static func read(_ text: String) -> String? {

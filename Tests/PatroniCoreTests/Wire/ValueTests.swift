@@ -34,7 +34,7 @@ import Testing
     }
 
     @Test func `the REST API's style has blanks`() throws {
-        #expect(try JSON.parse(#"{"a":[1,2],"b":{}}"#).text(.spaced) == #"{"a": [1, 2], "b": {}}"#)
+        #expect(try JSON.parse(#"{"a":[1,2],"b":{}}"#).text(.spaceAfterSeparators) == #"{"a": [1, 2], "b": {}}"#)
     }
 
     @Test func `all but ASCII is escaped, as Python does`() {
@@ -141,7 +141,7 @@ extension String {
     }
 
     @Test func `dates without a zone are told apart`() {
-        guard case .local(let parts)? = WallTime.parse("2026-11-21T12:34") else { return #expect(Bool(false)) }
+        guard case .withoutTimeZone(let parts)? = WallTime.parse("2026-11-21T12:34") else { return #expect(Bool(false)) }
         #expect(parts.hour == 12)
         #expect(parts.minute == 34)
     }

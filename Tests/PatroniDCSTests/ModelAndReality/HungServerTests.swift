@@ -14,31 +14,31 @@ import Testing
 @Suite("A store's server that hangs", .fewAtATime) struct HungServerTests {
     /// A leader, a ttl of 30 s, and the server that it uses hangs.
     private struct Bench {
-        let world: World
-        let store: PathDCS
+        let world: SimulationWorld
+        let store: PathBasedDCSClient
 
         init(led: Bool, spoil: InjectedBug? = nil) {
-            var plan = HistoryPlan(seed: 1, mode: .calm)
-            plan.members = Array(repeating: HistoryPlan.MemberPlan(), count: 3)
+            var plan = SimulationPlan(seed: 1, mode: .noFaults)
+            plan.members = Array(repeating: SimulationPlan.MemberPlan(), count: 3)
             plan.injectedBug = spoil
-            world = World(plan, configurations: SimulatedConfigurationCache())
+            world = SimulationWorld(plan, configurationCache: SimulatedConfigurationCache())
             store = world.openDCS(0, ttl: .seconds(30), loopWait: .seconds(10))
             let store = store
             let end = soon
-            _ = world.perform { _ = try? await store.readCluster(by: end) }
-            let won = world.perform { await store.acquireLeader(by: end) }
+            _ = world.runUntilComplete { _ = try? await store.readCluster(by: end) }
+            let won = world.runUntilComplete { await store.acquireLeader(by: end) }
             #expect(won?.isHeld == true)
             world.advanceTime(.seconds(1))
             let kept = renew()
             #expect(kept?.isHeld == true)
-            world.setHung(.hungDCSServer(ofLeader: true, led: led), ofLeader: true, led: led, true)
+            world.setDCSServerHung(.hungDCSServer(ofLeader: true, led: led), usedByLeader: true, wasRaftLeader: led, isOn: true)
         }
 
-        private var soon: Moment { world.members[0].clock.local(world.now) + .seconds(10) }
+        private var soon: Moment { world.members[0].clock.localTime(atGlobal: world.now) + .seconds(10) }
 
         func renew() -> LeaderLockResponse? {
             let (store, end) = (store, soon)
-            return world.perform { await store.renewLeader(by: end) }
+            return world.runUntilComplete { await store.renewLeader(by: end) }
         }
 
         func renewForTwoMinutes() -> LeaderLockResponse? {
@@ -66,21 +66,21 @@ import Testing
     /// A whole cluster, whose members don't hear each other meanwhile.
     @Test(arguments: [nil, InjectedBug.trustsSingleDCSServer])
     func `the simulator notices a leader that believes one server`(spoil: InjectedBug?) async {
-        var plan = HistoryPlan(seed: 1, mode: .calm)
-        plan.members = Array(repeating: HistoryPlan.MemberPlan(), count: 3)
-        (plan.isIdle, plan.earlyExitAfter) = (true, nil)
+        var plan = SimulationPlan(seed: 1, mode: .noFaults)
+        plan.members = Array(repeating: SimulationPlan.MemberPlan(), count: 3)
+        (plan.isApplicationIdle, plan.healthyTimeBeforeEarlyExit) = (true, nil)
         plan.injectedBug = spoil
         let span = Duration.seconds(120)
-        plan.dcsChain = FaultChain(
+        plan.dcsFaultChain = FaultChain(
             start: .seconds(100),
             links: [
-                .init(wait: .delay(.zero), fault: .hungDCSServer(ofLeader: true, led: true), duration: span),
-                .init(wait: .delay(.zero), fault: .peerPartition(0), duration: span),
+                .init(startCondition: .afterPreviousFault(.zero), fault: .hungDCSServer(ofLeader: true, led: true), duration: span),
+                .init(startCondition: .afterPreviousFault(.zero), fault: .peerPartition(0), duration: span),
             ])
         let violation: Invariant? = await withCheckedContinuation { continuation in
             let code = DedicatedThread.start(name: "history", stackBytes: 16 << 20) { [plan] in
                 continuation.resume(
-                    returning: History.run(plan, configurations: SimulatedConfigurationCache()).violation?.invariant)
+                    returning: SimulationRun.run(plan, configurations: SimulatedConfigurationCache()).violation?.invariant)
             }
             precondition(code == 0, "no thread for a history")
         }

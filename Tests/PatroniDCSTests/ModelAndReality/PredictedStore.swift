@@ -12,15 +12,15 @@ import TestSupport
 
 /// Two or three members' clients of one model store, without agents.
 final class PredictedStore {
-    private let world: World
+    private let world: SimulationWorld
     private var clients: [String: StoreClient] = [:]
     private var heard: [String: Heard] = [:]
     private static let names = ["alpha", "beta", "gamma"]
 
     init() {
-        var plan = HistoryPlan(seed: 1, mode: .calm)
-        plan.members = Self.names.map { _ in HistoryPlan.MemberPlan() }
-        world = World(plan, configurations: SimulatedConfigurationCache())
+        var plan = SimulationPlan(seed: 1, mode: .noFaults)
+        plan.members = Self.names.map { _ in SimulationPlan.MemberPlan() }
+        world = SimulationWorld(plan, configurationCache: SimulatedConfigurationCache())
     }
 
     private final class Heard: Sendable {
@@ -35,7 +35,7 @@ final class PredictedStore {
         case .openBlind(let name): open(name, ttl)
         case .ask(let name, let deed): return ask(name, deed)
         case .pass(let time): world.advanceTime(time)
-        case .freeze, .kill: world.setOutage(true, false)
+        case .freeze, .kill: world.setDCSOutage(isOn: true, renewsSessions: false)
         case .thaw: end(isForgiving: false)
         case .start: end(isForgiving: true)
         }
@@ -43,7 +43,7 @@ final class PredictedStore {
     }
 
     private func end(isForgiving: Bool) {
-        world.setOutage(false, isForgiving)
+        world.setDCSOutage(isOn: false, renewsSessions: isForgiving)
         world.advanceTime(.seconds(2))
     }
 
@@ -53,15 +53,15 @@ final class PredictedStore {
         clients[name] = StoreClient(store)
         let (changes, ears) = (store.changes, Heard())
         heard[name] = ears
-        _ = world.perform {
+        _ = world.runUntilComplete {
             Task { @Sendable in for await change in changes { ears.news.withLock { $0.append(change) } } }
         }
     }
 
     private func ask(_ name: String, _ deed: Deed) -> String {
         guard let client = clients[name], let member = Self.names.firstIndex(of: name) else { return "nobody" }
-        let end = world.members[member].clock.local(world.now) + .seconds(2 * Patience.stretch)
-        return world.perform { await client.ask(deed, by: end) } ?? "never"
+        let end = world.members[member].clock.localTime(atGlobal: world.now) + .seconds(2 * Patience.stretch)
+        return world.runUntilComplete { await client.ask(deed, by: end) } ?? "never"
     }
 
     /// The truth, and what each client has heard since it was last looked at.

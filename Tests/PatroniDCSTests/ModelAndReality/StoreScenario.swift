@@ -89,11 +89,11 @@ struct StoreScenario: Sendable, CustomTestStringConvertible {
         "a release, and what stays of a status",
         [
             .open("alpha"), .open("beta"), .ask("beta", .release(nil)), .ask("alpha", .acquire),
-            .ask("alpha", .status(ClusterStatus(position: LSN(5), slots: ["s": LSN(3)], retainedSlots: ["m"]))),
-            .ask("alpha", .status(ClusterStatus(position: LSN(6)))),
-            .ask("alpha", .status(ClusterStatus(position: LSN(6)))),
+            .ask("alpha", .status(ClusterStatus(leaderLSN: LSN(5), slots: ["s": LSN(3)], retainedSlots: ["m"]))),
+            .ask("alpha", .status(ClusterStatus(leaderLSN: LSN(6)))),
+            .ask("alpha", .status(ClusterStatus(leaderLSN: LSN(6)))),
             .ask("beta", .release(99)), .ask("alpha", .release(7)), .ask("alpha", .release(8)), .ask("beta", .read),
-            .ask("beta", .acquire), .ask("beta", .status(ClusterStatus(position: LSN(9)))), .ask("beta", .release(nil)),
+            .ask("beta", .acquire), .ask("beta", .status(ClusterStatus(leaderLSN: LSN(9)))), .ask("beta", .release(nil)),
             // Who has read nothing knows of no slots.
             .openBlind("gamma"), .ask("gamma", .acquire), .ask("gamma", .release(10)),
         ])
@@ -130,7 +130,7 @@ struct StoreScenario: Sendable, CustomTestStringConvertible {
         [
             .open("alpha"), .open("beta"), .ask("alpha", .acquire), .ask("alpha", .publish(running)),
             .ask("beta", .publish(running)), .ask("alpha", .writeInitialize("7301234567890123456")),
-            .ask("alpha", .configuration(["ttl": 30], .none)), .ask("alpha", .status(ClusterStatus(position: LSN(5)))),
+            .ask("alpha", .configuration(["ttl": 30], .none)), .ask("alpha", .status(ClusterStatus(leaderLSN: LSN(5)))),
             .ask("alpha", .sync(SyncState(leader: "alpha", standbys: ["beta"]), .none)), .ask("alpha", .read),
             .ask("beta", .failover(FailoverRequest(leader: "alpha", candidate: nil), .none)),
             .ask("beta", .deleteCluster), .pass(.milliseconds(500)), .ask("alpha", .read),

@@ -6,7 +6,7 @@ import PatroniSimulation
 import PatroniSupport
 
 struct PredictedCluster {
-    private var fleet: ModelFleet
+    private var fleet: ModelPostgresServers
     private var now = Moment(nanoseconds: 1_000_000_000)
     private let names = ["a", "b", "c"]
     private var commits: [(commit: ModelCommit, server: ServerID, start: Int)] = []
@@ -15,7 +15,7 @@ struct PredictedCluster {
     init() {
         var settings = ModelSettings()
         settings.writeRate = 0
-        fleet = ModelFleet(names.map { (MemberName($0), Endpoint(host: $0, port: 5432)) }, settings: settings)
+        fleet = ModelPostgresServers(names.map { (MemberName($0), Endpoint(host: $0, port: 5432)) }, settings: settings)
     }
 
     private func id(_ name: String) -> ServerID { ServerID(names.firstIndex(of: name) ?? 0) }
@@ -40,8 +40,8 @@ struct PredictedCluster {
         switch step {
         case .create(let name): try fleet.createDatabase(on: id(name), at: now)
         case .copy(let name, let source):
-            try fleet.beginCopy(on: id(name), at: now)
-            try fleet.finishCopy(on: id(name), from: id(source), at: now)
+            try fleet.beginBaseBackup(on: id(name), at: now)
+            try fleet.finishBaseBackup(on: id(name), from: id(source), at: now)
         case .startPrimary(let name): try fleet.start(id(name), as: .primary, takes: .seconds(1), at: now)
         case .startStandby(let name, let upstream):
             try fleet.start(id(name), as: .standby(of: id(upstream)), takes: .seconds(1), at: now)
@@ -84,7 +84,7 @@ struct PredictedCluster {
         guard let running = status.running else { return server }
         server.timeline = running.timeline?.rawValue
         server.upstream = running.standby?.upstream?.host
-        for stream in fleet.streams(of: id) ?? [] { server.standbys[stream.name.text] = stream.syncState }
+        for stream in fleet.replicationStatuses(of: id) ?? [] { server.standbys[stream.name.text] = stream.syncState }
         server.rows = Set(commits.indices.filter { isVisible($0, on: id) })
         return server
     }

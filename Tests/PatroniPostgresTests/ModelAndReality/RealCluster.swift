@@ -53,7 +53,7 @@ final class RealCluster: Sendable {
             let (member, own) = (try member(name), Timeline(1))
             let skipped = ((own.rawValue + 1)..<timeline.rawValue).map { Timeline($0) }
             let wal = member.server.files.walDirectory
-            try SkippedTimelines.write(skipped, leaving: own, in: wal)
+            try SkippedTimelines.writePlaceholders(for: skipped, parentTimeline: own, in: wal)
             // As root, tests write what PostgreSQL's user must read.
             let owner = try #require(try FileOwnership.of(wal))
             for timeline in skipped {

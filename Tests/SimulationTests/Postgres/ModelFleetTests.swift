@@ -71,7 +71,7 @@ import Testing
         rig.pass(.seconds(2))
         #expect(rig.fleet.status(of: rig.c).running?.timeline == Timeline(2))
         #expect(rig.fleet.history(of: Timeline(2), on: rig.c)?.rows.count == 1)
-        #expect(rig.fleet.promotions.map(\.missedPromotion) == [nil])
+        #expect(rig.fleet.promotions.map(\.previousPromotionMissingFromWAL) == [nil])
     }
 
     @Test func `an old primary with more than the new one diverges, does not stream, and is rewound`() throws {
@@ -189,7 +189,7 @@ import Testing
         try rig.promote(rig.c)
         let promotions = rig.fleet.promotions
         #expect(promotions.map(\.timeline) == [Timeline(2), Timeline(2)])
-        #expect(promotions[1].missedPromotion == promotions[0].promotionID)
+        #expect(promotions[1].previousPromotionMissingFromWAL == promotions[0].promotionID)
         // PostgreSQL sees nothing wrong with it.
         try rig.start(rig.a, as: .standby(of: rig.b))
         rig.pass(.seconds(6))

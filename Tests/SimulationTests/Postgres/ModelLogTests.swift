@@ -19,7 +19,7 @@ import Testing
 
     @Test func `what was written after a fork is in one branch only`() {
         var promoted = log(200)
-        promoted.begin(ModelPromotionID(2), Timeline(2))
+        promoted.beginBranch(ModelPromotionID(2), Timeline(2))
         promoted.extend(to: LSN(300))
         #expect(log(200).isPrefix(of: promoted))
         #expect(!log(201).isPrefix(of: promoted))
@@ -30,22 +30,22 @@ import Testing
 
     @Test func `two promotions to the same timeline look alike to PostgreSQL and are not`() {
         var (one, two) = (log(200), log(200))
-        one.begin(ModelPromotionID(2), Timeline(2))
-        two.begin(ModelPromotionID(3), Timeline(2))
+        one.beginBranch(ModelPromotionID(2), Timeline(2))
+        two.beginBranch(ModelPromotionID(3), Timeline(2))
         one.extend(to: LSN(250))
         two.extend(to: LSN(300))
-        #expect(one.appearsToBePrefix(of: two))
+        #expect(one.isPrefixByTimelineIDs(of: two))
         #expect(!one.isPrefix(of: two))
     }
 
     @Test func `a standby that takes over a new timeline has all of it up to its position`() {
         var upstream = log(200)
-        upstream.begin(ModelPromotionID(2), Timeline(2))
+        upstream.beginBranch(ModelPromotionID(2), Timeline(2))
         upstream.extend(to: LSN(300))
         var standby = log(150)
-        standby.adopt(upstream, upTo: LSN(180))
+        standby.copyWAL(from: upstream, upTo: LSN(180))
         #expect(standby.timeline == Timeline(1) && standby.end == LSN(180))
-        standby.adopt(upstream, upTo: LSN(260))
+        standby.copyWAL(from: upstream, upTo: LSN(260))
         #expect(standby.timeline == Timeline(2) && standby.end == LSN(260))
         #expect(standby.isPrefix(of: upstream))
     }

@@ -8,7 +8,7 @@ import Testing
 @testable import PatroniSimulation
 
 struct ModelRig {
-    var fleet: ModelFleet
+    var fleet: ModelPostgresServers
     var now = Moment(nanoseconds: 1_000_000_000)
     let a = ServerID(0)
     let b = ServerID(1)
@@ -17,7 +17,7 @@ struct ModelRig {
     init(_ change: (inout ModelSettings) -> Void = { _ in }) {
         var settings = ModelSettings()
         change(&settings)
-        fleet = ModelFleet(
+        fleet = ModelPostgresServers(
             ["a", "b", "c"].enumerated().map { number, name in
                 (MemberName(name), Endpoint(host: "10.0.0.\(number + 1)", port: 5432))
             }, settings: settings)
@@ -34,8 +34,8 @@ struct ModelRig {
         try rig.fleet.createDatabase(on: rig.a, at: rig.now)
         try rig.start(rig.a, as: .primary)
         for standby in [rig.b, rig.c] {
-            try rig.fleet.beginCopy(on: standby, at: rig.now)
-            try rig.fleet.finishCopy(on: standby, from: rig.a, at: rig.now)
+            try rig.fleet.beginBaseBackup(on: standby, at: rig.now)
+            try rig.fleet.finishBaseBackup(on: standby, from: rig.a, at: rig.now)
             try rig.start(standby, as: .standby(of: rig.a))
         }
         rig.pass(.seconds(1))
@@ -72,6 +72,6 @@ struct ModelRig {
     }
 
     func words(of id: ServerID) -> [String: String] {
-        Dictionary((fleet.streams(of: id) ?? []).map { ($0.name.text, $0.syncState) }, uniquingKeysWith: { $1 })
+        Dictionary((fleet.replicationStatuses(of: id) ?? []).map { ($0.name.text, $0.syncState) }, uniquingKeysWith: { $1 })
     }
 }

@@ -13,14 +13,14 @@ struct EtcdRestore: Sendable {
     let snapshot: SnapshotFile
     let node: NodeRecord
     /// The addresses of all voters, sorted.
-    let voters: [String]
+    let voterAddresses: [String]
     /// The ID of this restore. It is the same on every node that restores the same file with the same voters and
     /// attempt number.
     let id: String
 
     private var host: Host { snapshot.host }
     private var layout: NodeLayout { host.layout }
-    private var memberDirectory: FilePath { layout.etcdData.appending("member") }
+    private var memberDirectory: FilePath { layout.etcdDataDirectory.appending("member") }
 
     init(_ snapshot: SnapshotFile, on node: NodeRecord, attempt: Int) async throws(NodeError) {
         let host = snapshot.host
@@ -31,19 +31,19 @@ struct EtcdRestore: Sendable {
         guard known.contains(node.address) else {
             throw NodeError("cannot restore a snapshot on \"\(node.name)\": it is not a voting member of etcd")
         }
-        for address in known { try EtcdSettings.check(url: host.layout.peerURL(address)) }
+        for address in known { try EtcdSettings.validateMemberURL(host.layout.etcdPeerURL(at: address)) }
         let voters = Set(known).sorted()
         let inputs = ([try await snapshot.digest(), "\(attempt)"] + voters).joined(separator: " ")
         id = String(try await host.tools.run(["openssl", "dgst", "-sha256", "-r"], input: inputs).prefix(12))
-        (self.snapshot, self.node, self.voters) = (snapshot, node, voters)
+        (self.snapshot, self.node, self.voterAddresses) = (snapshot, node, voters)
     }
 
     /// Returns whether the local etcd member already has the data of this restore. Throws if the same restore was
     /// applied earlier and its data has since been replaced or lost, because a restore ID cannot be used twice.
     func isComplete() throws(NodeError) -> Bool {
         let journal = try RestoreJournal.read(layout)
-        guard journal.completed.contains(id) else { return false }
-        if journal.completed.last == id, !journal.isReplacingData, FileReading.exists(memberDirectory) { return true }
+        guard journal.completedRestoreIDs.contains(id) else { return false }
+        if journal.completedRestoreIDs.last == id, !journal.isReplacingData, FileReading.exists(memberDirectory) { return true }
         throw NodeError(
             "this snapshot has been restored on \"\(node.name)\" before\n"
                 + "HINT: To restore it again, use a new value of --attempt, the same on every node.")
@@ -52,15 +52,15 @@ struct EtcdRestore: Sendable {
     /// Tests the restore while etcd is still running: checks the free space, starts a private etcd on the snapshot, and
     /// compares the snapshot with the PostgreSQL cluster.
     func rehearse(in scratch: FilePath, force: Bool) async throws(NodeError) {
-        let required = snapshot.size + 2 * EtcdHealth.spaceReserve
-        for directory in [scratch, layout.etcdData] {
-            guard let space = try? FileSystemSpace.at(directory), space.available < required else { continue }
+        let required = snapshot.size + 2 * EtcdHealth.reservedDiskBytes
+        for directory in [scratch, layout.etcdDataDirectory] {
+            guard let space = try? FileSystemSpace.at(directory), space.availableBytes < required else { continue }
             throw NodeError(
                 "the restore requires \(ByteCount(required).humanReadable) of free space in \"\(directory)\"")
         }
-        let contents = try await snapshot.rehearse(scope: node.scope, in: scratch)
-        let check = try await RestoreCheck(host, node, addresses: voters)
-        if let obstacle = check.blocker(to: contents, scope: node.scope, force: force) {
+        let contents = try await snapshot.trialRestoreAndReadContents(scope: node.scope, in: scratch)
+        let check = try await RestoreCheck(host, node, addresses: voterAddresses)
+        if let obstacle = check.blocker(toRestoring: contents, scope: node.scope, force: force) {
             throw NodeError(obstacle)
         }
     }
@@ -69,13 +69,13 @@ struct EtcdRestore: Sendable {
     /// be repeated after an interruption.
     func replaceData() async throws(NodeError) -> FilePath? {
         // Both renames stay inside the data directory, which might be a mount point.
-        if !FileReading.exists(layout.etcdData) {
-            try OwnedFile.createDirectory(layout.etcdData, of: layout.etcdUser, mode: 0o700)
+        if !FileReading.exists(layout.etcdDataDirectory) {
+            try OwnedFile.createDirectory(layout.etcdDataDirectory, ownedBy: layout.etcdUser, mode: 0o700)
         }
-        let staging = layout.etcdData.appending("restore.new")
+        let staging = layout.etcdDataDirectory.appending("restore.new")
         try OwnedFile.remove(staging)
         defer { try? OwnedFile.remove(staging) }
-        let peers = Dictionary(uniqueKeysWithValues: voters.map { ($0, layout.peerURL($0)) })
+        let peers = Dictionary(uniqueKeysWithValues: voterAddresses.map { ($0, layout.etcdPeerURL(at: $0)) })
         try await snapshot.restore(into: staging, address: node.address, peers: peers, token: "\(node.scope)-\(id)")
         try await host.tools.run(["chown", "-R", "\(layout.etcdUser):", staging.string])
         try await host.tools.run(["find", staging.string, "-exec", "sync", "{}", "+"], within: .seconds(600))
@@ -92,15 +92,15 @@ struct EtcdRestore: Sendable {
             kept = target
         }
         try NodeError.catching { try DurableFile.move(staging.appending("member"), to: memberDirectory) }
-        try RestoreJournal(completed: journal.completed + [id]).write(layout)
+        try RestoreJournal(completedRestoreIDs: journal.completedRestoreIDs + [id]).write(layout)
         return kept
     }
 
     /// Waits briefly for this member to have a leader, which requires that a majority of the nodes has been restored.
     func waitForQuorum() async -> Bool {
-        let url = layout.clientURL(node.address)
+        let url = layout.etcdClientURL(at: node.address)
         let status = try? await retrying(within: .seconds(15)) { () throws(NodeError) in
-            try await EtcdAdmin(host, seedURLs: [url]).call(url, "kv/range", ["key": "AA=="], within: .seconds(3))
+            try await EtcdAdmin(host, seedURLs: [url]).post(to: url, path: "kv/range", body: ["key": "AA=="], within: .seconds(3))
         }
         return status != nil
     }

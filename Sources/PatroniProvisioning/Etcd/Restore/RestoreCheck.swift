@@ -12,13 +12,13 @@ struct RestoreCheck: Sendable {
     var systemIdentifiers: Set<String> = []
     var hasRunningPrimary = false
     /// The names of the agents that respond.
-    var members: Set<String> = []
+    var respondingMemberNames: Set<String> = []
     /// The addresses of nodes whose agent does not respond. This includes other witnesses.
-    var unreachable: [String] = []
+    var unreachableAddresses: [String] = []
 
     /// Returns the reason why the snapshot cannot be restored, or nil if it can. `force` overrides only one kind of
     /// reason: that some nodes might not take part in the next leader election.
-    func blocker(to snapshot: SnapshotFile.Contents, scope: String, force: Bool) -> String? {
+    func blocker(toRestoring snapshot: SnapshotFile.Contents, scope: String, force: Bool) -> String? {
         guard let identifier = snapshot.systemIdentifier, SystemIdentifier(identifier) != nil else {
             return "the snapshot does not contain cluster \"\(scope)\""
         }
@@ -32,14 +32,14 @@ struct RestoreCheck: Sendable {
         if hasRunningPrimary || force { return nil }
         // Refuse if a running agent is not listed in the snapshot, because a leader election could start before that
         // agent has written its member key.
-        let unknown = members.subtracting(snapshot.members).sorted()
+        let unknown = respondingMemberNames.subtracting(snapshot.memberNames).sorted()
         guard unknown.isEmpty else {
             return
                 "no primary is running, and the snapshot does not list \(unknown.joinedAsList("and")), so an election might "
                 + "ignore their commits\nHINT: Use a later snapshot. Otherwise stop patroni on all nodes, restore with "
                 + "--force, and start patroni first on the node that was the last primary."
         }
-        let missing = unreachable.filter { !snapshot.witnessAddresses.contains($0) }
+        let missing = unreachableAddresses.filter { !snapshot.witnessAddresses.contains($0) }
         if missing.isEmpty { return nil }
         return
             "no primary is running, and the agent on \(missing.joinedAsList("and")) is not responding. The snapshot does "
@@ -54,17 +54,17 @@ extension RestoreCheck {
         self.init()
         var tls = ClientTLSSettings()
         tls.caFile = host.layout.caCertificate
-        tls.identity = TLSIdentity(certificateFile: host.layout.memberIdentity)
+        tls.identity = TLSIdentity(certificateFile: host.layout.memberCertificateAndKeyFile)
         let http = try NodeError.catching { try HTTPTransport(tls: tls, time: host.time) }
         for address in addresses where address != node.address || node.role != .witness {
             let url = "https://\(Endpoint(host: address, port: host.layout.ports.restAPI))/patroni"
             guard let page = try? await http.send(HTTPRequest(.get, url), by: host.time.now + .seconds(5)).json,
                 page["patroni"]?["scope"]?.string == node.scope
             else {
-                unreachable.append(address)
+                unreachableAddresses.append(address)
                 continue
             }
-            if let name = page["patroni"]?["name"]?.string { members.insert(name) }
+            if let name = page["patroni"]?["name"]?.string { respondingMemberNames.insert(name) }
             if page["role"] == "primary", page["state"] == "running" { hasRunningPrimary = true }
             if let identifier = page["database_system_identifier"]?.string { systemIdentifiers.insert(identifier) }
         }

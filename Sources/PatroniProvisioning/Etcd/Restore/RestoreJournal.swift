@@ -9,7 +9,7 @@ import SystemPackage
 /// acknowledged.
 struct RestoreJournal: Sendable, Equatable {
     /// The IDs of the completed restores, oldest first.
-    var completed: [String] = []
+    var completedRestoreIDs: [String] = []
     /// Whether a restore is replacing the etcd data. While this is true, etcd is not allowed to start, because its data
     /// directory might be empty and it could bootstrap a second cluster.
     var isReplacingData = false
@@ -23,11 +23,11 @@ struct RestoreJournal: Sendable, Equatable {
         guard let json = try? JSON.parse(try OwnedFile.read(file(layout))) else {
             throw NodeError("could not read \"\(file(layout))\"")
         }
-        return RestoreJournal(completed: json["completed"].stringArray, isReplacingData: json["replacing_data"] == true)
+        return RestoreJournal(completedRestoreIDs: json["completed"].stringArray, isReplacingData: json["replacing_data"] == true)
     }
 
     func write(_ layout: NodeLayout) throws(NodeError) {
-        let json: JSON = ["completed": JSON(strings: completed), "replacing_data": .bool(isReplacingData)]
+        let json: JSON = ["completed": JSON(strings: completedRestoreIDs), "replacing_data": .bool(isReplacingData)]
         try OwnedFile.write(Self.file(layout), json.text() + "\n", for: .all)
     }
 }

@@ -13,7 +13,7 @@ struct SnapshotFile: Sendable {
         /// The cluster's system identifier, or nil if the snapshot does not contain the cluster.
         var systemIdentifier: String?
         var isUpgradeUnderway = false
-        var members: Set<String> = []
+        var memberNames: Set<String> = []
         var witnessAddresses: Set<String> = []
     }
 
@@ -57,7 +57,7 @@ struct SnapshotFile: Sendable {
     }
 
     /// Starts a private etcd on a restored copy in `scratch`, which proves that the installed version can use the snapshot.
-    func rehearse(scope: String, in scratch: FilePath) async throws(NodeError) -> Contents {
+    func trialRestoreAndReadContents(scope: String, in scratch: FilePath) async throws(NodeError) -> Contents {
         var ports: Set<UInt16> = []
         for _ in 0..<10 where ports.count < 2 { if let port = SystemInfo.freePort() { ports.insert(port) } }
         let urls = ports.map { "https://127.0.0.1:\($0)" }
@@ -66,7 +66,7 @@ struct SnapshotFile: Sendable {
         else {
             throw NodeError("could not start etcd on the snapshot: a program or a free port is missing")
         }
-        let (data, identity) = (scratch.appending("rehearsal"), host.layout.memberIdentity)
+        let (data, identity) = (scratch.appending("rehearsal"), host.layout.memberCertificateAndKeyFile)
         try await restore(into: data, address: "127.0.0.1", peers: ["127.0.0.1": urls[1]], token: "rehearsal")
         let tls = ["--", "--peer-"].flatMap { prefix in
             [
@@ -89,7 +89,7 @@ struct SnapshotFile: Sendable {
                 guard server.hasExited else { return try await contents(scope: scope, at: urls[0]) }
                 let end = (try? FileReading.tail(of: scratch.appending("rehearsal.log"), atMost: 1000)) ?? []
                 throw NodeError(
-                    "could not start etcd on the snapshot: \(String(decoding: end, as: UTF8.self))", isFinal: true)
+                    "could not start etcd on the snapshot: \(String(decoding: end, as: UTF8.self))", isPermanent: true)
             }
         }
         _ = try? server.send(SIGTERM)
@@ -103,26 +103,26 @@ struct SnapshotFile: Sendable {
     private func contents(scope: String, at url: String) async throws(NodeError) -> Contents {
         let admin = try EtcdAdmin(host, seedURLs: [url])
         let everything: JSONObject = ["key": "AA==", "range_end": "AA==", "keys_only": true]
-        let rows = try await admin.call(url, "kv/range", everything)["kvs"]?.array ?? []
+        let rows = try await admin.post(to: url, path: "kv/range", body: everything)["kvs"]?.array ?? []
         func value(_ name: String) async throws(NodeError) -> String? {
             let ending = Array("/\(scope)/\(name)".utf8)
             guard let key = rows.first(where: { Array($0["key"].base64Bytes.suffix(ending.count)) == ending })?["key"]
             else {
                 return nil
             }
-            let row = try await admin.call(url, "kv/range", ["key": key])["kvs"]?.array?.first
+            let row = try await admin.post(to: url, path: "kv/range", body: ["key": key])["kvs"]?.array?.first
             return String(decoding: (row?["value"]).base64Bytes, as: UTF8.self)
         }
         let members = rows.compactMap { row -> String? in
             let parts = String(decoding: row["key"].base64Bytes, as: UTF8.self).split(separator: "/").map(String.init)
             return Array(parts.dropLast().suffix(2)) == [scope, "members"] ? parts.last : nil
         }
-        let statuses = try await MaintenanceKeys(admin: admin, url: url).read(.status).values
-        let witnesses = statuses.compactMap { NodeStatus(text: $0)?.witnessAddress }
+        let statuses = try await MaintenanceKeys(admin: admin, etcdURL: url).valuesByNode(.status).values
+        let witnesses = statuses.compactMap { NodeStatus(jsonText: $0)?.witnessAddress }
         let upgrade = try await value(ClusterKey.upgrade)
         return Contents(
             systemIdentifier: try await value(ClusterKey.initialize),
             isUpgradeUnderway: upgrade.map { MajorUpgrade(stored: $0)?.isInProgress ?? true } ?? false,
-            members: Set(members), witnessAddresses: Set(witnesses))
+            memberNames: Set(members), witnessAddresses: Set(witnesses))
     }
 }
