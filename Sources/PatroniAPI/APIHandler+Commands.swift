@@ -186,7 +186,9 @@ extension APIHandler {
         let version = body["sync_version"]?.string.map { KeyVersion($0) }
         return switch await backend.handleHeartbeat(from: MemberName(name), on: version) {
         case .promisedNoTakeover(let span):
-            .text(200, "Heard", headers: [(HeartbeatResponse.promiseDurationHeaderName, String(span.inNanoseconds / 1_000_000))])
+            .text(
+                200, "Heard",
+                headers: [(HeartbeatResponse.promiseDurationHeaderName, String(span.inNanoseconds / 1_000_000))])
         case .sealed: .text(409, HeartbeatResponse.sealedResponseBody)
         case .refusedBecauseOfOtherLeader: .text(409, "Another leader is known")
         case .failed(let reason): .text(503, reason)

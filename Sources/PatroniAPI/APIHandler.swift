@@ -74,7 +74,8 @@ final class APIHandler: RequestHandler {
                 // Patroni closes the connection without a response here (API-021). An error status is more useful to
                 // the client.
                 log.warning("REST API: \(request.method) \(request.path) failed: \(failure)")
-                return request.omittingBodyIfStatusOnly(.text(503, "the distributed configuration store can't be reached: \(failure)"))
+                return request.omittingBodyIfStatusOnly(
+                    .text(503, "the distributed configuration store can't be reached: \(failure)"))
             }
         }
     }
@@ -88,7 +89,8 @@ final class APIHandler: RequestHandler {
         }
     }
 
-    private func accessDeniedResponse(_ request: ServerRequest, _ requiredAccess: Route.Access) async -> ServerResponse? {
+    private func accessDeniedResponse(_ request: ServerRequest, _ requiredAccess: Route.Access) async -> ServerResponse?
+    {
         if requiredAccess == .anybody { return nil }
         let access = access.withLock { $0 }
         let picture = status.current

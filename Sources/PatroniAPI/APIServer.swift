@@ -14,7 +14,7 @@ package final class APIServer: ReconfigurableRESTAPI {
     private let version: String
     private let log: Logger
 
-    /// Creates the server. It does not listen until ``apply(_:)`` is called.
+    /// Creates the server. It does not listen until ``applyEnvironmentSettings(_:)`` is called.
     package init(
         status: StatusHolder, backend: any APIBackend, settings: RestAPISettings, log: Logger,
         time: any TimeSource = SystemTime()

@@ -9,8 +9,8 @@ struct Route: Sendable {
         case anybody
         /// Clients that pass the configured access checks, if there are any.
         case authorizedClients
-        /// For requests that the leader sends to other members. The checks are the same as for `operators`, except that
-        /// `allowlist_include_members` does not apply.
+        /// For requests that the leader sends to other members. The checks are the same as for `authorizedClients`,
+        /// except that `allowlist_include_members` does not apply.
         case requestsFromLeader
     }
 
@@ -30,7 +30,9 @@ struct Route: Sendable {
     let isHealthCheck: Bool
     let handler: Handler
 
-    private init(_ method: String, _ firstPathSegment: String, _ access: Access, isHealthCheck: Bool = false, _ handler: Handler) {
+    private init(
+        _ method: String, _ firstPathSegment: String, _ access: Access, isHealthCheck: Bool = false, _ handler: Handler
+    ) {
         self.method = method
         self.firstPathSegment = firstPathSegment
         self.access = access
@@ -84,7 +86,8 @@ struct Route: Sendable {
     ]
 
     /// The fallback route. Every other path is treated as a health check.
-    private static let healthCheckFallback = Route("GET", "", .anybody, isHealthCheck: true, .needsLiveStatus(APIHandler.healthCheck))
+    private static let healthCheckFallback = Route(
+        "GET", "", .anybody, isHealthCheck: true, .needsLiveStatus(APIHandler.healthCheck))
 
     private static let byMethod = Dictionary(grouping: table, by: \.method).mapValues { routes in
         Dictionary(routes.map { ($0.firstPathSegment, $0) }, uniquingKeysWith: { first, _ in first })

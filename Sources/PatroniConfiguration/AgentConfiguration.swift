@@ -40,7 +40,8 @@ package struct AgentConfiguration: Sendable, Equatable {
         self.restAPI = restAPI
         self.postgres = postgres
         self.dcs = dcs
-        flightRecord = FlightRecordSettings(path: postgres.dataDirectory.appendingSuffix(FlightRecordSettings.fileNameSuffix))
+        flightRecord = FlightRecordSettings(
+            path: postgres.dataDirectory.appendingSuffix(FlightRecordSettings.fileNameSuffix))
     }
 }
 
@@ -200,8 +201,8 @@ package struct PostgresSettings: Sendable, Equatable {
     package var replication = PostgresUser()
     /// The user for pg_rewind, or nil to use the superuser.
     package var rewind: PostgresUser?
-    /// The PostgreSQL parameters, except those in `controlledParameters`. A value in the local configuration overrides
-    /// the value in the dynamic configuration (CFG-016 to CFG-023).
+    /// The PostgreSQL parameters, except those in `agentControlledParameters`. A value in the local configuration
+    /// overrides the value in the dynamic configuration (CFG-016 to CFG-023).
     package var parameters: JSONObject = [:]
     /// The validated PostgreSQL parameters that the agent controls and takes only from the dynamic configuration, such
     /// as max_connections (CFG-234 to CFG-248). listen_addresses, port and cluster_name are not included.
@@ -266,7 +267,7 @@ package struct PostgresUser: Sendable, Equatable {
 package struct BootstrapSettings: Sendable, Equatable {
     /// The initial dynamic configuration.
     package var initialDynamicConfiguration: JSONObject = [:]
-    /// `initdb` or the name of a section in ``methods``.
+    /// The bootstrap method: `initdb`, or the name of a section in ``customMethodSections``.
     package var method = "initdb"
     package var usesCustomMethod: Bool { method != "initdb" }
     package var initdbOptions: [CommandLineToolOption] = []

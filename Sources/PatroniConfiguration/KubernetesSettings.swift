@@ -76,7 +76,8 @@ extension KubernetesSettings {
         temporaryRoleLabel = text("tmp_role_label")
         bootstrapLabels = labels("kubernetes.bootstrap_labels")
         usesEndpoints = reader.flag("kubernetes.use_endpoints")
-        leaderLockObjectType = text("leader_object").flatMap { LeaderLockObjectType(rawValue: $0.lowercased()) } ?? .configMapOrEndpoints
+        leaderLockObjectType =
+            text("leader_object").flatMap { LeaderLockObjectType(rawValue: $0.lowercased()) } ?? .configMapOrEndpoints
         legacyLockObject = text("migrate_lock_from").flatMap { LegacyLockObject(rawValue: $0.lowercased()) }
         podIP = text("pod_ip")
         bypassesAPIService = reader.flag("kubernetes.bypass_api_service")

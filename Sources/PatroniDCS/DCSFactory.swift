@@ -66,7 +66,8 @@ package enum DCSFactory {
         switch configuration.dcs {
         case .embedded(let settings):
             let backend = EmbeddedBackend(
-                path: settings.path, clusterPath: path, sessionOwnerID: configuration.name.text, isControlClient: isControl,
+                path: settings.path, clusterPath: path, sessionOwnerID: configuration.name.text,
+                isControlClient: isControl,
                 time: time,
                 logger: logger)
             return PathBasedDCSClient(backend, member: configuration.name)
@@ -100,7 +101,8 @@ package enum DCSFactory {
         case .etcd3(let settings):
             return try leased { () throws(HTTPFailure) in
                 let gateway = try EtcdGateway(
-                    settings: settings.withImplicitRulesApplied(isControl: isControl), seed: seed, time: time, logger: logger,
+                    settings: settings.withImplicitRulesApplied(isControl: isControl), seed: seed, time: time,
+                    logger: logger,
                     membershipFile: isControl ? nil : EtcdMembership.path(scope: cluster.scope))
                 return EtcdServer(gateway: gateway, path: path, logger: logger)
             }

@@ -43,7 +43,8 @@ package enum DCSProbe {
             }
             return .unknown
         case .kubernetes(let settings):
-            guard let access = try? KubernetesConnectionSettings.find(settings, environment: ProcessEnvironment.read()) else {
+            guard let access = try? KubernetesConnectionSettings.find(settings, environment: ProcessEnvironment.read())
+            else {
                 return .unknown
             }
             // An error response also has a `Date` header.
@@ -76,7 +77,8 @@ package enum DCSProbe {
                 access.credentials.bearerToken.flatMap(KubernetesServiceAccount.init(token:))
                 ?? KubernetesServiceAccount(namespace: namespace, name: "default")
             gateway = try KubernetesGateway(
-                access: access, bypasses: false, retriableStatuses: settings.retriableStatuses, serverSelectionSeed: 0, time: time,
+                access: access, bypasses: false, retriableStatuses: settings.retriableStatuses, serverSelectionSeed: 0,
+                time: time,
                 logger: .silent)
         } catch { return .checkFailed(error) }
         defer { Task { await gateway.close() } }
@@ -84,7 +86,8 @@ package enum DCSProbe {
         var missing: [KubernetesPermission] = []
         for right in needed {
             let call = KubernetesRequest(
-                method: .post, path: "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", body: right.accessReviewRequestBody)
+                method: .post, path: "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews",
+                body: right.accessReviewRequestBody)
             do throws(DCSError) {
                 let response = try await gateway.call(call, by: deadline)
                 if response.json["status"]?["allowed"]?.bool != true { missing.append(right) }

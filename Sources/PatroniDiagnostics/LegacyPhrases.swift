@@ -2,8 +2,9 @@
 
 import PatroniClusterModel
 
-/// Releases up to 1e52079b send these facts as text only. Each function is used only if the typed key is absent from a response.
-/// The phrases are copies of what those releases send, so they must not follow a rewording of the current messages.
+/// Extracts facts from the message text of older members. Releases up to commit 1e52079b send these facts only as text,
+/// so each function is used only if the typed key is absent from a response. The phrases are copies of what those
+/// releases send, and must not change when the current messages are reworded.
 package enum LegacyPhrases {
     static func memberProblem(from text: String) -> ReportedMemberProblem {
         let obstacle = text.firstRange(of: "nothing is streamed:").map { text[$0.upperBound...].drop { $0 == " " } }

@@ -29,7 +29,8 @@ package struct CertificateProblem: Sendable, Hashable, CustomStringConvertible {
                 ? all.map(CertificateValidity.init).max { $0.end < $1.end } : all.first.map(CertificateValidity.init)
             guard let life, let reason = life.validityWarning(at: now) else { continue }
             found.append(
-                CertificateProblem(settingName: setting, file: file, isOutsideValidityPeriod: !life.isValid(at: now), reason: reason))
+                CertificateProblem(
+                    settingName: setting, file: file, isOutsideValidityPeriod: !life.isValid(at: now), reason: reason))
         }
         return found
     }

@@ -11,7 +11,7 @@ import PatroniSupport
 package enum AgentExit: Sendable, Equatable {
     /// A shutdown was requested. PostgreSQL has been stopped or, in maintenance mode, left running.
     case shutdownRequested
-    /// Continuing could have caused damage. The reason has been logged.
+    /// The rules stopped the agent, because continuing could have caused damage. The reason has been logged.
     case halted(String)
 }
 
@@ -29,7 +29,9 @@ package actor Agent {
     // MARK: The HA loop
 
     /// Contacts the DCS and verifies that this member's name is not in use. Returns false if a shutdown has been requested.
-    package func connectAndVerifyName() async throws(StartFailure) -> Bool { try await loop.control.startup.connectAndVerifyName() }
+    package func connectAndVerifyName() async throws(StartFailure) -> Bool {
+        try await loop.control.startup.connectAndVerifyName()
+    }
 
     /// Runs HA cycles until a shutdown is requested or the rules halt the agent.
     package func run() async -> AgentExit {
@@ -70,7 +72,8 @@ package actor Agent {
     /// Makes the agent read its configuration file again before the next cycle.
     package func requestReload() { loop.state.requests.requestReload() }
 
-    /// Passes later configuration changes on to the REST API, which is created after the agent.
+    /// Registers the REST API, so that it receives later configuration changes. The REST API is created after the
+    /// agent.
     package func attach(_ service: any ReconfigurableRESTAPI) { ports.status.attach(service) }
 
     /// Periodically logs recovery advice if no member has the cluster's data.

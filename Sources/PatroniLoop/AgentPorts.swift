@@ -7,7 +7,8 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// The program passes real implementations, and tests and the simulator pass their own.
+/// The agent's external dependencies, such as the DCS, PostgreSQL and the clock. The executable passes real
+/// implementations, and tests and the simulator pass substitutes.
 package struct AgentPorts: Sendable {
     package var time: any TimeSource
     package var dcs: any DCSClient
@@ -29,7 +30,8 @@ package struct AgentPorts: Sendable {
     /// Nil unless this member belongs to a Citus cluster.
     package var citus: CitusDependencies?
     /// Distinguishes this process from other agents with the same member name.
-    package var instance = AgentInstance(id: "", hostBootAndDataDirectoryID: "", seniorityTimestamp: WallTime(microseconds: 0))
+    package var instance = AgentInstance(
+        id: "", hostBootAndDataDirectoryID: "", seniorityTimestamp: WallTime(microseconds: 0))
     /// Delivers notifications to operators.
     package var notifier: any Notifier = NoNotifier()
 

@@ -39,7 +39,8 @@ struct AuxiliaryFileCopier: Sendable {
     func copy() throws(FileError) {
         for name in Self.initdbFiles { try DurableFile.remove(newDirectory.appending(name)) }
         for name in try FileReading.names(in: oldDirectory)
-        where !Self.postgresOwnedDirectories.contains(name) && !Self.excludedStateFiles.contains(name) && !name.hasPrefix(".s.PGSQL.")
+        where !Self.postgresOwnedDirectories.contains(name) && !Self.excludedStateFiles.contains(name)
+            && !name.hasPrefix(".s.PGSQL.")
         {
             try FileTree.remove(newDirectory.appending(name))
             try copy(oldDirectory.appending(name), to: newDirectory.appending(name))

@@ -13,7 +13,7 @@ struct IsolatedServer: Sendable {
         case privateSocketWithTrust
         /// The server listens on a private socket and uses the member's `pg_hba.conf` and TLS settings.
         case privateSocketWithMemberAuthentication
-        /// Like `configured`, but the server also listens on an unused TCP port.
+        /// Like `privateSocketWithMemberAuthentication`, but the server also listens on an unused TCP port.
         case tcpWithMemberAuthentication(host: String, port: Int)
     }
 
@@ -46,7 +46,9 @@ struct IsolatedServer: Sendable {
         if version < 15 { settings.append(("stats_temp_directory", "pg_stat_tmp")) }
         if version >= 15 { settings.append(("archive_library", "")) }
         if version >= 17 { settings.append(("event_triggers", "off")) }
-        if case .privateSocketWithTrust = access { settings += [("hba_file", UpgradeWorkspace.hbaFileName), ("ssl", "off")] }
+        if case .privateSocketWithTrust = access {
+            settings += [("hba_file", UpgradeWorkspace.hbaFileName), ("ssl", "off")]
+        }
         return settings.map { "-c \($0.0)='\($0.1)'" }.joined(separator: " ")
     }
 
@@ -79,6 +81,7 @@ struct IsolatedServer: Sendable {
                     + (lines.isEmpty ? result.errorSummary : lines.joined(separator: " ")))
         }
         try await body()
-        try await workspace.runRequiringSuccess(control, ["stop", "--mode=fast"] + common, with: binaries, by: deadline)
+        try await workspace.runRequiringSuccess(
+            control, ["stop", "--mode=fast"] + common, with: binaries, by: deadline)
     }
 }

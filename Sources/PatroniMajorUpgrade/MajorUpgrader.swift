@@ -24,7 +24,8 @@ package final class MajorUpgrader {
         var hasUnreplicatedCommits: Bool?
     }
 
-    /// `patronictl upgrade` runs the rehearsal first, so the leader does not repeat a rehearsal that is more recent than this.
+    /// How long a successful rehearsal (a trial upgrade of a schema-only copy) stays valid. `patronictl upgrade` runs
+    /// the rehearsal first, and the leader does not repeat it within this time.
     private static let rehearsalValidity: Duration = .seconds(120)
 
     private let instance: LocalInstance
@@ -60,7 +61,8 @@ package final class MajorUpgrader {
         await offPool { [data = instance.settings.dataDirectory] in UpgradeLayout(dataDirectory: data) }
     }
 
-    private func readUpgradeContext(_ request: UpgradeRequest, by deadline: Moment) async throws(JobFailure) -> UpgradeContext
+    private func readUpgradeContext(_ request: UpgradeRequest, by deadline: Moment) async throws(JobFailure)
+        -> UpgradeContext
     {
         let facts = try await UpgradeFacts.read(connections.maintenanceConnectionString, by: deadline, time: time)
         guard facts.version < request.version else {
@@ -82,7 +84,8 @@ package final class MajorUpgrader {
         areRehearsalDirectoriesInUse = true
     }
 
-    /// Discards the attempt, and everything that was cached about the version of the data directory and the binaries.
+    /// Discards the state of the upgrade attempt, and everything that was cached about the version of the data
+    /// directory and the binaries.
     private func endAttempt() {
         instance.invalidateVersion()
         writer.discardVersionDependentState()
@@ -111,8 +114,9 @@ package final class MajorUpgrader {
             report.addFinding(.ok, "PostgreSQL \(request.version) is in \(subject.newBinaries.binDirectory)")
             try await subject.checkPreconditions(&report, by: deadline)
             if report.isUpgradePossible {
-                try await UpgradeRehearsal(context: subject, connectionString: connections.maintenanceConnectionString).run(
-                    &report, by: deadline)
+                try await UpgradeRehearsal(context: subject, connectionString: connections.maintenanceConnectionString)
+                    .run(
+                        &report, by: deadline)
             }
             if report.isUpgradePossible, subject.facts.isPrimary {
                 attempt.lastRehearsal = (request, rehearsedSettings, time.now)
@@ -149,18 +153,20 @@ package final class MajorUpgrader {
             throw JobFailure("the PostgreSQL configuration has changed since the rehearsal")
         }
         if let refusal = JobToken.current.reasonToAbort(at: time.now) { throw JobFailure(refusal) }
-        // The agent must not adopt the servers that pg_upgrade starts.
+        // Suspend the search for a postmaster, so that the agent does not mistake the servers that pg_upgrade starts
+        // for the member's server.
         return try await tracker.withDiscoverySuspended { () async throws(JobFailure) -> PgUpgradeResult in
             var result: PgUpgradeResult
             do throws(JobFailure) { result = try await conversion.run(by: deadline).result } catch {
-                // An interrupted pg_upgrade leaves its server running.
+                // Roll back, because an interrupted pg_upgrade leaves its server running.
                 try? await conversion.layout.rollBack(time: time)
                 throw error
             }
             attempt.newClusterIdentifier = result.newSystemIdentifier
             let subject = conversion.context
             result.postUpgradeAdvice =
-                conversion.omittedSettingWarnings + subject.facts.postUpgradeTasks(conversion.capabilities) + result.postUpgradeAdvice
+                conversion.omittedSettingWarnings + subject.facts.postUpgradeTasks(conversion.capabilities)
+                + result.postUpgradeAdvice
             if let warning = await subject.debianRegistrationWarning() { result.postUpgradeAdvice.append(warning) }
             result.postUpgradeAdvice.append(
                 "pg_upgrade's output and scripts are in \"\(conversion.layout.reportDirectory)\" on \(instance.name)")
@@ -191,13 +197,16 @@ package final class MajorUpgrader {
     }
 
     package func rollBackUpgrade() async throws(JobFailure) {
-        // While the old server is running, observations must continue to find it.
+        // Suspend the search for a postmaster only if the old server is stopped. While the old server is running, the
+        // HA loop must continue to find it.
         try await tracker.withDiscoverySuspended(if: !tracker.isRunning) { () async throws(JobFailure) in
             let layout = await readLayout()
             attempt.preparedPgUpgrade = nil
             do throws(JobFailure) { try await layout.rollBack(time: time) } catch {
                 attempt.failure = "could not withdraw the upgrade: \(error)"
-                attempt.newClusterIdentifier = await offPool { UpgradedClusterMarker.read(in: layout)?.systemIdentifier }
+                attempt.newClusterIdentifier = await offPool {
+                    UpgradedClusterMarker.read(in: layout)?.systemIdentifier
+                }
                 throw error
             }
             if !tracker.isRunning { endAttempt() }
@@ -212,11 +221,15 @@ package final class MajorUpgrader {
                 PendingOldDataDeletion.read(in: layout)
             )
         }
-        (attempt.newClusterIdentifier, hasOldClusterCopyToDelete) = (converted?.systemIdentifier, retired?.scope == .everything)
+        (attempt.newClusterIdentifier, hasOldClusterCopyToDelete) = (
+            converted?.systemIdentifier, retired?.scope == .everything
+        )
         // The cleanup runs in the background, so that it cannot delay the renewal of a running primary's lease.
         areRehearsalDirectoriesInUse = true
         Task {
-            do throws(JobFailure) { try await UpgradeRehearsal.removeRehearsalFiles(layout.rehearsalLayout, time: time) } catch {
+            do throws(JobFailure) {
+                try await UpgradeRehearsal.removeRehearsalFiles(layout.rehearsalLayout, time: time)
+            } catch {
                 log.warning("could not remove the files of an interrupted rehearsal: \(error)")
             }
             areRehearsalDirectoriesInUse = false
@@ -226,7 +239,8 @@ package final class MajorUpgrader {
         do throws(JobFailure) { try await rollBackUpgrade() } catch { log.error("\(error)") }
     }
 
-    /// pg_upgrade migrates no statistics before PostgreSQL 18, and only some of them in later versions.
+    /// Collects planner statistics with vacuumdb. pg_upgrade migrates no statistics before PostgreSQL 18, and only some
+    /// of them in later versions.
     package func analyze(by deadline: Moment) async throws(JobFailure) {
         await deleteOldClusterData(.tablespacesOnly)
         let version = await instance.binaries.majorVersion(by: deadline) ?? 0
@@ -245,7 +259,7 @@ package final class MajorUpgrader {
     // MARK: the replicas
 
     package func findBinaries(_ request: UpgradeRequest, by deadline: Moment) async throws(JobFailure) -> FilePath? {
-        // The old binaries might have been removed already.
+        // Use version 0 if the old binaries cannot be run, because they might have been removed already.
         let current = await instance.binaries.majorVersion(by: deadline) ?? 0
         if current >= request.version { return nil }
         return try await instance.binaries.targetBinaries(of: request, from: current, by: deadline).binDirectory
@@ -282,7 +296,8 @@ package final class MajorUpgrader {
             )
         }
         let hasUniqueData = hasCommits || isDelayed
-        if let reason = obstacle ?? shortage, deletion == .forbidden || deletion == .allowedIfRedundant && hasUniqueData {
+        if let reason = obstacle ?? shortage, deletion == .forbidden || deletion == .allowedIfRedundant && hasUniqueData
+        {
             let wait = hasUniqueData ? "" : "wait until another replica has the new cluster, "
             throw JobFailure(
                 "not deleting the old data, and cannot keep them beside the new cluster: \(reason). Correct that, "
@@ -311,7 +326,8 @@ package final class MajorUpgrader {
     ) async throws(JobFailure) -> Bool {
         if let cached = attempt.hasUnreplicatedCommits { return cached }
         var hasCommits = true
-        if let last = plan.oldTimeline, let control = try? await instance.controlDataReader.read(by: time.now + .seconds(10))
+        if let last = plan.oldTimeline,
+            let control = try? await instance.controlDataReader.read(by: time.now + .seconds(10))
         {
             let tail = try await replica.preserveUnreplicatedCommits(control, comparedWith: leader, lastTimeline: last)
             hasCommits = tail.map { $0.lossSummary?.isEmpty != true || !$0.problems.isEmpty } ?? false

@@ -33,7 +33,7 @@ struct MemberConfiguration: Sendable {
             .contains { ParameterNumber.integer($0, unit: "ms") != 0 }
     }
 
-    /// Copies the member's files into `directory` and comments out the settings that `programs` do not support. Returns
+    /// Copies the member's files into `directory` and comments out the settings that `binaries` do not support. Returns
     /// the names of those settings.
     @discardableResult
     func copyFiles(
@@ -71,7 +71,8 @@ struct MemberConfiguration: Sendable {
             desired[name] = layout.relocating(desired[name].map { FilePath($0) } ?? path, to: directory).string
         }
         let known = await OfflineSettingsReader.supportedSettings(binaries, by: deadline)
-        let file = ServerConfiguration(target, serverSupportedSettingNames: known).text(DesiredConfiguration(parameters: desired))
+        let file = ServerConfiguration(target, serverSupportedSettingNames: known).text(
+            DesiredConfiguration(parameters: desired))
         let controlled = ServerParameters.commandLineOptions(desired).filter { option in
             !["listen_addresses", "port", "cluster_name", "max_worker_processes"].contains(option.name)
                 && option.value.allSatisfy { $0.isLetter || $0.isNumber }

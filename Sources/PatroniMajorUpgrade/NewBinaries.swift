@@ -57,7 +57,9 @@ extension PostgresBinaries {
     func targetBinaries(
         of request: UpgradeRequest, from old: Int, by deadline: Moment
     ) async throws(JobFailure) -> PostgresBinaries {
-        guard let found = await findBinariesOfVersion(request.version, insteadOf: old, in: request.binDirectory, by: deadline)
+        guard
+            let found = await findBinariesOfVersion(
+                request.version, insteadOf: old, in: request.binDirectory, by: deadline)
         else {
             let place = request.binDirectory.map { "\"\($0)\"" } ?? "the usual directories"
             throw JobFailure(

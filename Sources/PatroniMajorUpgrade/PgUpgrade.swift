@@ -26,7 +26,8 @@ struct PgUpgrade: Sendable {
             "--old-datadir=\(old.dataDirectory.string)", "--new-datadir=\(new.dataDirectory.string)",
             "--username=\(superuser)",
             "--socketdir=\(sockets.string)", "--old-port=\(port)", "--new-port=\(port)", "--link", "--jobs=4",
-            "--old-options=\(old.options(.privateSocketWithTrust))", "--new-options=\(new.options(.privateSocketWithTrust))",
+            "--old-options=\(old.options(.privateSocketWithTrust))",
+            "--new-options=\(new.options(.privateSocketWithTrust))",
         ]
         let result = try await workspace.run(
             new.binaries.path(.upgrade), arguments, with: new.binaries,

@@ -100,7 +100,8 @@ struct ReplicaUpgrade: Sendable {
         if isStrictlySynchronous { arguments.append("--no-slot") }
         try await layout.workspace.runRequiringSuccess(
             newBinaries.path(.baseBackup), arguments + mappings, with: newBinaries,
-            environment: await ServerConfiguration(server).writePassfileAndReturnEnvironment(for: connection), by: .distantFuture)
+            environment: await ServerConfiguration(server).writePassfileAndReturnEnvironment(for: connection),
+            by: .distantFuture)
     }
 
     /// Preserves the commits that only this member has, as every reinitialization does. `lastTimeline` is the last

@@ -73,7 +73,9 @@ struct UpgradeFacts: Sendable {
         ].filter { !$0.0.isEmpty }.map { names, text in "\(text): \(names.prefix(20).joined(separator: ", "))" }
     }
 
-    func addCompatibilityFindings(with capabilities: VersionCapabilities, version new: Int, _ report: inout UpgradeReport) {
+    func addCompatibilityFindings(
+        with capabilities: VersionCapabilities, version new: Int, _ report: inout UpgradeReport
+    ) {
         let names = Set(extensions.map(\.name)).sorted()
         let missing = names.filter { capabilities.extensionVersions[$0] == nil }
         if missing.isEmpty {
@@ -132,7 +134,8 @@ struct UpgradeFacts: Sendable {
             )
         }
         for (provider, old) in collationVersions.sorted(by: { $0.key < $1.key }) {
-            guard let new = capabilities.collationVersions[provider], new != old, let users = databasesByCollationProvider[provider]
+            guard let new = capabilities.collationVersions[provider], new != old,
+                let users = databasesByCollationProvider[provider]
             else {
                 continue
             }
@@ -169,7 +172,9 @@ extension UpgradeFacts {
                     facts.extensions += try await SQLConnection.queryOnce(
                         other, "SELECT extname, extversion FROM pg_extension ORDER BY 1", by: deadline, time: time
                     ).map { Extension(database: name, name: $0[0] ?? "", version: $0[1] ?? "") }
-                    for row in try await SQLConnection.queryOnce(other, collationProviderQuery, by: deadline, time: time) {
+                    for row in try await SQLConnection.queryOnce(
+                        other, collationProviderQuery, by: deadline, time: time)
+                    {
                         facts.databasesByCollationProvider[row[0] ?? "", default: []].append(name)
                     }
                 }
@@ -206,7 +211,8 @@ extension UpgradeFacts {
             version: Int(state?.int("version") ?? 0), isPrimary: state?.bool("standby") == false,
             initdbSettings: traits,
             isArchiving: state?.bool("archiving") == true, archiveLibrary: state?["library"],
-            unconfiguredSettingDefaults: Dictionary(defaults.map { ($0[0] ?? "", $0[1] ?? "") }, uniquingKeysWith: { $1 }),
+            unconfiguredSettingDefaults: Dictionary(
+                defaults.map { ($0[0] ?? "", $0[1] ?? "") }, uniquingKeysWith: { $1 }),
             roleAndDatabaseSettings: Set(list("SELECT split_part(unnest(setconfig), '=', 1) FROM pg_db_role_setting")),
             referencedFiles: list(
                 """
@@ -214,7 +220,8 @@ extension UpgradeFacts {
                  UNION SELECT setting FROM pg_settings WHERE name ~ '^(hba|ident|ssl_.*|krb_.*)_?(file|dir)$' AND setting <> ''
                 """),
             databases: list("SELECT datname FROM pg_database WHERE \(isOpen) ORDER BY datname <> 'template1', 1"),
-            databasesWithWrongAllowConnections: list("SELECT datname FROM pg_database WHERE \(isOpen) = (datname = 'template0')"),
+            databasesWithWrongAllowConnections: list(
+                "SELECT datname FROM pg_database WHERE \(isOpen) = (datname = 'template0')"),
             preparedTransactions: list("SELECT gid FROM pg_prepared_xacts ORDER BY 1"),
             filesFailingToArchive: list(
                 """

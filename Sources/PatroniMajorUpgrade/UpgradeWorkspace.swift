@@ -42,7 +42,9 @@ struct UpgradeWorkspace: Sendable, Hashable {
     /// Removes the workspace and its socket directory. This call blocks.
     func remove() throws(FileError) {
         let sockets = socketDirectory
-        if sockets != path, sockets.string.hasPrefix(Self.temporarySocketDirectoryPrefix) { try FileTree.remove(sockets) }
+        if sockets != path, sockets.string.hasPrefix(Self.temporarySocketDirectoryPrefix) {
+            try FileTree.remove(sockets)
+        }
         try FileTree.remove(path)
     }
 

@@ -41,7 +41,8 @@ struct VersionCapabilities: Sendable, Hashable {
     /// how PostgreSQL was built.
     func changedDefaults(from old: [String: String]) -> [String] {
         old.keys.sorted().compactMap { name in
-            guard let oldValue = old[name], let newValue = settingDefaults[name], oldValue != newValue, !oldValue.isEmpty,
+            guard let oldValue = old[name], let newValue = settingDefaults[name], oldValue != newValue,
+                !oldValue.isEmpty,
                 !newValue.isEmpty,
                 !oldValue.contains("/"), !newValue.contains("/")
             else { return nil }

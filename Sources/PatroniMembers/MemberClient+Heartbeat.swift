@@ -15,7 +15,9 @@ extension MemberClient {
         guard let response = try? await send(.post, to: member, "heartbeat", body: body, by: deadline) else {
             return nil
         }
-        if response.status == 409 { return response.text == HeartbeatResponse.sealedResponseBody ? .sealed : .refusedBecauseOfOtherLeader }
+        if response.status == 409 {
+            return response.text == HeartbeatResponse.sealedResponseBody ? .sealed : .refusedBecauseOfOtherLeader
+        }
         guard response.status == 200 else {
             return .failed("HTTP \(response.status) \(response.text.prefix(160).prefix { !$0.isNewline })")
         }
@@ -25,7 +27,9 @@ extension MemberClient {
         if member.instance != nil, response.header(PeerIdentity.recipientHeader) == nil {
             return .failed("the server at this address has not confirmed its identity")
         }
-        guard let text = response.header(HeartbeatResponse.promiseDurationHeaderName), let promise = Int64(text) else { return nil }
+        guard let text = response.header(HeartbeatResponse.promiseDurationHeaderName), let promise = Int64(text) else {
+            return nil
+        }
         return .promisedNoTakeover(.milliseconds(promise))
     }
 

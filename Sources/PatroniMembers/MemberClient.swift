@@ -97,7 +97,9 @@ package final class MemberClient: PeerClient {
         return page.flatMap { identityMismatch(in: $0, expecting: member.name) }
     }
 
-    static func wrongRecipientError(_ mismatch: String) -> HTTPFailure { .cannotConnect("the address belongs to \(mismatch)") }
+    static func wrongRecipientError(_ mismatch: String) -> HTTPFailure {
+        .cannotConnect("the address belongs to \(mismatch)")
+    }
 
     /// Sends one request to a member. `endpoint` has no leading slash, as in `restart`. If the address belongs to
     /// another member or cluster, the response has status 421.
@@ -152,7 +154,8 @@ package final class MemberClient: PeerClient {
     /// Sends a notification to the coordinator's `POST /citus`.
     package func send(_ notice: CitusWorkerNotification, to coordinator: Member, by deadline: Moment) async -> Bool {
         let response = try? await send(
-            .post, to: coordinator, as: senderIdentity()?.matchingAnyCitusGroup, "citus", body: notice.json, by: deadline)
+            .post, to: coordinator, as: senderIdentity()?.matchingAnyCitusGroup, "citus", body: notice.json,
+            by: deadline)
         return response?.status == 200
     }
 

@@ -75,7 +75,8 @@ final class BlockingThreadPool: Sendable {
     /// thread, this method instead waits until the thread has work and returns false.
     private func retireIdleThread(_ semaphore: DispatchSemaphore) -> Bool {
         let isLeaving = state.withLock { state -> Bool in
-            guard state.threadCount > 1, let index = state.idleThreadSemaphores.firstIndex(where: { $0 === semaphore }) else { return false }
+            guard state.threadCount > 1, let index = state.idleThreadSemaphores.firstIndex(where: { $0 === semaphore })
+            else { return false }
             state.idleThreadSemaphores.remove(at: index)
             state.threadCount -= 1
             return true

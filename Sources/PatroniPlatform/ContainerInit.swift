@@ -122,7 +122,9 @@ package struct ContainerInit: Sendable {
         if !servers.isEmpty {
             Task { [time] in
                 await time.sleep(until: time.now + Self.postgresShutdownTimeout)
-                Self.log("PostgreSQL has not stopped within \(Self.postgresShutdownTimeout.wholeSeconds) s; ending without it")
+                Self.log(
+                    "PostgreSQL has not stopped within \(Self.postgresShutdownTimeout.wholeSeconds) s; ending without it"
+                )
                 exit(status)
             }
         }

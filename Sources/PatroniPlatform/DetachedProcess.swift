@@ -42,7 +42,9 @@ package enum DetachedProcess {
     ) throws(SpawnError) -> ProcessHandle {
         var pid: Int32 = 0
         let code = withCStrings([executable.string] + arguments) { arguments in
-            withCStrings(environmentStrings(environment)) { cplatform_spawn_orphan(executable.string, arguments, $0, &pid) }
+            withCStrings(environmentStrings(environment)) {
+                cplatform_spawn_orphan(executable.string, arguments, $0, &pid)
+            }
         }
         guard code == 0 else { throw SpawnError(executable: executable, cause: Errno(code)) }
         return ProcessHandle(orphan: pid)

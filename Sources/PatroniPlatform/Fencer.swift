@@ -121,7 +121,9 @@ package final class Fencer: Sendable {
         _ = try? process.send(SIGKILL)
     }
 
-    private static func runningFencers(guarding directory: FilePath) -> [(process: ProcessHandle, page: FencerSharedMemory)] {
+    private static func runningFencers(guarding directory: FilePath) -> [(
+        process: ProcessHandle, page: FencerSharedMemory
+    )] {
         ProcessTable.all().filter { $0.name == "patroni-fencer" }.compactMap { entry in
             guard let process = ProcessHandle(pid: entry.pid), let page = cfencer_find(entry.pid, directory.string)
             else {

@@ -7,7 +7,9 @@ import SystemPackage
 
 package enum FileCopy {
     /// Creates a file of the same size as `source` and copies its first `count` bytes. The rest of the file is a hole.
-    package static func createSparseCopy(at path: FilePath, of source: FilePath, copyingFirstBytes count: Int) throws(FileError) {
+    package static func createSparseCopy(at path: FilePath, of source: FilePath, copyingFirstBytes count: Int)
+        throws(FileError)
+    {
         let input = try FileReading.openForReading(source)
         defer { close(input) }
         let output = open(path.string, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)

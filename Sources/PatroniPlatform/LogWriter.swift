@@ -63,7 +63,11 @@ final class LogWriter: Sendable {
     /// Queues a line, or counts it as lost if the queue is full (CFG-059).
     func write(_ line: String) {
         let needsThread = state.withLock { state -> Bool in
-            if state.lines.count >= state.maximumQueuedLines { state.droppedLineCount += 1 } else { state.lines.append(line) }
+            if state.lines.count >= state.maximumQueuedLines {
+                state.droppedLineCount += 1
+            } else {
+                state.lines.append(line)
+            }
             defer { state.isWriting = true }
             return !state.isWriting
         }

@@ -5,7 +5,7 @@ import PatroniClusterModel
 import Synchronization
 import SystemPackage
 
-/// Runs this executable again. The child writes ``LossEvent`` lines to a pipe and is killed when this object is released.
+/// Runs this executable again. The child writes ``LostTransactionStreamEvent`` lines to a pipe and is killed when this object is released.
 package final class LossDecoderProcess: Sendable {
     /// The command-line argument that makes this executable run as the WAL decoder. It is followed by the directory
     /// that contains the saved WAL.
@@ -24,7 +24,9 @@ package final class LossDecoderProcess: Sendable {
             return AsyncStream(unfolding: { await offPool { decoder.read() } }, onCancel: { decoder.kill() })
         } catch {
             return AsyncStream { continuation in
-                for event in [LostTransactionStreamEvent.missingChanges(error.reason), .end] { continuation.yield(Array((event.line + "\n").utf8)) }
+                for event in [LostTransactionStreamEvent.missingChanges(error.reason), .end] {
+                    continuation.yield(Array((event.line + "\n").utf8))
+                }
                 continuation.finish()
             }
         }

@@ -42,7 +42,9 @@ package enum ProcessTable {
 
     package static func children(of pid: Int32) -> [ProcessEntry] { all().filter { $0.parentPID == pid } }
 
-    package static func processes(inSession session: Int32) -> [ProcessEntry] { all().filter { $0.sessionID == session } }
+    package static func processes(inSession session: Int32) -> [ProcessEntry] {
+        all().filter { $0.sessionID == session }
+    }
 
     /// Returns the children of a process recursively.
     package static func descendants(of pid: Int32) -> [ProcessEntry] {

@@ -48,7 +48,9 @@ final class ProgramPipes: Sendable {
 
     /// Transfers data until the subprocess and all processes that inherited its output have closed it.
     func communicate() async -> (output: String, errors: String) {
-        let texts = await offPool { self.communicateBlocking(input: self.input?.ours, until: self.cancellationEvent.descriptor) }
+        let texts = await offPool {
+            self.communicateBlocking(input: self.input?.ours, until: self.cancellationEvent.descriptor)
+        }
         // The pipes are drained in the background, because processes that a script left running would otherwise get
         // SIGPIPE.
         if copiesOutputToAgentStreams { Task { await offPool { _ = self.communicateBlocking(input: nil, until: -1) } } }
@@ -77,7 +79,9 @@ final class ProgramPipes: Sendable {
                     if !write(&rest, to: waits[2].fd) { open[2] = nil }
                 } else if let bytes = read(from: waits[index].fd, &buffer) {
                     kept[index] += bytes.prefix(maximumCapturedBytes - kept[index].count)
-                    if copiesOutputToAgentStreams { relay(bytes, to: index == 0 ? STDOUT_FILENO : STDERR_FILENO, until: stop) }
+                    if copiesOutputToAgentStreams {
+                        relay(bytes, to: index == 0 ? STDOUT_FILENO : STDERR_FILENO, until: stop)
+                    }
                 } else {
                     open[index] = nil
                 }

@@ -5,8 +5,9 @@ import PatroniSupport
 import Synchronization
 import SystemPackage
 
-/// A thread-safe, rotating line file. The current file and one rotated file hold at most twice `size` bytes. Lines that
-/// cannot be written are dropped, and the error handler is called for the first of consecutive failures.
+/// A thread-safe, rotating line file. The current file and one rotated file together hold at most twice
+/// `maximumFileSize` bytes. Lines that cannot be written are dropped, and the error handler is called for the first of
+/// consecutive failures.
 package final class RotatingLineFile: Sendable {
     /// The path and the maximum size of one file.
     package struct Destination: Sendable, Hashable {
@@ -37,7 +38,7 @@ package final class RotatingLineFile: Sendable {
     /// The error handler. It is called on the writer thread, once per series of consecutive failures.
     private let onError: @Sendable (String) -> Void
 
-    /// Creates a file that queues at most `limit` lines. If the destination is nil, lines are dropped.
+    /// Creates a file that queues at most `maximumQueuedLines` lines. If the destination is nil, lines are dropped.
     package init(_ place: Destination?, maximumQueuedLines: Int = 256, onError: @escaping @Sendable (String) -> Void) {
         state = Mutex(State(destination: place))
         self.maximumQueuedLines = maximumQueuedLines

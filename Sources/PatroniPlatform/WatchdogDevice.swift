@@ -47,7 +47,8 @@ package struct WatchdogDevice: Sendable {
         (self.path, self.driver, self.descriptor) = (path, driver, descriptor)
     }
 
-    /// Sets the timeout and restarts the countdown. The driver can round the value, and ``timeout`` has the result.
+    /// Sets the timeout and restarts the countdown. The driver can round the value, and ``timeoutSeconds`` has the
+    /// result.
     package mutating func setTimeout(_ seconds: Int) throws(FileError) {
         switch driver {
         case .linux:

@@ -26,7 +26,8 @@ package protocol AgentHost: Sendable {
     func loadLease(of member: MemberName, in directory: FilePath) async -> PersistedLease?
     /// Records on disk, next to the data, that the cluster has had other members. Returns an error message if that
     /// fails.
-    func recordClusterHasHadOtherMembers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> String?
+    func recordClusterHasHadOtherMembers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async
+        -> String?
     func hasHadOtherMembers(in directory: FilePath) async -> Bool
     func configureLog(_ options: LogOptions)
     var logBacklog: LogBacklog { get }

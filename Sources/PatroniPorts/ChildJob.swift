@@ -15,7 +15,9 @@ package struct ChildJob: Sendable {
 
     /// Waits for the work to finish. If the calling task is cancelled, `forwards` decides whether the work is cancelled
     /// too.
-    package func waitUntilFinished(forwardingCancellation forwards: @Sendable () -> Bool = { false }) async throws(JobFailure) {
+    package func waitUntilFinished(forwardingCancellation forwards: @Sendable () -> Bool = { false })
+        async throws(JobFailure)
+    {
         let failure = await withTaskCancellationHandler {
             await task.value
         } onCancel: {

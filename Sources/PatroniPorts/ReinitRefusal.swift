@@ -2,7 +2,8 @@
 
 import PatroniDiagnostics
 
-/// The response body is Patroni's plain text, so the typed cause is sent in a header.
+/// The reason why a member refused to reinitialize. The response body is Patroni's plain text, so the machine-readable
+/// cause is sent in a header.
 package struct ReinitRefusal: Sendable, Hashable {
     package static let headerName = "X-Patroni-Refusal"
     private static let jobInProgressHeaderValue = "job_in_progress"
@@ -19,7 +20,9 @@ package struct ReinitRefusal: Sendable, Hashable {
     /// Reads a response. Patroni and earlier releases send no header.
     package init(body: String, headerValue: String?) {
         self.init(
-            body, isJobInProgress: headerValue.map { $0 == Self.jobInProgressHeaderValue } ?? LegacyPhrases.isJobInProgress(body))
+            body,
+            isJobInProgress: headerValue.map { $0 == Self.jobInProgressHeaderValue }
+                ?? LegacyPhrases.isJobInProgress(body))
     }
 
     package var headerValue: String { isJobInProgress ? Self.jobInProgressHeaderValue : "other" }

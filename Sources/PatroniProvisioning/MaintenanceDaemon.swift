@@ -87,7 +87,9 @@ struct MaintenanceDaemon {
         async throws(NodeError)
     {
         if node.role == .witness {
-            if try await witnessRenewal.performNextStep(using: keys) { log.info("installed a certificate signed by a database node") }
+            if try await witnessRenewal.performNextStep(using: keys) {
+                log.info("installed a certificate signed by a database node")
+            }
         } else {
             for name in try await witnessSigner.signRequests(keys, etcdStatus) {
                 log.info("signed a certificate for \"\(name)\"")
@@ -110,8 +112,10 @@ struct MaintenanceDaemon {
             report.departedNodes = (try? await admin.departedNodeNames(etcdURL: keys.etcdURL)) ?? []
         }
         let health = EtcdHealth(
-            clusterStatus: etcdStatus, localAddress: node.address, quota: EtcdSettings(layout: host.layout).backendQuotaBytes,
-            newlyInstalledBinaryVersion: await installedVersionIfEtcdBinaryReplaced(), freeDiskBytesByMember: statuses.mapValues(\.etcdFreeDiskBytes))
+            clusterStatus: etcdStatus, localAddress: node.address,
+            quota: EtcdSettings(layout: host.layout).backendQuotaBytes,
+            newlyInstalledBinaryVersion: await installedVersionIfEtcdBinaryReplaced(),
+            freeDiskBytesByMember: statuses.mapValues(\.etcdFreeDiskBytes))
         (report.summary, report.problems) = (health.summary, health.problems)
         publish(report)
         publishMetrics(etcdStatus, statuses)

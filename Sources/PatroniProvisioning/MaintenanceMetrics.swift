@@ -18,10 +18,13 @@ struct MaintenanceMetrics: Sendable {
         var text = gauge(
             "maintenance_last_run_timestamp_seconds", "When patroni-care last updated these metrics.",
             [("", updatedAt.secondsSince1970)])
-        text += gauge("maintenance_failing_jobs", "Number of failing patroni-care jobs.", [("", Int64(failingJobCount))])
+        text += gauge(
+            "maintenance_failing_jobs", "Number of failing patroni-care jobs.", [("", Int64(failingJobCount))])
         text += gauge(
             "certificate_expiry_timestamp_seconds", "When the first of a node's certificates expires.",
-            certificateExpiryByNode.sorted { $0.key < $1.key }.map { (",node=\"\($0.key)\"", $0.value.secondsSince1970) })
+            certificateExpiryByNode.sorted { $0.key < $1.key }.map {
+                (",node=\"\($0.key)\"", $0.value.secondsSince1970)
+            })
         guard let etcdVoterCounts else { return text }
         text += gauge("etcd_voters", "Number of voting etcd members.", [("", Int64(etcdVoterCounts.total))])
         text += gauge(

@@ -20,7 +20,7 @@ struct NodeError: Error, Sendable, Equatable, CustomStringConvertible {
     }
 }
 
-/// Repeats `attempt` until it succeeds. Throws its last error if that is final or the time limit has passed.
+/// Repeats `attempt` until it succeeds. Throws the last error if that error is permanent or the time limit has passed.
 func retrying<Value>(
     within limit: Duration, _ attempt: () async throws(NodeError) -> Value
 ) async throws(NodeError) -> Value {

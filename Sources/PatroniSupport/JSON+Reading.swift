@@ -144,7 +144,9 @@ private struct JSONReader {
         position += 1
         let start = position
         // Take the fast path for the part of the string that has no escapes.
-        while let byte = currentByte, byte >= 0x20, byte != UInt8(ascii: "\\"), byte != UInt8(ascii: "\"") { position += 1 }
+        while let byte = currentByte, byte >= 0x20, byte != UInt8(ascii: "\\"), byte != UInt8(ascii: "\"") {
+            position += 1
+        }
         var out = Array(bytes[start..<position])
         while let byte = currentByte {
             position += 1

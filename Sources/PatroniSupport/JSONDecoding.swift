@@ -145,7 +145,9 @@ private struct KeyedReader<Key: CodingKey>: KeyedDecodingContainerProtocol {
     }
 
     func decodeNil(forKey key: Key) throws -> Bool { try valueDecoder(for: key).decodeNil() }
-    func decode<T: Decodable>(_ type: T.Type, forKey key: Key) throws -> T { try valueDecoder(for: key).decodeValue(type) }
+    func decode<T: Decodable>(_ type: T.Type, forKey key: Key) throws -> T {
+        try valueDecoder(for: key).decodeValue(type)
+    }
 
     func nestedContainer<Nested: CodingKey>(
         keyedBy type: Nested.Type, forKey key: Key
@@ -182,6 +184,8 @@ private struct ListReader: UnkeyedDecodingContainer {
     mutating func nestedContainer<Nested: CodingKey>(
         keyedBy type: Nested.Type
     ) throws -> KeyedDecodingContainer<Nested> { try nextElementDecoder().container(keyedBy: type) }
-    mutating func nestedUnkeyedContainer() throws -> any UnkeyedDecodingContainer { try nextElementDecoder().unkeyedContainer() }
+    mutating func nestedUnkeyedContainer() throws -> any UnkeyedDecodingContainer {
+        try nextElementDecoder().unkeyedContainer()
+    }
     mutating func superDecoder() throws -> any Decoder { try nextElementDecoder() }
 }

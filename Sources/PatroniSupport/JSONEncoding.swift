@@ -17,7 +17,8 @@ extension JSON {
         case let json as JSON: json
         case let object as JSONObject: .object(object)
         case let moment as Moment: .int(moment.nanoseconds)
-        case let time as WallTime where (0..<Self.startOfYear10000InMicroseconds).contains(time.microseconds): .string(time.iso8601())
+        case let time as WallTime where (0..<Self.startOfYear10000InMicroseconds).contains(time.microseconds):
+            .string(time.iso8601())
         case let duration as Duration where .nanoseconds(duration.inNanoseconds) == duration:
             .int(duration.inNanoseconds)
         default: nil
@@ -60,7 +61,9 @@ private final class EncodingNode {
             content = .value(json)
         } else {
             try value.encode(to: TreeEncoder(node: self))
-            if let unordered = value as? any UnorderedCollection { sortElements(itemsPerElement: unordered.jsonItemsPerElement) }
+            if let unordered = value as? any UnorderedCollection {
+                sortElements(itemsPerElement: unordered.jsonItemsPerElement)
+            }
         }
     }
 
@@ -144,7 +147,9 @@ private struct ListWriter: UnkeyedEncodingContainer {
     func nestedContainer<Nested: CodingKey>(keyedBy type: Nested.Type) -> KeyedEncodingContainer<Nested> {
         TreeEncoder(node: node.appendArrayElement()).container(keyedBy: type)
     }
-    func nestedUnkeyedContainer() -> any UnkeyedEncodingContainer { TreeEncoder(node: node.appendArrayElement()).unkeyedContainer() }
+    func nestedUnkeyedContainer() -> any UnkeyedEncodingContainer {
+        TreeEncoder(node: node.appendArrayElement()).unkeyedContainer()
+    }
     func superEncoder() -> any Encoder { TreeEncoder(node: node.appendArrayElement()) }
 }
 

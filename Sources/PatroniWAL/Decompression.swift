@@ -21,7 +21,9 @@ package enum Decompression {
                     guard let more = input.popFirst() else { return nil }
                     length += Int(more)
                 }
-                guard appendBackReference(length: length, offset: offset, to: &output, sizeLimit: size) else { return nil }
+                guard appendBackReference(length: length, offset: offset, to: &output, sizeLimit: size) else {
+                    return nil
+                }
             }
         }
         return output.count == size ? output : nil
@@ -50,13 +52,17 @@ package enum Decompression {
             // The last sequence contains only literals.
             guard let low = input.popFirst() else { break }
             guard let high = input.popFirst(), let match = length(token & 0x0F) else { return nil }
-            guard appendBackReference(length: match + 4, offset: Int(low) | Int(high) << 8, to: &output, sizeLimit: size) else { return nil }
+            guard
+                appendBackReference(length: match + 4, offset: Int(low) | Int(high) << 8, to: &output, sizeLimit: size)
+            else { return nil }
         }
         return output.count == size ? output : nil
     }
 
     /// Appends a back-reference, which can overlap the bytes that it appends. Returns false if the offset is invalid.
-    private static func appendBackReference(length: Int, offset: Int, to output: inout [UInt8], sizeLimit size: Int) -> Bool {
+    private static func appendBackReference(length: Int, offset: Int, to output: inout [UInt8], sizeLimit size: Int)
+        -> Bool
+    {
         guard offset > 0, offset <= output.count else { return false }
         for _ in 0..<min(length, size - output.count) { output.append(output[output.count - offset]) }
         return true

@@ -3,7 +3,7 @@
 import PatroniClusterModel
 
 /// A buffer for one WAL record, whose memory use does not depend on the size of user data. Transaction records are
-/// always retained in full. The only other record that can exceed ``retainedLimit`` is a logical decoding message,
+/// always retained in full. The only other record that can exceed ``maximumRetainedBytes`` is a logical decoding message,
 /// whose excess bytes are checksummed but not retained.
 struct RecordBuffer {
     private static let maximumRetainedBytes = 4 << 20

@@ -42,7 +42,9 @@ package struct WALFileHeader: Sendable, Hashable {
     package init(_ bytes: [UInt8]) throws(WALReadError) {
         var cursor = ByteCursor(bytes)
         let magic = cursor.next(UInt16.self)
-        guard let format = WALFormat(pageMagic: magic) else { throw magic == 0 ? .invalidSegmentHeader : .unknownFormat(magic) }
+        guard let format = WALFormat(pageMagic: magic) else {
+            throw magic == 0 ? .invalidSegmentHeader : .unknownFormat(magic)
+        }
         self.format = format
         let flags = cursor.next(UInt16.self)
         timeline = Timeline(cursor.next(UInt32.self))

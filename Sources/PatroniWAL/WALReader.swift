@@ -107,10 +107,14 @@ package struct WALReader {
             guard let part = read(lsn, count) else { return .invalid }
             buffer.append(part)
             lsn += UInt64(count)
-            if buffer.missingByteCount == 0 { return buffer.verifiedRecord(startingAt: start).map(AssemblyResult.record) ?? .invalid }
+            if buffer.missingByteCount == 0 {
+                return buffer.verifiedRecord(startingAt: start).map(AssemblyResult.record) ?? .invalid
+            }
             guard let page = readPageHeader(at: lsn) else { return .invalid }
             if page.overwritesContinuation { return .abortedContinuationRecord }
-            guard page.startsWithContinuation, Int(page.remainingLength) == buffer.missingByteCount else { return .invalid }
+            guard page.startsWithContinuation, Int(page.remainingLength) == buffer.missingByteCount else {
+                return .invalid
+            }
             lsn += page.length
         }
     }

@@ -10,7 +10,8 @@ package struct CatalogSnapshot: Sendable, Hashable, Codable {
         /// For a single-byte encoding, the character for each byte from 128 to 255. The string is empty if a byte has
         /// no character.
         package var nonASCIICharacters: [String]?
-        /// The file of `pg_class` that ``Relation/block`` and ``Relation/offset`` refer to.
+        /// The file number of `pg_class`. The `pg_class` row position that is stored for each relation refers to this
+        /// file.
         package var pgClassFileNumber: UInt32 = 0
         /// The name of one unlogged table in the database, as an example for a warning, or nil if there is none.
         package var exampleUnloggedTable: String?
@@ -18,7 +19,8 @@ package struct CatalogSnapshot: Sendable, Hashable, Codable {
         package var types: [DataType] = []
 
         private enum CodingKeys: String, CodingKey {
-            case oid, name, encoding, nonASCIICharacters = "characters", pgClassFileNumber = "classFile", exampleUnloggedTable = "unloggedTable", relations, types
+            case oid, name, encoding, nonASCIICharacters = "characters", pgClassFileNumber = "classFile",
+                exampleUnloggedTable = "unloggedTable", relations, types
         }
 
         package init(oid: UInt32, name: String, encoding: String) {
@@ -33,8 +35,8 @@ package struct CatalogSnapshot: Sendable, Hashable, Codable {
         package var relkind = "r"
         package var tablespace: UInt32
         package var fileNumber: UInt32
-        /// The block number of the relation's row in `pg_class`. `offset` is the row's line pointer number in that
-        /// block.
+        /// The block number of the relation's row in `pg_class`. The next property is the row's line pointer number in
+        /// that block.
         package var pgClassRowBlock: UInt32 = 0
         package var pgClassRowOffset = 0
         /// Whether the relation's definition is the same as when the timelines diverged, because none of its catalog
@@ -58,12 +60,17 @@ package struct CatalogSnapshot: Sendable, Hashable, Codable {
         package var columns: [Column] = []
 
         private enum CodingKeys: String, CodingKey {
-            case oid, name, relkind = "kind", tablespace, fileNumber = "file", pgClassRowBlock = "block", pgClassRowOffset = "offset", isUnchangedSinceDivergence = "isUnchanged", isHeap, partitionRootOID = "root", foreignKeyLinkedTableOIDs = "linkedRoots", isReferencedByForeignKey = "isReferenced"
-            case hasChildren, hasReplicaTriggerOrRule = "firesOnReplica", keyIsReplicaIdentity = "keyIsIdentity", isDescendingSequence = "isDescending", columns
+            case oid, name, relkind = "kind", tablespace, fileNumber = "file", pgClassRowBlock = "block",
+                pgClassRowOffset = "offset", isUnchangedSinceDivergence = "isUnchanged", isHeap, partitionRootOID =
+                "root", foreignKeyLinkedTableOIDs = "linkedRoots", isReferencedByForeignKey = "isReferenced"
+            case hasChildren, hasReplicaTriggerOrRule = "firesOnReplica", keyIsReplicaIdentity = "keyIsIdentity",
+                isDescendingSequence = "isDescending", columns
         }
 
         package init(oid: UInt32, name: String, tablespace: UInt32, fileNumber: UInt32) {
-            (self.oid, self.partitionRootOID, self.name, self.tablespace, self.fileNumber) = (oid, oid, name, tablespace, fileNumber)
+            (self.oid, self.partitionRootOID, self.name, self.tablespace, self.fileNumber) = (
+                oid, oid, name, tablespace, fileNumber
+            )
         }
 
         /// Whether the relation is a system catalog. initdb assigns the OIDs below `FirstNormalObjectId`.
@@ -86,7 +93,8 @@ package struct CatalogSnapshot: Sendable, Hashable, Codable {
         package var missingValue: String?
 
         private enum CodingKeys: String, CodingKey {
-            case name, typeOID = "type", length, alignment, isDropped, isGenerated, isIdentityAlways, isKey, missingValue
+            case name, typeOID = "type", length, alignment, isDropped, isGenerated, isIdentityAlways, isKey,
+                missingValue
         }
 
         package init(name: String, typeOID: UInt32, length: Int, alignment: Int) {
@@ -124,7 +132,8 @@ package struct CatalogSnapshot: Sendable, Hashable, Codable {
         package var hasEnumLabelChangesSinceDivergence: Bool?
 
         private enum CodingKeys: String, CodingKey {
-            case oid, name, kind, length, alignment, underlyingTypeOID = "inner", arrayTypeOID = "array", enumLabels = "labels", hasEnumLabelChangesSinceDivergence = "hasNewLabels"
+            case oid, name, kind, length, alignment, underlyingTypeOID = "inner", arrayTypeOID = "array", enumLabels =
+                "labels", hasEnumLabelChangesSinceDivergence = "hasNewLabels"
         }
 
         package init(oid: UInt32, name: String, length: Int, alignment: Int) {

@@ -8,7 +8,7 @@ import PatroniWAL
 /// ("exact" transactions).
 ///
 /// A transaction is exact only if three conditions hold. All of its records were read. Each record is on the allow-list
-/// of ``RecordKind`` and can be expressed as SQL. The transaction does not depend on an earlier transaction that cannot
+/// of ``WALRecordKind`` and can be expressed as SQL. The transaction does not depend on an earlier transaction that cannot
 /// be replayed.
 package struct ChangeDecoder {
     private let catalog: CatalogSnapshot
@@ -54,7 +54,9 @@ package struct ChangeDecoder {
             return try finish(end, isLost: record.startLSN >= forkLSN)
         }
         let isUnderstood = try recorder.spoolChanges(of: record, kind: kind) && kind != .transactionEnd
-        if !isUnderstood, firstDecodingProblem == nil { reportMissingOrUnsupportedWAL("the WAL record at \(record.startLSN) is not supported") }
+        if !isUnderstood, firstDecodingProblem == nil {
+            reportMissingOrUnsupportedWAL("the WAL record at \(record.startLSN) is not supported")
+        }
     }
 
     /// Emits the remaining sequence updates, and the warnings about unlogged tables and prepared transactions. Call
@@ -64,11 +66,19 @@ package struct ChangeDecoder {
             let statements = recorder.takeSetvalStatements(in: database.oid)
             if !statements.isEmpty {
                 var transaction = LostTransaction(transactionID: 0, committedAt: lastCommitTime)
-                (transaction.database, transaction.reasonsNotToExecute) = (database.name, firstDecodingProblem.map { [$0] } ?? [])
-                for event in [.begin(transaction)] + statements.map(LostTransactionStreamEvent.statement) + [.commit] { emit(event) }
+                (transaction.database, transaction.reasonsNotToExecute) = (
+                    database.name, firstDecodingProblem.map { [$0] } ?? []
+                )
+                for event in [.begin(transaction)] + statements.map(LostTransactionStreamEvent.statement) + [.commit] {
+                    emit(event)
+                }
             }
-            guard changedDatabaseOIDs.contains(database.oid), let table = database.exampleUnloggedTable else { continue }
-            emit(.missingChanges("database \"\(database.name)\" has unlogged tables, such as \(table), which are not in the WAL"))
+            guard changedDatabaseOIDs.contains(database.oid), let table = database.exampleUnloggedTable else {
+                continue
+            }
+            emit(
+                .missingChanges(
+                    "database \"\(database.name)\" has unlogged tables, such as \(table), which are not in the WAL"))
         }
         for xid in preparedXIDs.sorted() {
             emit(.missingChanges("transaction \(xid) was prepared but not committed, and the cluster does not have it"))
@@ -85,7 +95,9 @@ package struct ChangeDecoder {
         guard end.kind == .committed, isLost else { return }
         let emit = emit
         var summary = TransactionChangeSummary()
-        try recorder.spool.forEachEntry(of: end, readsText: false, progress: { emit(.keepAlive) }) { entry, _ in summary.add(entry) }
+        try recorder.spool.forEachEntry(of: end, readsText: false, progress: { emit(.keepAlive) }) { entry, _ in
+            summary.add(entry)
+        }
         let isPartial = !xidTracker.hasObservedAllRecords(of: end.xid)
         if summary.isEmpty, !isPartial { return }
 
@@ -98,9 +110,13 @@ package struct ChangeDecoder {
             transaction.reasonsNotToExecute.append(
                 "it was prepared before the fork, so it requires COMMIT PREPARED on the leader")
         }
-        if !transaction.isDecodedExactly { skippedTransactions.recordSkipped(summary, xid: end.xid, isPartial: isPartial, recorder.relationMap) }
+        if !transaction.isDecodedExactly {
+            skippedTransactions.recordSkipped(summary, xid: end.xid, isPartial: isPartial, recorder.relationMap)
+        }
         if transaction.isDecodedExactly {
-            let tables = summary.changedRelationOIDs.sorted().compactMap { recorder.relationMap.sqlGenerator(forRelation: $0, in: summary.database) }
+            let tables = summary.changedRelationOIDs.sorted().compactMap {
+                recorder.relationMap.sqlGenerator(forRelation: $0, in: summary.database)
+            }
             transaction.schemaChecks = [ReplaySessionSQL.beginTransaction] + tables.map(\.definitionCheckSQL)
         }
         lastCommitTime = end.time
@@ -119,7 +135,8 @@ package struct ChangeDecoder {
     private func reasonsNotToReplay(_ summary: TransactionChangeSummary) -> [String] {
         var reasons = summary.problems.map { problem in
             problem.kind.message(
-                table: recorder.relationMap.sqlGenerator(forRelation: problem.relation, in: summary.database)?.name ?? "a table")
+                table: recorder.relationMap.sqlGenerator(forRelation: problem.relation, in: summary.database)?.name
+                    ?? "a table")
         }
         if let xid = skippedTransactions.skippedXID(blocking: summary, recorder.relationMap) {
             reasons.append("it might depend on transaction \(xid), which is not exact")

@@ -58,17 +58,22 @@ struct ChangeRecorder {
             }
         case .createFile:
             let file = RelationFile(&main)
-            if main.next(UInt32.self) == 0 { relationMap.recordFileCreation(file, by: xid, isAfterFork: record.startLSN >= divergenceLSN) }
+            if main.next(UInt32.self) == 0 {
+                relationMap.recordFileCreation(file, by: xid, isAfterFork: record.startLSN >= divergenceLSN)
+            }
         case .truncateFile:
             // Treat the record as a TRUNCATE only if an uncommitted TRUNCATE assigned the file. VACUUM also truncates
             // files, but it removes only empty pages.
             main.skip(4)
             let file = RelationFile(&main)
-            guard relationMap.isAssignedByUncommittedTruncate(file), let writer = relationMap.sqlGenerator(forFile: file) else { break }
+            guard relationMap.isAssignedByUncommittedTruncate(file),
+                let writer = relationMap.sqlGenerator(forFile: file)
+            else { break }
             if xid == 0 { return false }
             try add(writer.truncateSQL, to: writer, in: file.database, by: xid)
         case .fullPageImages:
-            guard let file, xid != 0, parts.blocks.first?.forkNumber == 0, let writer = relationMap.sqlGenerator(forFile: file),
+            guard let file, xid != 0, parts.blocks.first?.forkNumber == 0,
+                let writer = relationMap.sqlGenerator(forFile: file),
                 writer.relation.relkind != "i"
             else { break }
             try add(ChangeSQL(text: "", problem: .fullPageImages), to: writer, in: file.database, by: xid)
@@ -113,7 +118,8 @@ struct ChangeRecorder {
             cache.store(tuple, at: id)
         }
         if let catalog = relationMap.systemCatalogOID(of: file) {
-            switch relationMap.interpretCatalogChange(change, in: catalog, of: database, by: xid, isAfterFork: record.startLSN >= divergenceLSN)
+            switch relationMap.interpretCatalogChange(
+                change, in: catalog, of: database, by: xid, isAfterFork: record.startLSN >= divergenceLSN)
             {
             case .irrelevantForReplay: break
             case .truncate(let writer): try add(writer.truncateSQL, to: writer, in: database, by: xid)

@@ -82,7 +82,9 @@ struct ChangeSpool {
         let top = end.xid
         guard let highestXID, !RunningTransactions.isXID(highestXID, before: top) else { return }
         let members = ([0] + end.subtransactions.map { $0 &- top }).sorted()
-        let next = Self.firstIndex(scanIndex.count) { !RunningTransactions.isXID(scanIndex[$0].highestXID, before: top) }
+        let next = Self.firstIndex(scanIndex.count) {
+            !RunningTransactions.isXID(scanIndex[$0].highestXID, before: top)
+        }
         var offset = next == 0 ? 0 : scanIndex[next - 1].offset
         var count = 0
         while offset < size {

@@ -14,7 +14,7 @@ struct HeapTuple: Sendable, Hashable {
     /// The transaction that wrote this version, if known.
     var xmin: UInt32?
 
-    /// The size of the fixed header that precedes ``body`` on a page.
+    /// The size of the fixed header that precedes ``nullBitmapAndData`` on a page.
     private static let fixedHeaderSize = 23
 
     var columnCount: Int { Int(infomask2 & 0x07FF) }

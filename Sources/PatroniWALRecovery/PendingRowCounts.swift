@@ -3,8 +3,8 @@
 import PatroniWAL
 
 /// The row counts of open transactions, stored compactly. A transaction can have millions of subtransactions, but most
-/// of them have identical counts. Each distinct set of counts (a pattern) is therefore stored once, and a
-/// subtransaction stores only the index of its pattern.
+/// of them have identical counts. Each distinct set of counts is therefore stored once, and a subtransaction stores
+/// only the index of its set.
 struct PendingRowCounts {
     typealias Counts = [RelationFile: RowCounts]
 
@@ -13,8 +13,8 @@ struct PendingRowCounts {
         var referenceCount = 0
     }
 
-    /// The ID and row counts of the transaction that made the latest change. Its counts move to `patterns` when another
-    /// transaction makes a change.
+    /// The ID and row counts of the transaction that made the latest change. Its counts move to `sharedCounts` when
+    /// another transaction makes a change.
     private var activeTransaction: (xid: UInt32, counts: Counts) = (0, [:])
     private var sharedCounts: [SharedCounts] = []
     private var indexByCounts: [Counts: UInt32] = [:]

@@ -41,17 +41,24 @@ struct RelationMap {
                 sqlGenerators[Key(database: database.oid, oid: relation.oid)] = TableSQLGenerator(
                     relation, in: database, format, firstXIDAfterDivergence: catalog.firstXIDAfterDivergence ?? 0)
                 relationOIDByFile[
-                    RelationFile(tablespace: relation.tablespace, database: database.oid, fileNumber: relation.fileNumber)] =
+                    RelationFile(
+                        tablespace: relation.tablespace, database: database.oid, fileNumber: relation.fileNumber)] =
                     relation.oid
                 guard relation.isUnchangedSinceDivergence else { continue }
-                relationOIDByPgClassRow[TupleID(file: classFile, block: relation.pgClassRowBlock, offset: relation.pgClassRowOffset)] = relation.oid
+                relationOIDByPgClassRow[
+                    TupleID(file: classFile, block: relation.pgClassRowBlock, offset: relation.pgClassRowOffset)] =
+                    relation.oid
             }
         }
     }
 
-    func sqlGenerator(forRelation oid: UInt32, in database: UInt32) -> TableSQLGenerator? { sqlGenerators[Key(database: database, oid: oid)] }
+    func sqlGenerator(forRelation oid: UInt32, in database: UInt32) -> TableSQLGenerator? {
+        sqlGenerators[Key(database: database, oid: oid)]
+    }
 
-    func sqlGenerator(forFile file: RelationFile) -> TableSQLGenerator? { relationOIDByFile[file].flatMap { sqlGenerator(forRelation: $0, in: file.database) } }
+    func sqlGenerator(forFile file: RelationFile) -> TableSQLGenerator? {
+        relationOIDByFile[file].flatMap { sqlGenerator(forRelation: $0, in: file.database) }
+    }
 
     /// Returns the OID of the system catalog that is stored in the file, or zero for a shared catalog that was
     /// rewritten.
@@ -63,15 +70,21 @@ struct RelationMap {
     /// Returns whether the row versions in the relation file must be cached, because a later update or delete might
     /// refer to them.
     func shouldCacheTuples(of file: RelationFile) -> Bool {
-        guard let catalog = systemCatalogOID(of: file) else { return sqlGenerator(forFile: file)?.relation.relkind == "r" }
+        guard let catalog = systemCatalogOID(of: file) else {
+            return sqlGenerator(forFile: file)?.relation.relkind == "r"
+        }
         return [Self.attributeCatalog, Self.classCatalog, Self.indexCatalog].contains(catalog)
     }
 
     /// Returns the name of the relation if its file was created after the timelines diverged, and otherwise nil.
-    func relationNameIfCreatedAfterDivergence(_ file: RelationFile) -> String? { relationNamesOfNewFiles[Key(database: file.database, oid: file.fileNumber)] }
+    func relationNameIfCreatedAfterDivergence(_ file: RelationFile) -> String? {
+        relationNamesOfNewFiles[Key(database: file.database, oid: file.fileNumber)]
+    }
 
     /// Returns whether an uncommitted `TRUNCATE` assigned the file. Only another `TRUNCATE` can shorten such a file.
-    func isAssignedByUncommittedTruncate(_ file: RelationFile) -> Bool { uncommittedTruncateFilesByXID.values.contains { $0.contains(file) } }
+    func isAssignedByUncommittedTruncate(_ file: RelationFile) -> Bool {
+        uncommittedTruncateFilesByXID.values.contains { $0.contains(file) }
+    }
 
     mutating func recordFileCreation(_ file: RelationFile, by xid: UInt32, isAfterFork: Bool) {
         lastCreatedFileByXID[xid] = file
@@ -82,7 +95,9 @@ struct RelationMap {
         relationNamesOfNewFiles[Key(database: file.database, oid: file.fileNumber)] = "<file \(file.fileNumber)>"
     }
 
-    mutating func endTransaction(_ xid: UInt32) { (lastCreatedFileByXID[xid], uncommittedTruncateFilesByXID[xid]) = (nil, nil) }
+    mutating func endTransaction(_ xid: UInt32) {
+        (lastCreatedFileByXID[xid], uncommittedTruncateFilesByXID[xid]) = (nil, nil)
+    }
 
     mutating func interpretCatalogChange(
         _ change: RowChange, in catalog: UInt32, of database: UInt32, by xid: UInt32, isAfterFork: Bool
@@ -101,10 +116,12 @@ struct RelationMap {
             if isAfterFork { subject = trackPgClassRow(change, relationOID: subject) }
             if let swap = detectTruncateAndRemapFile(change, of: subject, in: database, by: xid) { return swap }
         case Self.attributeCatalog, Self.indexCatalog: break
-        default: return .notReplayable(SpoolEntry(database: database, effect: .changesDefinition, problem: .catalogChange))
+        default:
+            return .notReplayable(SpoolEntry(database: database, effect: .changesDefinition, problem: .catalogChange))
         }
         let effect: SpoolEntry.Effect = (subject ?? 0) < 16384 ? .unknown : .changesDefinition
-        return .notReplayable(SpoolEntry(database: database, relation: subject ?? 0, effect: effect, problem: .catalogChange))
+        return .notReplayable(
+            SpoolEntry(database: database, relation: subject ?? 0, effect: effect, problem: .catalogChange))
     }
 
     private mutating func trackPgClassRow(_ change: RowChange, relationOID: UInt32?) -> UInt32? {
@@ -141,7 +158,8 @@ struct RelationMap {
         switch writer.relation.relkind {
         case "i", "t": return .irrelevantForReplay
         case "S":
-            return .notReplayable(SpoolEntry(database: database, relation: writer.relation.oid, problem: .sequenceRestart))
+            return .notReplayable(
+                SpoolEntry(database: database, relation: writer.relation.oid, problem: .sequenceRestart))
         default:
             uncommittedTruncateFilesByXID[xid, default: []].insert(file)
             return .truncate(writer)

@@ -2,7 +2,8 @@
 
 enum ReplayObstacle: UInt8, Error {
     case unknownRecord = 1
-    case logicalMessage, catalogChange, largeObject, unknownRelation, unverifiedTableDefinition, notPlainTable, replicaTrigger
+    case logicalMessage, catalogChange, largeObject, unknownRelation, unverifiedTableDefinition, notPlainTable,
+        replicaTrigger
     case fullPageImages, newRowMissing, oldRowMissing, unreadableValue, identityColumnChange, sequenceRestart
 
     /// - Parameter table: The name of the relation that the change belongs to.

@@ -134,7 +134,8 @@ package struct LostTransactionJSONRenderer: LostTransactionRenderer {
     package mutating func begin(_ divergedWAL: DivergedWAL) -> String {
         (sessionSetupStatements, problems, transactionCount) = ([], [], 0)
         divergedWALCount += 1
-        return (divergedWALCount == 1 ? "[" : ", ") + divergedWAL.json.text(.spaceAfterSeparators).dropLast() + #", "changes": ["#
+        return (divergedWALCount == 1 ? "[" : ", ") + divergedWAL.json.text(.spaceAfterSeparators).dropLast()
+            + #", "changes": ["#
     }
 
     package mutating func render(_ event: LostTransactionStreamEvent) -> String {
@@ -149,7 +150,8 @@ package struct LostTransactionJSONRenderer: LostTransactionRenderer {
             guard let currentTransaction else { break }
             statementCount += 1
             let sql =
-                currentTransaction.isDecodedExactly ? text : "-- " + ReplayScript.lines(of: text).joined(separator: " ").escapedForDisplay
+                currentTransaction.isDecodedExactly
+                ? text : "-- " + ReplayScript.lines(of: text).joined(separator: " ").escapedForDisplay
             return (statementCount == 1 ? "" : ", ") + currentTransaction.json(of: sql).text(.spaceAfterSeparators)
         case .commit: return endTransaction(isWhole: true)
         case .missingChanges(let reason): problems.append(reason)

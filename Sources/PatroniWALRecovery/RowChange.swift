@@ -76,7 +76,9 @@ private struct HeapRecordParser {
     mutating func parseInsert() -> RowChange {
         let id = tupleID(in: block, offset: mainData.next(UInt16.self))
         let kind: RowChange.Kind = mainData.next(UInt8.self) & 0x04 != 0 ? .speculativeInsert : .insert
-        return RowChange(kind: kind, newTupleID: id, newTuple: blockData.remaining > 0 ? HeapTuple(record, &blockData) : tupleFromPageImage(at: id))
+        return RowChange(
+            kind: kind, newTupleID: id,
+            newTuple: blockData.remaining > 0 ? HeapTuple(record, &blockData) : tupleFromPageImage(at: id))
     }
 
     mutating func parseMultiInsert() -> [RowChange] {
@@ -87,7 +89,8 @@ private struct HeapRecordParser {
             // A record that initializes the page omits the offsets.
             let id = tupleID(in: block, offset: record.info & 0x80 != 0 ? index + 1 : mainData.next(UInt16.self))
             if block.dataRange.isEmpty {
-                return RowChange(kind: .insert, newTupleID: id, newTuple: page.flatMap { HeapTuple(page: $0, number: id.offset) })
+                return RowChange(
+                    kind: .insert, newTupleID: id, newTuple: page.flatMap { HeapTuple(page: $0, number: id.offset) })
             }
             blockData.skip((blockData.position - start) & 1)
             let size = Int(blockData.next(UInt16.self))
@@ -120,7 +123,8 @@ private struct HeapRecordParser {
         // With `wal_level = logical`, an update record includes the old replica identity whenever that has changed. If
         // the record does not include it, the identity is unchanged.
         change.keepsReplicaIdentity = flags & 0x1C == 0x10
-        change.newTuple = blockData.remaining > 0 ? updatedTuple(flags: flags, from: stored) : tupleFromPageImage(at: newID)
+        change.newTuple =
+            blockData.remaining > 0 ? updatedTuple(flags: flags, from: stored) : tupleFromPageImage(at: newID)
         return change
     }
 

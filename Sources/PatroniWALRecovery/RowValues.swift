@@ -9,7 +9,7 @@ enum ColumnValue: Sendable, Hashable {
     /// The decompressed value without its varlena header.
     case bytes([UInt8])
     case toasted(ToastPointer)
-    /// The value is malformed or larger than ``sizeLimit``.
+    /// The value is malformed or larger than ``maximumBytesPerRow``.
     case unreadable
 
     /// The size limit for the values of one row, which bounds the decoder's memory use.
@@ -27,7 +27,8 @@ struct ToastPointer: Sendable, Hashable {
     /// Returns nil if the concatenated chunks are not the complete value.
     func detoastedValue(fromChunks chunks: [UInt8]) -> [UInt8]? {
         guard chunks.count == storedSize else { return nil }
-        return storedSize < uncompressedSize ? Self.decompress(chunks.dropFirst(4), size: uncompressedSize, method: compressionMethod) : chunks
+        return storedSize < uncompressedSize
+            ? Self.decompress(chunks.dropFirst(4), size: uncompressedSize, method: compressionMethod) : chunks
     }
 
     static func decompress(_ bytes: ArraySlice<UInt8>, size: Int, method: UInt32) -> [UInt8]? {
@@ -39,7 +40,8 @@ struct ToastPointer: Sendable, Hashable {
 extension HeapTuple {
     /// Returns one value for each column.
     func values(_ columns: [CatalogSnapshot.Column], _ format: WALFormat) -> [ColumnValue] {
-        var cursor = DatumCursor(nullBitmapAndData, alignmentOrigin: columnDataStartIndex, hasCompressionMethod: format.majorVersion >= 14)
+        var cursor = DatumCursor(
+            nullBitmapAndData, alignmentOrigin: columnDataStartIndex, hasCompressionMethod: format.majorVersion >= 14)
         return columns.indices.map { index in
             if index >= columnCount { return .columnAddedLater }
             if isNull(index) { return .null }
@@ -48,7 +50,8 @@ extension HeapTuple {
     }
 
     private func isNull(_ index: Int) -> Bool {
-        infomask & 0x0001 != 0 && index / 8 < nullBitmapAndData.count && nullBitmapAndData[index / 8] >> UInt8(index % 8) & 1 == 0
+        infomask & 0x0001 != 0 && index / 8 < nullBitmapAndData.count
+            && nullBitmapAndData[index / 8] >> UInt8(index % 8) & 1 == 0
     }
 }
 
@@ -101,7 +104,8 @@ struct DatumCursor {
             let size = Int(header.next(UInt32.self)) - 4
             let (stored, method) = sizeAndCompressionMethod(header.next(UInt32.self))
             let pointer = ToastPointer(
-                valueID: header.next(UInt32.self), uncompressedSize: size, storedSize: stored, compressionMethod: method)
+                valueID: header.next(UInt32.self), uncompressedSize: size, storedSize: stored, compressionMethod: method
+            )
             return .toasted(pointer)
         }
         if first & 1 == 1 { return take(Int(first >> 1), header: 1) }
@@ -111,7 +115,8 @@ struct DatumCursor {
         let (size, method) = sizeAndCompressionMethod(header.next(UInt32.self))
         guard size <= remainingDecompressionBudget else { return .unreadable }
         remainingDecompressionBudget -= size
-        return ToastPointer.decompress(compressed[...], size: size, method: method).map(ColumnValue.bytes) ?? .unreadable
+        return ToastPointer.decompress(compressed[...], size: size, method: method).map(ColumnValue.bytes)
+            ?? .unreadable
     }
 
     private func sizeAndCompressionMethod(_ word: UInt32) -> (size: Int, method: UInt32) {

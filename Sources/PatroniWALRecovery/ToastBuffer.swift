@@ -23,7 +23,8 @@ struct ToastBuffer {
         guard case .bytes(let idBytes) = fields[0], case .bytes(let chunk) = fields[2] else { return false }
         var cursor = ByteCursor(idBytes)
         let id = cursor.next(UInt32.self)
-        let fits = (chunksByXIDAndValueID[xid]?[id]?.count ?? 0) < ColumnValue.maximumBytesPerRow && size < Self.sizeLimit
+        let fits =
+            (chunksByXIDAndValueID[xid]?[id]?.count ?? 0) < ColumnValue.maximumBytesPerRow && size < Self.sizeLimit
         chunksByXIDAndValueID[xid, default: [:]][id, default: []] += fits ? chunk : []
         size += fits ? chunk.count : 0
         return true

@@ -46,7 +46,8 @@ import Testing
         var tail = DivergedWAL(
             member: "p0", discardedAt: WallTime(secondsSince1970: 0), commonTimeline: Timeline(1), forkLSN: LSN(99))
         tail.lossSummary = LossSummary()
-        let lost = LostChanges(tail, [LostTransaction(transactionID: 7, committedAt: tail.discardedAt)], incompletenessReason: nil)
+        let lost = LostChanges(
+            tail, [LostTransaction(transactionID: 7, committedAt: tail.discardedAt)], incompletenessReason: nil)
         try await withAPI { rig in
             rig.backend.change { $0.lost = [lost] }
             let open = try await rig.send(.get, "/lost")

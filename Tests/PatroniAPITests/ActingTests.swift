@@ -343,7 +343,9 @@ import Testing
             rig.backend.change { $0.heartbeat = .sealed }
             #expect(await client.sendHeartbeat(of: "p0", on: KeyVersion(7), to: member, by: deadline) == .sealed)
             rig.backend.change { $0.heartbeat = .refusedBecauseOfOtherLeader }
-            #expect(await client.sendHeartbeat(of: "p0", on: KeyVersion(7), to: member, by: deadline) == .refusedBecauseOfOtherLeader)
+            #expect(
+                await client.sendHeartbeat(of: "p0", on: KeyVersion(7), to: member, by: deadline)
+                    == .refusedBecauseOfOtherLeader)
             #expect(await client.membersReaching("p0", among: [member], by: deadline) == [])
             rig.backend.change { $0.heard = "p0" }
             #expect(await client.membersReaching("p0", among: [member], by: deadline) == ["p1"])

@@ -16,7 +16,8 @@ import Testing
 @Suite("REST API: Citus", .fewAtATime) struct CitusNoticeTests {
     @Test func `a notice has Patroni's words, and is answered with OK whatever it says`() async throws {
         let notice = CitusWorkerNotification(
-            .beforeDemote, group: 2, leader: "w", clientPauseTimeout: .seconds(30), runningStatementGracePeriod: .seconds(10))
+            .beforeDemote, group: 2, leader: "w", clientPauseTimeout: .seconds(30),
+            runningStatementGracePeriod: .seconds(10))
         #expect(
             notice.json.text(.spaceAfterSeparators)
                 == #"{"type": "before_demote", "group": 2, "leader": "w", "timeout": 30, "cooldown": 10}"#)
@@ -42,7 +43,9 @@ import Testing
         var worker = Member(name: "w")
         worker.apiURL = "http://127.0.0.1:8008/patroni"
         for neighbours in [[], [worker]] {
-            try await withAPI(.primary { $0.otherCitusGroupMembers = neighbours }, { $0.allowlistIncludesMembers = true }) {
+            try await withAPI(
+                .primary { $0.otherCitusGroupMembers = neighbours }, { $0.allowlistIncludesMembers = true }
+            ) {
                 rig in
                 let answer = try await rig.ask(.post, "/citus", #"{"a": 1}"#)
                 #expect(answer.status == (neighbours.isEmpty ? 403 : 200))

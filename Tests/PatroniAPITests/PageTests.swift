@@ -44,7 +44,8 @@ import Testing
             $0.dcsLastSeen = 1_795_237_041
             $0.scheduledRestart = ScheduledRestart(
                 at: ScheduledTime(wallTime("2031-01-01T12:00:00.5+02:00"), utcOffsetSeconds: 7200),
-                request: RestartRequest(onlyIfRestartPending: true, startTimeout: .seconds(60)), postmasterStartTime: nil)
+                request: RestartRequest(onlyIfRestartPending: true, startTimeout: .seconds(60)),
+                postmasterStartTime: nil)
         }
         #expect(page(snapshot) == Golden.scheduledRestartStatus)
     }
@@ -254,7 +255,9 @@ import Testing
             $0.settings.synchronousMode = .quorum
             var cluster = threeMembers()
             cluster.sync = SyncState(leader: "p0", quorum: 0, standbys: ["p1"])
-            for index in cluster.members.indices { cluster.members[index].sealedFailoverStatus = SealedFailoverStatus() }
+            for index in cluster.members.indices {
+                cluster.members[index].sealedFailoverStatus = SealedFailoverStatus()
+            }
             $0.cluster = cluster
             $0.sealedFailoverCounts.takeovers = 3
             $0.sealedFailoverCounts.suspensions = 2
@@ -275,7 +278,8 @@ import Testing
     @Test func `whether writes get through stands behind Patroni's metrics, unless it is not known`() {
         let cases: [(outcome: WriteReport.Outcome, value: String?)] = [
             (.written, "0"), (.unconfirmedByStandbys, "1"), (.readOnly("default_transaction_read_only"), "1"),
-            (.connectionRefused("all connections are taken"), "1"), (.timedOut(""), "1"), (.loginRefused("no password"), nil),
+            (.connectionRefused("all connections are taken"), "1"), (.timedOut(""), "1"),
+            (.loginRefused("no password"), nil),
         ]
         let patronis = Metrics.text(.primary(), now: noon)
         for (outcome, value) in cases {

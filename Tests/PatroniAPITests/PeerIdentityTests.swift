@@ -23,7 +23,8 @@ import Testing
             let (url, deadline) = ("http://127.0.0.1:\(rig.port)/patroni", SystemTime().now + .seconds(100))
             var member = Member(name: "p1")
             member.apiURL = url
-            member.instance = AgentInstance(id: "1", hostBootAndDataDirectoryID: "host", seniorityTimestamp: WallTime(microseconds: 0))
+            member.instance = AgentInstance(
+                id: "1", hostBootAndDataDirectoryID: "host", seniorityTimestamp: WallTime(microseconds: 0))
             rig.backend.change { $0.heard = "p0" }
             let failsafe = await client.requestFailsafeConsent(Self.notice, to: ["p1": url], by: deadline)
             result.accepted = [

@@ -14,7 +14,9 @@ import Testing
 @Suite("Recorded REST bodies") struct RecordedBodyTests {
     /// The dashboard is a static file, and every health check returns the body of `/patroni`.
     private static let paths =
-        Route.table.filter { $0.method == "GET" && $0.firstPathSegment != "dashboard" }.map { "/" + $0.firstPathSegment }
+        Route.table.filter { $0.method == "GET" && $0.firstPathSegment != "dashboard" }.map {
+            "/" + $0.firstPathSegment
+        }
         + ["/setting?name=ttl", "/primary", "/replica"]
 
     @Test(arguments: ["primary", "replica"])
@@ -29,7 +31,9 @@ import Testing
                     notes.heard = "p0"
                     return
                 }
-                for event in [FlightEntry.Event.jobRequested(.promote), .jobEnded(.promote, .failed("why"), took: .zero)] {
+                for event in [
+                    FlightEntry.Event.jobRequested(.promote), .jobEnded(.promote, .failed("why"), took: .zero),
+                ] {
                     notes.flight.record(FlightEntry(at: tail.discardedAt, member: "p0", event: event))
                 }
                 notes.writes = WriteReport(

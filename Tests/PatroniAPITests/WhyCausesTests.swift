@@ -10,7 +10,9 @@ import Testing
 @testable import PatroniAPI
 
 @Suite("Causes in /why") struct WhyCausesTests {
-    private func page(_ state: MemberState, after job: Job, _ outcome: JobOutcome, _ conditions: ServerDiagnosticConditions)
+    private func page(
+        _ state: MemberState, after job: Job, _ outcome: JobOutcome, _ conditions: ServerDiagnosticConditions
+    )
         -> JSONObject
     {
         var snapshot = StatusSnapshot.replica()
@@ -33,7 +35,8 @@ import Testing
     }
 
     @Test func `a postponed rewind has a reason`() {
-        let conditions = ServerDiagnosticConditions(directoryOnFullVolume: "/data", rewindObstacle: "the volume is full")
+        let conditions = ServerDiagnosticConditions(
+            directoryOnFullVolume: "/data", rewindObstacle: "the volume is full")
         let page = page(.stopped, after: .rewind(from: "p0"), .cancelled, conditions)
         #expect(page["trouble"] == "could not run pg_rewind: the volume is full")
         #expect(page["full_volume"] == "/data")
@@ -41,7 +44,9 @@ import Testing
 
     @Test func `a failed clone is reported during the next attempt`() {
         let (job, failure) = (Job.reinitialize(from: .leader("p0")), JobOutcome.failed("checksum error"))
-        #expect(page(.creatingReplica, after: job, failure, ServerDiagnosticConditions())["clone_failure"] == "checksum error")
+        #expect(
+            page(.creatingReplica, after: job, failure, ServerDiagnosticConditions())["clone_failure"]
+                == "checksum error")
         #expect(page(.running, after: job, failure, ServerDiagnosticConditions())["clone_failure"] == nil)
     }
 }

@@ -42,7 +42,8 @@ import Testing
     }
 
     @Test func `the socket and TLS settings select the rules`() async throws {
-        func verdict(_ rule: String, _ more: JSONObject, as user: String = "admin") async throws -> AgentHBACheck.Verdict?
+        func verdict(_ rule: String, _ more: JSONObject, as user: String = "admin") async throws -> AgentHBACheck
+            .Verdict?
         {
             await AgentHBACheck(try preflight([rule], more).postgres, systemUser: user)?.verdict
         }

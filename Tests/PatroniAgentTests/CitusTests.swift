@@ -93,10 +93,12 @@ private final class HeardNodes: CitusNodeTable {
         let rig = try await Rig()
         let nodes = HeardNodes()
         let groups = Groups { [0: try await rig.cluster(), 1: Self.worker("w0")] }
-        let alpha = try await rig.member("alpha", citus: CitusDependencies(group: 0, groupReader: groups, nodeTable: nodes))
+        let alpha = try await rig.member(
+            "alpha", citus: CitusDependencies(group: 0, groupReader: groups, nodeTable: nodes))
         func notice(_ leader: MemberName) -> CitusWorkerNotification {
             CitusWorkerNotification(
-                .beforeDemote, group: 1, leader: leader, clientPauseTimeout: .seconds(30), runningStatementGracePeriod: .seconds(10))
+                .beforeDemote, group: 1, leader: leader, clientPauseTimeout: .seconds(30),
+                runningStatementGracePeriod: .seconds(10))
         }
         await alpha.agent.handleCitusNotice(notice("w0"))
         #expect(nodes.heard.isEmpty)

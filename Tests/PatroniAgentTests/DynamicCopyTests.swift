@@ -18,7 +18,9 @@ import Testing
         try FileTree.create(FilePath(path))
         await alpha.server.place(.primary, control: .inProduction)
         try await rig.running(alpha) {
-            try await rig.eventually("the write fails") { await alpha.agent.configuration.dynamicCopyWriteFailedAt != nil }
+            try await rig.eventually("the write fails") {
+                await alpha.agent.configuration.dynamicCopyWriteFailedAt != nil
+            }
             try FileTree.remove(FilePath(path))
             try await rig.eventually("the copy is written") {
                 (try? FileReading.text(FilePath(path)))?.contains("ttl") == true

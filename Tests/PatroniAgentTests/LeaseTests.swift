@@ -37,7 +37,9 @@ import Testing
         _ = await alpha.probe.perform(.acquireLeaderLock, because: .healthiestInLeaderRace)
         let first = await until(alpha)
         alpha.store.line = .losesLeaderAnswers
-        guard case .leaderLockOutcome(_, .unknown, let lease) = await alpha.probe.perform(.renewLeaderLock, because: .leading)
+        guard
+            case .leaderLockOutcome(_, .unknown, let lease) = await alpha.probe.perform(
+                .renewLeaderLock, because: .leading)
         else { throw RigFailure(text: "the answer was not lost") }
         #expect(await until(alpha) == first)
         #expect(lease.isValid(at: rig.time.now))

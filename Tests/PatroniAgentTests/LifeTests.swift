@@ -58,7 +58,9 @@ import Testing
                 await alpha.server.did.contains("checkpoint")
             }
             try await rig.eventually("the others know") {
-                try await rig.cluster().member("alpha").map { $0.role == .primary && !$0.awaitsCheckpointAfterPromotion } == true
+                try await rig.cluster().member("alpha").map {
+                    $0.role == .primary && !$0.awaitsCheckpointAfterPromotion
+                } == true
             }
         }
     }

@@ -322,7 +322,9 @@ actor ModelServer: AllServerCapabilities {
     func probeWrite(_ trial: WriteProbeKind, by deadline: Moment) async -> WriteReport? {
         kind == .primary ? WriteReport(troubles.writes, at: time.wallTime) : nil
     }
-    func setSynchronousNames(_ names: SynchronousStandbyNamesSource, by deadline: Moment) async { synchronousNames = names }
+    func setSynchronousNames(_ names: SynchronousStandbyNamesSource, by deadline: Moment) async {
+        synchronousNames = names
+    }
 }
 
 /// Asks the model servers, as the REST API would.

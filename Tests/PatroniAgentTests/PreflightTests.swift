@@ -83,7 +83,8 @@ import Testing
 
     @Test func `a full or read-only volume is in the way`() {
         func space(_ size: UInt64, _ available: UInt64, isReadOnly: Bool = false) -> PreflightFinding.Verdict {
-            Preflight.spaceFinding(FileSystemSpace(totalBytes: size, availableBytes: available, isReadOnly: isReadOnly)).verdict
+            Preflight.spaceFinding(FileSystemSpace(totalBytes: size, availableBytes: available, isReadOnly: isReadOnly))
+                .verdict
         }
         #expect(space(100 << 30, 50 << 30) == .ok)
         #expect(space(100 << 30, 4 << 30) == .warning)

@@ -13,7 +13,8 @@ import Testing
         let old = try #require(try await rig.cluster().configuration).values
         var new = old
         new["ttl"] = 40
-        let change = UnconfirmedConfigurationChange(from: old, to: new, confirmationDeadline: rig.time.wallTime + .seconds(3600))
+        let change = UnconfirmedConfigurationChange(
+            from: old, to: new, confirmationDeadline: rig.time.wallTime + .seconds(3600))
         try await rig.configure(change.added(to: new))
     }
 

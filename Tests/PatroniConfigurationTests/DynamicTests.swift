@@ -70,7 +70,8 @@ import Testing
         ("{sealed_failover: allways}", nil, 2), ("{sealed_failover: 'no', synchronous_mode: on}", nil, 2),
         ("{sealed_failover: always, standby_cluster: {host: far}}", nil, 2),
     ])
-    func `sealed failover has three values, and a silence`(text: String, key: TakeoverList.DCSKey?, seconds: Int) throws {
+    func `sealed failover has three values, and a silence`(text: String, key: TakeoverList.DCSKey?, seconds: Int) throws
+    {
         let settings = try DynamicSettings(try tree(text)).settings
         #expect(settings.takeoverListKey == key && settings.effectiveSealedFailoverSilence == .seconds(seconds))
     }
@@ -130,7 +131,8 @@ import Testing
 
     @Test(arguments: ["wal_log_hints", "hot_standby", "wal_level", "track_commit_timestamp", "max_worker_processes"])
     func `a controlled parameter that makes no sense keeps its default`(name: String) {
-        let (values, warnings) = AgentControlledParameter.validatedValues(in: JSONObject([(name, JSON.string("nonsense"))]))
+        let (values, warnings) = AgentControlledParameter.validatedValues(
+            in: JSONObject([(name, JSON.string("nonsense"))]))
         #expect(values == AgentControlledParameter.validatedValues(in: [:]).values)
         #expect(warnings.count == 1)
     }

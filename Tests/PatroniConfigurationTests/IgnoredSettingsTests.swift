@@ -71,7 +71,8 @@ import Testing
     func `names that are the operator's own are no strangers`(patch: String) throws {
         let local = try tree(minimal).patched(with: try tree(patch))
         #expect(
-            IgnoredSettings.warnings(inLocal: local, dynamic: ["postgresql": ["create_replica_methods": "shared"]]) == [])
+            IgnoredSettings.warnings(inLocal: local, dynamic: ["postgresql": ["create_replica_methods": "shared"]])
+                == [])
     }
 
     @Test(arguments: [

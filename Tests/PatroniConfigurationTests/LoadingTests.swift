@@ -92,7 +92,10 @@ func problems(_ patch: String) throws -> [String] {
         #expect(agent.namespace == "service")
         #expect(agent.restAPI.apiURL == "http://127.0.0.1:8008/patroni")
         #expect(agent.dcs == .etcd(Etcd3Settings(endpoints: [Endpoint(host: "127.0.0.1", port: 2379)])))
-        #expect(agent.bootstrap?.initdbOptions == [CommandLineToolOption("encoding", "UTF8"), CommandLineToolOption("data-checksums")])
+        #expect(
+            agent.bootstrap?.initdbOptions == [
+                CommandLineToolOption("encoding", "UTF8"), CommandLineToolOption("data-checksums"),
+            ])
         #expect(agent.postgres.rewind?.username == "rewind_user")
         #expect(agent.postgres.parameters == ["unix_socket_directories": ".."])
         #expect(agent.postgres.hbaLines?.count == 2)

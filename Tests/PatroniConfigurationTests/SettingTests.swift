@@ -92,7 +92,9 @@ import Testing
             """
         let alone = try agent("{}", dynamic: shared).postgres
         #expect(alone.parameters == ["work_mem": "4MB", "a.b": 1])
-        #expect(alone.hbaLines == ["local all all trust"] && alone.identLines == ["m s p"] && alone.beforeStopCommand == "shared")
+        #expect(
+            alone.hbaLines == ["local all all trust"] && alone.identLines == ["m s p"]
+                && alone.beforeStopCommand == "shared")
         #expect(alone.recoveryConfiguration == ["restore_command": "shared"])
         let own = try agent(
             "postgresql: {parameters: {work_mem: 8MB}, pg_hba: [x], before_stop: own, recovery_conf: {restore_command: own}}",
@@ -164,7 +166,8 @@ import Testing
                  service_check_tls_server_name: n}
                 """))
         #expect(all.endpoint == Endpoint(host: "h", port: 7) && all.usesTLS && !all.tls.verifiesServer)
-        #expect(all.token == "t" && all.datacenter == "d" && all.consistency == .stale && all.sessionHealthChecks == ["a"])
+        #expect(
+            all.token == "t" && all.datacenter == "d" && all.consistency == .stale && all.sessionHealthChecks == ["a"])
         #expect(all.tls.identity == TLSIdentity(certificateFile: "c", keyFile: "k"))
         #expect(all.registersService && all.serviceTags == ["b"] && all.serviceCheckInterval == "3s")
         #expect(all.serviceCheckServerName == "n")

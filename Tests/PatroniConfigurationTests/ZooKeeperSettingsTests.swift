@@ -10,7 +10,8 @@ import Testing
 
 @Suite struct ZooKeeperSettingsTests {
     private func settings(_ yaml: String) throws -> ZooKeeperSettings {
-        let tree = LegacyConfigurationSyntax.convertedToCurrentSyntax(try #require(try YAML.parse(yaml, source: "test").object))
+        let tree = LegacyConfigurationSyntax.convertedToCurrentSyntax(
+            try #require(try YAML.parse(yaml, source: "test").object))
         guard case .zookeeper(let settings) = try DCSSettings(tree: tree) else {
             throw ConfigurationError("another store")
         }

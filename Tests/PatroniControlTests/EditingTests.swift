@@ -66,18 +66,23 @@ import Testing
         var present = page
         present["last_failure"] = .some(.null)
         #expect(
-            AutoRollbackConfigChange.RollbackExecutingMember(WhyReport.Response(member: "old", kind: .jsonBody(.object(page))), at: now)
+            AutoRollbackConfigChange.RollbackExecutingMember(
+                WhyReport.Response(member: "old", kind: .jsonBody(.object(page))), at: now)
                 == nil)
         #expect(
-            AutoRollbackConfigChange.RollbackExecutingMember(WhyReport.Response(member: "patroni", kind: .endpointNotSupported), at: now) == nil)
+            AutoRollbackConfigChange.RollbackExecutingMember(
+                WhyReport.Response(member: "patroni", kind: .endpointNotSupported), at: now) == nil)
         let undoer = try #require(
-            AutoRollbackConfigChange.RollbackExecutingMember(WhyReport.Response(member: "new", kind: .jsonBody(.object(present))), at: now))
+            AutoRollbackConfigChange.RollbackExecutingMember(
+                WhyReport.Response(member: "new", kind: .jsonBody(.object(present))), at: now))
         #expect(undoer.clockAheadOfThisHost == .seconds(10))
 
         let time = try #require(ConfirmationTimeout(argument: "5m"))
         func promise(isLeader: Bool) throws -> String {
             let trial = AutoRollbackConfigChange(time, by: undoer, rollbackMemberIsLeader: isLeader)
-            return trial.rollbackNotice(forWritten: try trial.addingRollbackRecord(to: ["ttl": 30], previous: ["ttl": 40], now: now), clusterName: nil)
+            return trial.rollbackNotice(
+                forWritten: try trial.addingRollbackRecord(to: ["ttl": 30], previous: ["ttl": 40], now: now),
+                clusterName: nil)
         }
         #expect(
             try promise(isLeader: true).hasPrefix("It is undone at \(LocalTime.timestamp(now + .seconds(300))), unless")

@@ -31,7 +31,8 @@ import Testing
     @Test func `a list without a group shows all of them, the coordinator first`() {
         let view = ClusterView(
             scope: "shop", cluster: group("c", 5432),
-            groupSelection: .allGroups(workers: [10: group("y", 5452, config: #"{"pause":true}"#), 2: group("x", 5442)]))
+            groupSelection: .allGroups(workers: [10: group("y", 5452, config: #"{"pause":true}"#), 2: group("x", 5442)])
+        )
         let text = #"""
             + Citus cluster: shop -----------+---------+---------+----+-------------+-----+------------+-----+
             | Group | Member | Host          | Role    | State   | TL | Receive LSN | Lag | Replay LSN | Lag |

@@ -117,7 +117,8 @@ import Testing
         }
         let script = output(ReplayScript())
         #expect(script.contains("\nROLLBACK;\n") && !script.contains("COMMIT;") && script.contains("-- INCOMPLETE"))
-        let changes = try #require(try JSON.parse(output(LostTransactionJSONRenderer())).array?.first.flatMap { LostChanges(json: $0) })
+        let changes = try #require(
+            try JSON.parse(output(LostTransactionJSONRenderer())).array?.first.flatMap { LostChanges(json: $0) })
         #expect(changes.transactions.map(\.isDecodedExactly) == [false])
     }
 
@@ -128,7 +129,8 @@ import Testing
         ]
         let transaction = try #require(LostTransaction(json: json))
         var script = ReplayScript()
-        let events = [.begin(transaction)] + transaction.statements.map(LostTransactionStreamEvent.statement) + [.commit]
+        let events =
+            [.begin(transaction)] + transaction.statements.map(LostTransactionStreamEvent.statement) + [.commit]
         let lines = events.map { script.render($0) }.joined().utf8.split { $0 == 0x0A || $0 == 0x0D }
         #expect(lines.count > 2 && lines.allSatisfy { $0.starts(with: "-- ".utf8) })
     }
@@ -137,7 +139,9 @@ import Testing
         var known = tail("pg1", 1, 0x500_0148, loss)
         known.timelines = [Timeline(2), Timeline(1)]
         known.systemIdentifier = SystemIdentifier("7722959083555781244")
-        (known.postgresMajorVersion, known.preservedWALDirectory, known.preservedStartLSN) = (17, "/data.lost/x", LSN(0x500_0000))
+        (known.postgresMajorVersion, known.preservedWALDirectory, known.preservedStartLSN) = (
+            17, "/data.lost/x", LSN(0x500_0000)
+        )
         #expect(DivergedWAL(json: .object(known.json)) == known)
         #expect(
             known.summary == "pg1 had 3 transactions with 5 rows, 1 change of the catalogue that the cluster lacks")

@@ -43,9 +43,12 @@ private struct InteractiveTerminal: Terminal {
         let both = cluster(["alpha": .primary, "beta": .replica])
         #expect(FormerPrimaryCheck.splitBrainRisk(in: both, reports: ["alpha": MemberReport(server: .stopped)]) == nil)
         #expect(
-            FormerPrimaryCheck.splitBrainRisk(in: both, reports: ["beta": standby])?.contains("\"alpha\" is unreachable")
+            FormerPrimaryCheck.splitBrainRisk(in: both, reports: ["beta": standby])?.contains(
+                "\"alpha\" is unreachable")
                 == true)
-        #expect(FormerPrimaryCheck.splitBrainRisk(in: both, reports: ["alpha": MemberReport(server: .primary(LSN(1)))]) != nil)
+        #expect(
+            FormerPrimaryCheck.splitBrainRisk(in: both, reports: ["alpha": MemberReport(server: .primary(LSN(1)))])
+                != nil)
         #expect(FormerPrimaryCheck.splitBrainRisk(in: cluster(["beta": .replica]), reports: ["beta": standby]) != nil)
         let restarted = cluster(["alpha": .replica], syncLeader: "alpha")
         #expect(FormerPrimaryCheck.splitBrainRisk(in: restarted, reports: ["alpha": standby]) == nil)

@@ -41,7 +41,8 @@ enum TopExample {
             facts.responses[member.name] = answer(role: member.name.text == leader ? "primary" : "replica")
         }
         if let leader {
-            facts.lease = ObservedLeaderLease(holder: MemberName(leader), expiresAt: noon + .seconds(21), ttl: .seconds(30))
+            facts.lease = ObservedLeaderLease(
+                holder: MemberName(leader), expiresAt: noon + .seconds(21), ttl: .seconds(30))
         }
         return facts
     }
@@ -55,7 +56,9 @@ enum TopExample {
         return MemberResponse(status: .reachable(.object(page)), writeReport: writes)
     }
 
-    static func text(_ facts: ClusterFacts, _ panel: TopScreenState.BottomPanel = .events, width: Int = 80, height: Int? = nil)
+    static func text(
+        _ facts: ClusterFacts, _ panel: TopScreenState.BottomPanel = .events, width: Int = 80, height: Int? = nil
+    )
         -> String
     {
         var model = TopScreenState(facts: facts)
@@ -136,7 +139,8 @@ enum TopExample {
         // Return alone does nothing: it may have been meant for another window.
         #expect(model.handleKeyPress(.enter) == nil)
         guard case .runCommand(let choice) = model.handleKeyPress(.character("y")) else { throw NothingOrdered() }
-        #expect(choice.patronictlArguments == ["switchover", "batman", "--leader", "pg1", "--force", "--candidate", "pg3"])
+        #expect(
+            choice.patronictlArguments == ["switchover", "batman", "--leader", "pg1", "--force", "--candidate", "pg3"])
         #expect(model.handleKeyPress(.character("r")) == nil && model.bottomPanel != .events)
         #expect(model.handleKeyPress(.character("q")) == .quit)
     }
@@ -149,7 +153,9 @@ enum TopExample {
             for letter in letters {
                 let question = try #require(Assessment(facts).prompt(forHotkey: letter), "\(letter)")
                 for choice in question.choices {
-                    #expect(try Patronictl.parseAsRoot(choice.patronictlArguments) is any ControlCommand, "\(choice.patronictlArguments)")
+                    #expect(
+                        try Patronictl.parseAsRoot(choice.patronictlArguments) is any ControlCommand,
+                        "\(choice.patronictlArguments)")
                 }
             }
         }

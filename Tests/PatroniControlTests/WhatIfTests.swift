@@ -8,7 +8,8 @@ import Testing
 
 @Suite("what-if and ready") struct WhatIfTests {
     static let sentences: [(String, String?, WhatIfArguments.Query)] = [
-        ("alpha dies", nil, .event(.hostFailure("alpha"))), ("batman alpha dies", "batman", .event(.hostFailure("alpha"))),
+        ("alpha dies", nil, .event(.hostFailure("alpha"))),
+        ("batman alpha dies", "batman", .event(.hostFailure("alpha"))),
         ("alpha is cut off", nil, .event(.networkPartition("alpha"))), ("store is gone", nil, .event(.dcsOutage)),
         ("batman store is gone", "batman", .event(.dcsOutage)),
         ("switchover to beta", nil, .event(.switchover(to: "beta"))), ("switchover", nil, .event(.switchover(to: nil))),

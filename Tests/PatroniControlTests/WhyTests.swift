@@ -16,7 +16,8 @@ import Testing
             at: at, text: "a line of \(member)", took: .milliseconds(3), rule: "a/b", ruleExplanation: "Why.")
         return .object(
             TransitionReport(
-                member: member, stateBefore: before, stateAfter: after, began: at, ended: at + .milliseconds(20), lines: [line]
+                member: member, stateBefore: before, stateAfter: after, began: at, ended: at + .milliseconds(20),
+                lines: [line]
             )
             .json)
     }

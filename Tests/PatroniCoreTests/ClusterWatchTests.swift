@@ -93,7 +93,8 @@ import Testing
             told(of: [.written, .unconfirmedByStandbys, .unconfirmedByStandbys, .written])
                 == [blocked, "writes on alpha get through again"])
         #expect(
-            told(of: [.unconfirmedByStandbys, .loginRefused("no password"), .written]).count == 2, "not knowing changes nothing")
+            told(of: [.unconfirmedByStandbys, .loginRefused("no password"), .written]).count == 2,
+            "not knowing changes nothing")
         #expect(
             told(of: [.readOnly("default_transaction_read_only")])
                 == ["writes on alpha don't get through: default_transaction_read_only is on"])

@@ -14,7 +14,9 @@ import Testing
     private func after(_ milliseconds: Int) -> Moment { .start + .milliseconds(milliseconds) }
 
     /// Both standbys have promised for `span`, and a heartbeat has carried the version of the list.
-    private func exposed(_ list: TakeoverList = TakeoverList(sync), span: Duration = .seconds(2)) -> PrimaryWriteDeadline {
+    private func exposed(_ list: TakeoverList = TakeoverList(sync), span: Duration = .seconds(2))
+        -> PrimaryWriteDeadline
+    {
         var allowance = PrimaryWriteDeadline(list.key)
         allowance.recordListWrite(list, .written(KeyVersion(5)), receivedAt: .start)
         for name in list.standbys { allowance.recordNoTakeoverPromise(by: name, for: span, heartbeatSentAt: .start) }

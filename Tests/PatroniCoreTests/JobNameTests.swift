@@ -33,7 +33,9 @@ import Testing
     @Test
     func `only what could destroy something is stopped without a checkpoint (HA-140, HA-141, HA-142, HA-143, HA-144)`()
     {
-        for mode in [DemotionMode.withoutDCS, .graceful(.switchover()), .toStandbyCluster] { #expect(mode.stopMode == .fast) }
+        for mode in [DemotionMode.withoutDCS, .graceful(.switchover()), .toStandbyCluster] {
+            #expect(mode.stopMode == .fast)
+        }
         for mode in [DemotionMode.immediate, .immediateWithoutLock] { #expect(mode.stopMode == .immediate) }
     }
 

@@ -182,13 +182,16 @@ import Testing
         life.lease.isPaused = true
         let paused = life.lease
         life.lease.isPaused = false
-        #expect(life.lease.fencingDeadlineUpdate(since: paused, at: .start + .seconds(20)) == .until(.start + .seconds(30)))
+        #expect(
+            life.lease.fencingDeadlineUpdate(since: paused, at: .start + .seconds(20)) == .until(.start + .seconds(30)))
         // After an outage of the store: the agent has one turn to renew the key.
         let late = Moment.start + .seconds(100)
         #expect(life.lease.fencingDeadlineUpdate(since: paused, at: late) == .until(late + .seconds(10)))
         let resumed = life.lease
         life.lease.observe(.healthy, me: "alpha")
-        #expect(life.lease.fencingDeadlineUpdate(since: resumed, at: late + .seconds(1)) == nil, "that turn is not cut short")
+        #expect(
+            life.lease.fencingDeadlineUpdate(since: resumed, at: late + .seconds(1)) == nil,
+            "that turn is not cut short")
         life.question = life.lease.beginLockRequest(at: late + .seconds(2), me: "alpha")
         life.answered(.held(for: .seconds(30)))
         #expect(life.lease.fencingDeadlineUpdate(since: resumed, at: late + .seconds(3)) == .until(late + .seconds(32)))

@@ -13,7 +13,9 @@ import Testing
 
     private static func plan(_ step: MajorUpgrade.Step) -> MajorUpgrade {
         var plan = MajorUpgrade(UpgradeRequest(version: 17)).startingAttempt(by: "pg1")
-        if let old, let new, [.activateNewDatabase, .analyze, .done].contains(step) { plan = plan.activatingDatabase(new, insteadOf: old) }
+        if let old, let new, [.activateNewDatabase, .analyze, .done].contains(step) {
+            plan = plan.activatingDatabase(new, insteadOf: old)
+        }
         return plan.advanced(to: step)
     }
 
@@ -27,7 +29,8 @@ import Testing
 
         init(
             _ step: MajorUpgrade.Step, _ oldLeads: MajorUpgrade.Task, _ oldFollows: MajorUpgrade.Task,
-            _ newLeads: MajorUpgrade.Task, _ newFollows: MajorUpgrade.Task, _ leftover: MajorUpgrade.LeftoverDatabaseAction
+            _ newLeads: MajorUpgrade.Task, _ newFollows: MajorUpgrade.Task,
+            _ leftover: MajorUpgrade.LeftoverDatabaseAction
         ) {
             (self.step, self.oldLeads, self.oldFollows) = (step, oldLeads, oldFollows)
             (self.newLeads, self.newFollows, self.leftover) = (newLeads, newFollows, leftover)
@@ -64,7 +67,9 @@ import Testing
     ) {
         var plan = Self.plan(step)
         plan.problem = "it's \"quoted\""
-        (plan.binDirectory, plan.oldTimeline, plan.postUpgradeAdvice) = ("/opt/17/bin", Timeline(3), ["run ALTER EXTENSION"])
+        (plan.binDirectory, plan.oldTimeline, plan.postUpgradeAdvice) = (
+            "/opt/17/bin", Timeline(3), ["run ALTER EXTENSION"]
+        )
         #expect(MajorUpgrade(stored: plan.json.text()) == plan)
     }
 

@@ -49,8 +49,11 @@ import Testing
 
     @Test func `the log says which condition failed`() {
         #expect(UnmetRestartCondition.roleMismatch.text == "not proceeding with the restart: host role mismatch")
-        #expect(UnmetRestartCondition.versionMismatch.text == "not proceeding with the restart: postgres version mismatch")
-        #expect(UnmetRestartCondition.noRestartPending.text == "not proceeding with the restart: pending restart flag is not set")
+        #expect(
+            UnmetRestartCondition.versionMismatch.text == "not proceeding with the restart: postgres version mismatch")
+        #expect(
+            UnmetRestartCondition.noRestartPending.text
+                == "not proceeding with the restart: pending restart flag is not set")
     }
 
     @Test func `one job at a time`() {
@@ -62,7 +65,8 @@ import Testing
     }
 
     @Test func `a replica is reinitialised from a replica marked for it, or from the leader`() {
-        let from = { (source: CloneSource) in OperatorRequestOutcome.startJob(.reinitialize(from: source), cancelling: nil)
+        let from = { (source: CloneSource) in
+            OperatorRequestOutcome.startJob(.reinitialize(from: source), cancelling: nil)
         }
         #expect(Self.answer(Self.reinitialize) == from(.leader("alpha")))
         let spared = Observation.standby.cluster { $0.change("gamma") { $0 = $0.tagged("clonefrom") } }

@@ -8,10 +8,13 @@ import Testing
 @testable import PatroniSupport
 
 @Suite("A promotion") struct PromotionTests {
-    private static func terms(_ mode: SynchronousMode, _ sync: SyncState = .none) -> Promotion.SynchronousReplicationInputs {
+    private static func terms(_ mode: SynchronousMode, _ sync: SyncState = .none)
+        -> Promotion.SynchronousReplicationInputs
+    {
         var settings = ClusterSettings()
         settings.synchronousMode = mode
-        return Promotion.SynchronousReplicationInputs(me: "beta", settings: settings, sync: sync, supportsQuorumCommit: true)
+        return Promotion.SynchronousReplicationInputs(
+            me: "beta", settings: settings, sync: sync, supportsQuorumCommit: true)
     }
 
     private static let voters = SyncState(
@@ -37,18 +40,25 @@ import Testing
     @Test func `guards, script, store, sync key, names, and PostgreSQL last`() {
         #expect(
             path(
-                .fencerAndWatchdogArmed, .prePromoteScriptSucceeded, .noInterveningLeader(Self.terms(.quorum, Self.voters)),
-                .syncWritten(.written(KeyVersion("8")), isOurs: false), .standbyNamesSet, .timelineIDReserved(Self.claim),
+                .fencerAndWatchdogArmed, .prePromoteScriptSucceeded,
+                .noInterveningLeader(Self.terms(.quorum, Self.voters)),
+                .syncWritten(.written(KeyVersion("8")), isOurs: false), .standbyNamesSet,
+                .timelineIDReserved(Self.claim),
                 .promoted)
                 == [
-                    "armFencerAndWatchdog", "runPrePromoteScript", "checkForInterveningLeader", "writeSync", "setSynchronousStandbyNames", "reserveTimelineID", "promote",
+                    "armFencerAndWatchdog", "runPrePromoteScript", "checkForInterveningLeader", "writeSync",
+                    "setSynchronousStandbyNames", "reserveTimelineID", "promote",
                     "finished",
                 ])
         #expect(
             path(
-                .fencerAndWatchdogArmed, .prePromoteScriptSucceeded, .noInterveningLeader(Self.terms(.off)), .standbyNamesNotSet("busy"),
+                .fencerAndWatchdogArmed, .prePromoteScriptSucceeded, .noInterveningLeader(Self.terms(.off)),
+                .standbyNamesNotSet("busy"),
                 .timelineIDReserved(Self.claim), .promoted)
-                == ["armFencerAndWatchdog", "runPrePromoteScript", "checkForInterveningLeader", "setSynchronousStandbyNames", "reserveTimelineID", "promote", "finished"])
+                == [
+                    "armFencerAndWatchdog", "runPrePromoteScript", "checkForInterveningLeader",
+                    "setSynchronousStandbyNames", "reserveTimelineID", "promote", "finished",
+                ])
     }
 
     @Test(arguments: [SynchronousMode.on, .quorum], [true, false])
@@ -61,33 +71,51 @@ import Testing
             .standbyNamesNotSet("busy"), .retryDelayElapsed)
         #expect(
             steps.suffix(3)
-                == (isStrict ? ["setSynchronousStandbyNames", "waitBeforeRetry", "finished"] : ["setSynchronousStandbyNames", "reserveTimelineID", "reserveTimelineID"]))
+                == (isStrict
+                    ? ["setSynchronousStandbyNames", "waitBeforeRetry", "finished"]
+                    : ["setSynchronousStandbyNames", "reserveTimelineID", "reserveTimelineID"]))
     }
 
     @Test func `whatever stands against it gives the key away`() {
-        #expect(path(.fencerOrWatchdogNotArmed("no fencer"), .lockReleased) == ["armFencerAndWatchdog", "releaseLock", "finished"])
+        #expect(
+            path(.fencerOrWatchdogNotArmed("no fencer"), .lockReleased) == [
+                "armFencerAndWatchdog", "releaseLock", "finished",
+            ])
         #expect(
             path(.fencerAndWatchdogArmed, .prePromoteScriptFailed("exit 1"), .lockReleased)
                 == ["armFencerAndWatchdog", "runPrePromoteScript", "releaseLock", "finished"])
         #expect(
             path(.fencerAndWatchdogArmed, .prePromoteScriptSucceeded, .interveningLeader("timeline 3"), .lockReleased)
-                == ["armFencerAndWatchdog", "runPrePromoteScript", "checkForInterveningLeader", "releaseLock", "finished"])
+                == [
+                    "armFencerAndWatchdog", "runPrePromoteScript", "checkForInterveningLeader", "releaseLock",
+                    "finished",
+                ])
         #expect(
             path(
                 .fencerAndWatchdogArmed, .prePromoteScriptSucceeded, .noInterveningLeader(Self.terms(.on, Self.voters)),
                 .syncWritten(.conflict, isOurs: false), .lockReleased)
-                == ["armFencerAndWatchdog", "runPrePromoteScript", "checkForInterveningLeader", "writeSync", "releaseLock", "finished"])
+                == [
+                    "armFencerAndWatchdog", "runPrePromoteScript", "checkForInterveningLeader", "writeSync",
+                    "releaseLock", "finished",
+                ])
     }
 
     @Test func `what the store does not answer is asked again in the next turn, with the key`() {
         #expect(
             path(.fencerAndWatchdogArmed, .prePromoteScriptSucceeded, .dcsUnreachable(.noAnswer), .retryDelayElapsed)
-                == ["armFencerAndWatchdog", "runPrePromoteScript", "checkForInterveningLeader", "waitBeforeRetry", "finished"])
+                == [
+                    "armFencerAndWatchdog", "runPrePromoteScript", "checkForInterveningLeader", "waitBeforeRetry",
+                    "finished",
+                ])
         #expect(
             path(
-                .fencerAndWatchdogArmed, .prePromoteScriptSucceeded, .noInterveningLeader(Self.terms(.off)), .standbyNamesSet,
+                .fencerAndWatchdogArmed, .prePromoteScriptSucceeded, .noInterveningLeader(Self.terms(.off)),
+                .standbyNamesSet,
                 .timelineIDNotReserved("silent"),
-                .retryDelayElapsed) == ["armFencerAndWatchdog", "runPrePromoteScript", "checkForInterveningLeader", "setSynchronousStandbyNames", "reserveTimelineID", "waitBeforeRetry", "finished"])
+                .retryDelayElapsed) == [
+                    "armFencerAndWatchdog", "runPrePromoteScript", "checkForInterveningLeader",
+                    "setSynchronousStandbyNames", "reserveTimelineID", "waitBeforeRetry", "finished",
+                ])
     }
 
     @Test func `no two promotions begin a timeline of the same number`() {
@@ -99,7 +127,8 @@ import Testing
         #expect(claim(1) { _ in }.newTimeline == Timeline(2))
         #expect(claim(1) { _ in }.skippedTimelines.isEmpty)
         #expect(
-            claim(1) { $0.newestReservedTimeline = Timeline(2) }.newTimeline == Timeline(3), "given out, whatever came of it")
+            claim(1) { $0.newestReservedTimeline = Timeline(2) }.newTimeline == Timeline(3),
+            "given out, whatever came of it")
         #expect(claim(1) { $0.newestReservedTimeline = Timeline(3) }.skippedTimelines == [Timeline(2), Timeline(3)])
         #expect(claim(5) { $0.newestReservedTimeline = Timeline(3) }.newTimeline == Timeline(6))
         #expect(
@@ -109,7 +138,9 @@ import Testing
             }.newTimeline == Timeline(4), "a leader that claims nothing records it")
         let ofStandbyCluster = TimelineIDReservation(currentTimeline: Timeline(3), in: nil, wasStandbyCluster: true)
         #expect(ofStandbyCluster.newTimeline == Timeline(14), "the other site may fail over, too")
-        #expect(claim(2) { $0.newestReservedTimeline = Timeline(4_000_000_000) }.newTimeline == Timeline(3), "from elsewhere")
+        #expect(
+            claim(2) { $0.newestReservedTimeline = Timeline(4_000_000_000) }.newTimeline == Timeline(3),
+            "from elsewhere")
     }
 
     @Test func `a history whose last numbers were left out says which timeline is the current one`() {
@@ -123,7 +154,8 @@ import Testing
 
     @Test func `a promotion that was told and hangs ends with a stopped server, and only then without the key`() {
         let begin: [Promotion.Event] = [
-            .fencerAndWatchdogArmed, .prePromoteScriptSucceeded, .noInterveningLeader(Self.terms(.off)), .standbyNamesSet,
+            .fencerAndWatchdogArmed, .prePromoteScriptSucceeded, .noInterveningLeader(Self.terms(.off)),
+            .standbyNamesSet,
             .timelineIDReserved(Self.claim),
         ]
         func rest(_ events: Promotion.Event...) -> [String] {
@@ -165,7 +197,9 @@ import Testing
         }
         #expect(record.firstStepDifferingOnReplay() == nil)
         let line = try FlightEntry(at: .noon, member: "beta", event: .promotion(record)).encodedLine()
-        guard case .promotion(let read) = try FlightEntry(line: line).event else { throw RecordDecodingError("another event") }
+        guard case .promotion(let read) = try FlightEntry(line: line).event else {
+            throw RecordDecodingError("another event")
+        }
         #expect(read == record)
         #expect(record.reportLines.map(\.text).last == "PostgreSQL accepts writes")
         record.steps[1].step = .promote(Self.claim)

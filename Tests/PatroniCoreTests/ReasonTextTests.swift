@@ -56,7 +56,10 @@ import Testing
         (.demotedDCSUnreachable, "demoted self because DCS is not accessible and I was a leader"),
         (.leaderKeyGone, "the leader key is gone from the DCS, looking whether it may be taken again"),
         (.notPromotingAfterFailedLockRenewal, "not promoting because failed to update leader lock in DCS"),
-        (.stayingPrimaryAfterFailedRenewalWhilePaused, "continue to run as primary after failing to update leader lock in DCS"),
+        (
+            .stayingPrimaryAfterFailedRenewalWhilePaused,
+            "continue to run as primary after failing to update leader lock in DCS"
+        ),
         (.primaryWithoutLockWhilePaused, "continue to run as primary without lock"),
         (.releasedLockBecauseNotPrimary, "removed leader lock because postgres is not running as primary"),
         (.startingPrimary, "starting primary after failure"),
@@ -126,13 +129,19 @@ import Testing
         ),
         (.demotingOnRequest(switchover), "switchover: demoting myself"),
         (.demotingOnRequest(failover), "manual failover: demoting myself"),
-        (.failoverRequestNamesOtherLeader(.switchover(from: "beta")), "switchover: leader name does not match: beta != alpha"),
+        (
+            .failoverRequestNamesOtherLeader(.switchover(from: "beta")),
+            "switchover: leader name does not match: beta != alpha"
+        ),
         (.failoverRequestTargetsSelf(failover), "manual failover: I am already the leader, no need to failover"),
         (
             .failoverRequestNeedsCandidate(.switchover()),
             "Switchover is possible only to a specific candidate in a paused state"
         ),
-        (.backingOffAfterFailedPromotion, "backoff: skip leader race after pre_promote script failure and releasing the lock voluntarily"),
+        (
+            .backingOffAfterFailedPromotion,
+            "backoff: skip leader race after pre_promote script failure and releasing the lock voluntarily"
+        ),
     ]
 
     /// Reason → a part of the text.
@@ -188,7 +197,8 @@ import Testing
         for row in EveryRule.rows {
             for decision in row.transcript().decisions {
                 switch decision {
-                case .endCycle(let reason, _), .exitAgent(let reason), .exitLeavingPostgresUntouched(let reason), .act(_, let reason):
+                case .endCycle(let reason, _), .exitAgent(let reason), .exitLeavingPostgresUntouched(let reason),
+                    .act(_, let reason):
                     #expect(reason.logLine(for: "alpha").contains(" "), "\(reason)")
                     #expect(reason.logLine(for: "alpha").firstMatch(of: #/Patroni[A-Z]\w+\./#) == nil, "\(reason)")
                 case .fetch: break

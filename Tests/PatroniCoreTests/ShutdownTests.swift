@@ -39,16 +39,22 @@ import Testing
     }
 
     @Test func `an agent that never joined leaves PostgreSQL alone`() {
-        #expect(ShutdownSequence(Self.ending, purpose: .neverJoinedCluster).nextStep() == .finished(.leftRunning(.neverJoinedCluster)))
+        #expect(
+            ShutdownSequence(Self.ending, purpose: .neverJoinedCluster).nextStep()
+                == .finished(.leftRunning(.neverJoinedCluster)))
     }
 
     @Test func `the key goes as soon as a replica has the shutdown checkpoint`() {
         var shutdown = Self.stopping()
         shutdown.record(.checkpointWritten(Self.checkpoint, at: .start))
-        guard case .queryPeerLSNs(let members) = shutdown.nextStep() else { return #expect(Bool(false), "\(shutdown.nextStep())") }
+        guard case .queryPeerLSNs(let members) = shutdown.nextStep() else {
+            return #expect(Bool(false), "\(shutdown.nextStep())")
+        }
         #expect(members.map(\.name) == ["beta", "gamma"])
         shutdown.record(.peerStatusesReceived([.standby("beta", at: 200), .silent("gamma")], at: .start))
-        #expect(shutdown.nextStep() == .waitForCheckpointOrExit(atMost: .milliseconds(30)), "up to its beginning is not enough")
+        #expect(
+            shutdown.nextStep() == .waitForCheckpointOrExit(atMost: .milliseconds(30)),
+            "up to its beginning is not enough")
         shutdown.record(.timedOut)
         shutdown.record(.peerStatusesReceived([.standby("beta", at: 201)], at: .start))
         #expect(shutdown.nextStep() == .releaseLock(position: LSN(190)))
@@ -61,7 +67,8 @@ import Testing
     }
 
     private static func becomingStandby(isArchiving: Bool) -> ShutdownSequence {
-        var shutdown = ShutdownSequence(.primary.ofStandbyCluster, purpose: .becomingStandbyCluster(isArchiving: isArchiving))
+        var shutdown = ShutdownSequence(
+            .primary.ofStandbyCluster, purpose: .becomingStandbyCluster(isArchiving: isArchiving))
         #expect(shutdown.nextStep() == .requestStop(.fast))
         shutdown.record(.stopRequested)
         shutdown.record(.checkpointWritten(checkpoint, at: .start))

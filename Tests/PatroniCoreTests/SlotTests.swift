@@ -200,7 +200,8 @@ import Testing
         #expect(plan([:], [ExistingSlot(name: "x", isActive: true)]) == [])
         #expect(plan([:], [ExistingSlot(name: "x")], isPaused: true) == [])
         #expect(plan([:], [ExistingSlot(name: "x")], ignore: [["name": "x", "type": "physical"]]) == [])
-        #expect(plan([:], [ExistingSlot(name: "x")], ignore: [["type": "logical"]]) == [.drop("x", because: .unmanaged)])
+        #expect(
+            plan([:], [ExistingSlot(name: "x")], ignore: [["type": "logical"]]) == [.drop("x", because: .unmanaged)])
         let logical = ExistingSlot(name: "l", kind: .logical(database: "d", plugin: "p"))
         #expect(plan([:], [logical], logical: ["l": Self.slot]) == [])
     }
@@ -217,9 +218,13 @@ import Testing
         let lost = ExistingSlot(name: "b", restartLSN: nil, isLost: true)
         #expect(plan(["b": DesiredPhysicalSlot()], [lost]) == [.drop("b", because: .walLost), .createPhysical("b")])
         let unreserved = ExistingSlot(name: "b", restartLSN: nil)
-        #expect(plan(["b": DesiredPhysicalSlot()], [unreserved]) == [.drop("b", because: .reservesNoWAL), .createPhysical("b")])
+        #expect(
+            plan(["b": DesiredPhysicalSlot()], [unreserved]) == [
+                .drop("b", because: .reservesNoWAL), .createPhysical("b"),
+            ])
         let logical = ExistingSlot(name: "b", kind: .logical(database: "d", plugin: "p"), restartLSN: LSN(1))
-        #expect(plan(["b": DesiredPhysicalSlot()], [logical]) == [.drop("b", because: .wrongKind), .createPhysical("b")])
+        #expect(
+            plan(["b": DesiredPhysicalSlot()], [logical]) == [.drop("b", because: .wrongKind), .createPhysical("b")])
     }
 
     @Test func `a slot that holds back vacuum for nobody is made anew, once there is a leader`() {

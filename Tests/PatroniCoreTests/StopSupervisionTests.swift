@@ -55,7 +55,8 @@ import Testing
     @Test func `one that moves is let go on`() {
         var stop = Self.supervision()
         let found = Self.steps(&stop, seconds: 0...30) { second in
-            Look(controlFileState: .inProduction, walSenders: [Sender(pid: 7, sentLSN: LSN(UInt64(second))), Self.quiet])
+            Look(
+                controlFileState: .inProduction, walSenders: [Sender(pid: 7, sentLSN: LSN(UInt64(second))), Self.quiet])
         }
         // The other one has nothing more to send; it is not behind anybody, so it gets three times as long.
         #expect(found.values.contains(.terminateWALSenders([7])) == false)
@@ -92,7 +93,8 @@ import Testing
         let found = Self.steps(&stop, seconds: 0...30) { _ in Look(controlFileState: .inProduction, clientCount: 1) }
         #expect(
             found == [
-                20: .stopImmediately(.clientsStillConnected), 25: .kill(.immediateStopIgnored), 26: .kill(.immediateStopIgnored),
+                20: .stopImmediately(.clientsStillConnected), 25: .kill(.immediateStopIgnored),
+                26: .kill(.immediateStopIgnored),
                 27: .kill(.immediateStopIgnored), 28: .kill(.immediateStopIgnored), 29: .kill(.immediateStopIgnored),
                 30: .kill(.immediateStopIgnored),
             ])
@@ -145,13 +147,18 @@ import Testing
         let found = Self.steps(&stop, seconds: 290...301) { _ in Look(controlFileState: .inProduction) }
         #expect(found == [300: .stopImmediately(.overallTimeoutExpired)])
         var short = Self.supervision() { $0.primaryStartTimeout = .zero }
-        #expect(Self.steps(&short, seconds: 50...61) { _ in Look(controlFileState: nil) } == [60: .stopImmediately(.overallTimeoutExpired)])
+        #expect(
+            Self.steps(&short, seconds: 50...61) { _ in Look(controlFileState: nil) } == [
+                60: .stopImmediately(.overallTimeoutExpired)
+            ])
     }
 
     @Test func `an immediate stop has five seconds`() {
         var stop = Self.supervision(.immediate)
         #expect(
-            Self.steps(&stop, seconds: 0...5) { _ in Look(controlFileState: .inProduction) } == [5: .kill(.immediateStopIgnored)]
+            Self.steps(&stop, seconds: 0...5) { _ in Look(controlFileState: .inProduction) } == [
+                5: .kill(.immediateStopIgnored)
+            ]
         )
     }
 }

@@ -42,7 +42,9 @@ import Testing
         #expect(undoing.supersededChanges.map(\.name) == ["ttl"])
         #expect(undoing.restoredConfiguration["ttl"] == 45 && undoing.restoredConfiguration["loop_wait"] == 5)
         #expect(
-            undoing.restoredConfiguration["postgresql"]?["parameters"] == ["work_mem": "4MB", "a.b": 1, "shared_buffers": "1GB"])
+            undoing.restoredConfiguration["postgresql"]?["parameters"] == [
+                "work_mem": "4MB", "a.b": 1, "shared_buffers": "1GB",
+            ])
         #expect(undoing.summaryMessage.hasSuffix("changed again since, so left as it is: ttl"))
     }
 
@@ -50,26 +52,33 @@ import Testing
         var current = change().added(to: new)
         current["ttl"] = 30
         let undoing = change().rollback(appliedTo: current)
-        #expect(undoing.restoredConfiguration == old && undoing.supersededChanges.isEmpty && !undoing.revertedChanges.map(\.name).contains("ttl"))
+        #expect(
+            undoing.restoredConfiguration == old && undoing.supersededChanges.isEmpty
+                && !undoing.revertedChanges.map(\.name).contains("ttl"))
     }
 
     @Test func `a null and an empty table are values`() {
         let before: JSONObject = ["a": .null, "b": [:]]
         let after: JSONObject = ["a": 1, "b": ["c": 1], "d": .null]
         let change = UnconfirmedConfigurationChange(from: before, to: after, confirmationDeadline: noon)
-        #expect(UnconfirmedConfigurationChange(in: change.added(to: after))?.rollback(appliedTo: after).restoredConfiguration == before)
+        #expect(
+            UnconfirmedConfigurationChange(in: change.added(to: after))?.rollback(appliedTo: after)
+                .restoredConfiguration == before)
     }
 
     @Test func `the leader goes back in time, the others later, for nobody may be able to lead`() {
         let stored = change().added(to: new)
         func step(_ seconds: Int, leads: Bool) -> UnconfirmedConfigurationChange.Step {
-            UnconfirmedConfigurationChange.nextStep(for: stored, at: noon + .seconds(seconds), isLeader: leads, loopWait: .seconds(10))
+            UnconfirmedConfigurationChange.nextStep(
+                for: stored, at: noon + .seconds(seconds), isLeader: leads, loopWait: .seconds(10))
         }
         #expect(step(-7, leads: true) == .waitForConfirmation(.seconds(7)))
         #expect(step(0, leads: true) == .rollBack(change().rollback(appliedTo: stored)))
         #expect(step(0, leads: false) == .waitForConfirmation(.seconds(25)))
         #expect(step(25, leads: false) == .rollBack(change().rollback(appliedTo: stored)))
-        #expect(UnconfirmedConfigurationChange.nextStep(for: new, at: noon, isLeader: true, loopWait: .seconds(10)) == .noPendingChange)
+        #expect(
+            UnconfirmedConfigurationChange.nextStep(for: new, at: noon, isLeader: true, loopWait: .seconds(10))
+                == .noPendingChange)
     }
 
     // MARK: races
@@ -92,7 +101,10 @@ import Testing
                         for: values, at: time, isLeader: self == .leader, loopWait: .seconds(10))
                 else { return nil }
                 return undoing.restoredConfiguration
-            case .confirming: return UnconfirmedConfigurationChange(in: values).map { _ in UnconfirmedConfigurationChange.removingRollbackRecord(from: values) }
+            case .confirming:
+                return UnconfirmedConfigurationChange(in: values).map { _ in
+                    UnconfirmedConfigurationChange.removingRollbackRecord(from: values)
+                }
             case .other:
                 var values = values
                 values["loop_wait"] = 5

@@ -86,7 +86,9 @@ import Testing
             dcs: .consul(agent.settings))
         let time = SystemTime()
         // It is a server: those stay by default.
-        #expect(await DCSProbe.consulAgentLeavesClusterWhenStopped(configuration, time: time, by: time.now + .seconds(60)) == false)
+        #expect(
+            await DCSProbe.consulAgentLeavesClusterWhenStopped(configuration, time: time, by: time.now + .seconds(60))
+                == false)
     }
 }
 

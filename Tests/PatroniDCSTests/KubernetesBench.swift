@@ -40,7 +40,8 @@ final class KubernetesBench: Sendable {
             namespace = "t\(SystemTime().now.nanoseconds)"
             text = try FileReading.text(FilePath(file))
             let url = try JSON.parse(text)["clusters"]?.array?.first?["cluster"]?["server"]?.string ?? ""
-            let split = try #require(Endpoint.splitHostAndPort(String(url.dropFirst("https://".count)), defaultPort: 443))
+            let split = try #require(
+                Endpoint.splitHostAndPort(String(url.dropFirst("https://".count)), defaultPort: 443))
             address = Endpoint(host: split.host, port: split.port)
         } else {
             var options = KubernetesTestOptions()
@@ -56,7 +57,8 @@ final class KubernetesBench: Sendable {
         relay = try Relay(to: address.host, address.port)
         let access = try Kubeconfig.connectionSettings(from: [("kubeconfig", Array(text.utf8))], context: "")
         admin = try KubernetesGateway(
-            access: access, bypasses: false, retriableStatuses: [500, 503, 504], serverSelectionSeed: 0, time: SystemTime(),
+            access: access, bypasses: false, retriableStatuses: [500, 503, 504], serverSelectionSeed: 0,
+            time: SystemTime(),
             logger: logger)
         try writeKubeconfig("administrator", text, address)
         if server == nil {

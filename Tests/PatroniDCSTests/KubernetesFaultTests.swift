@@ -269,10 +269,12 @@ import Testing
         let environment = [
             "KUBERNETES_SERVICE_HOST": server.service.host, "KUBERNETES_SERVICE_PORT": "\(server.service.port)",
         ]
-        let access = try KubernetesConnectionSettings.find(settings, environment: environment, directory: FilePath(folder))
+        let access = try KubernetesConnectionSettings.find(
+            settings, environment: environment, directory: FilePath(folder))
         #expect(access.namespace == server.namespace)
         let gateway = try KubernetesGateway(
-            access: access, bypasses: bypasses, retriableStatuses: [500, 503, 504], serverSelectionSeed: 0, time: SystemTime(),
+            access: access, bypasses: bypasses, retriableStatuses: [500, 503, 504], serverSelectionSeed: 0,
+            time: SystemTime(),
             logger: logger)
         let store = KubernetesDCS(
             gateway: gateway, settings: settings, cluster: ClusterID(namespace: "", scope: server.cluster),
@@ -349,7 +351,10 @@ import Testing
         server.take("get", "endpointslices", name: "kubernetes")
         let (store, _) = try await inPod(server, "patronidemo-0", bypasses: true)
         await store.gateway.refreshServers(ifOlderThan: .zero, by: soon())
-        if case .suspended = await store.gateway.servers.serviceBypassState {} else { Issue.record("the refusal was not noticed") }
+        if case .suspended = await store.gateway.servers.serviceBypassState {
+        } else {
+            Issue.record("the refusal was not noticed")
+        }
         #expect(await store.acquireLeader(by: soon()).outcome == .held)
         await store.close()
         await server.stop()

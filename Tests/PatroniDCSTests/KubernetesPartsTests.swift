@@ -183,7 +183,10 @@ import Testing
         var settings = KubernetesSettings(labels: [KubernetesLabel("application", "patroni")])
         var names = KubernetesNames(ClusterID(namespace: "", scope: "demo"), settings: settings)
         #expect(names.lockName == "demo-leader")
-        #expect([names.configurationObjectName, names.failoverObjectName, names.syncObjectName] == ["demo-config", "demo-failover", "demo-sync"])
+        #expect(
+            [names.configurationObjectName, names.failoverObjectName, names.syncObjectName] == [
+                "demo-config", "demo-failover", "demo-sync",
+            ])
         #expect(names.selector == "application=patroni,cluster-name=demo")
         #expect(names.lockResource == .configmaps)
         settings.usesEndpoints = true
@@ -198,7 +201,8 @@ import Testing
     }
 
     @Test func subsetsAreRewrittenOnlyWhenTheyAreWrong() {
-        let subsets = EndpointSubsets(namespace: "n", podName: "a", ip: "10.0.0.1", ports: [.init()], pod: object("a", 7))
+        let subsets = EndpointSubsets(
+            namespace: "n", podName: "a", ip: "10.0.0.1", ports: [.init()], pod: object("a", 7))
         let written = subsets.replacementIfOutdated(nil)
         #expect(written?.array?.first?["addresses"]?.array?.first?["targetRef"]?["resourceVersion"] == "7")
         let stored: JSON = [["addresses": [["ip": "10.0.0.1"]], "ports": [["port": 5432, "protocol": "TCP"]]]]

@@ -50,7 +50,9 @@ import Testing
             _ = try await store.readCluster(by: bench.soon())
             #expect(await store.writeInitialize(identifier, by: bench.soon()).isWritten)
             let places = try await look(bench, configuration(bench, group: group))
-            #expect(found(places) == [kept.map(AlternateDCSLocation.Kind.citusGroup) ?? .withoutCitusGroup], "\(places.map(\.name))")
+            #expect(
+                found(places) == [kept.map(AlternateDCSLocation.Kind.citusGroup) ?? .withoutCitusGroup],
+                "\(places.map(\.name))")
             // Where the configuration leads is no other place.
             #expect(try await found(look(bench, configuration(bench, group: kept))).isEmpty)
             await store.close()

@@ -251,7 +251,8 @@ extension KubernetesDCS {
             await write(names.configurationObjectName, [KubernetesMetadataEntry(key, value)], if: .always, by: deadline)
         case "failover":
             await write(names.failoverObjectName, [KubernetesMetadataEntry("leader", value)], if: .always, by: deadline)
-        case "sync": await write(names.syncObjectName, [KubernetesMetadataEntry("quorum", value)], if: .always, by: deadline)
+        case "sync":
+            await write(names.syncObjectName, [KubernetesMetadataEntry("quorum", value)], if: .always, by: deadline)
         case "status", "failsafe":
             await annotateLeaderObjects(
                 [KubernetesMetadataEntry(key == "status" ? "optime" : key, value)], by: deadline)

@@ -48,7 +48,7 @@ import Testing
         #expect(await a.claimTimeline(Timeline(1), after: Timeline(2), by: bench.soon()) == .conflict)
         #expect(try await a.readLatestCluster(by: bench.soon()).newestReservedTimeline == Timeline(3))
         #expect(await a.claimTimeline(Timeline(4), after: Timeline(3), by: bench.soon()).isWritten)
-        // A number from elsewhere, which TimelineClaim passes over, must not end all promotions.
+        // A number from elsewhere, which TimelineIDReservation passes over, must not end all promotions.
         #expect(await a.claimTimeline(Timeline(4_000_000_000), after: Timeline(4), by: bench.soon()).isWritten)
         #expect(await a.claimTimeline(Timeline(5), after: Timeline(4_000_000_000), by: bench.soon()).isWritten)
         await a.close()
@@ -91,7 +91,9 @@ import Testing
         #expect(await a.writeInitialize(identifier, by: bench.soon()).isWritten)
         #expect(try await bench.sees(a) { $0.configuration == nil })
         let restored = await a.restoreConfiguration(["ttl": 30], by: bench.soon())
-        #expect(try await bench.sees(b) { $0.configuration?.values == ["ttl": 30] && $0.initialize.systemIdentifier != nil })
+        #expect(
+            try await bench.sees(b) { $0.configuration?.values == ["ttl": 30] && $0.initialize.systemIdentifier != nil }
+        )
         let read = try await b.readCluster(by: bench.soon())
         #expect(restored == .written(read.configuration?.version))
         #expect(read.initialize.systemIdentifier == identifier)
@@ -265,7 +267,8 @@ import Testing
         #expect(await news.heard(.initializeKey))
         var seen: [DCSChange] = []
         for change in news.news where seen.last != change { seen.append(change) }
-        #expect(seen == [.configurationKey, .failoverKey, .syncOrSuccessorsKey, .statusKey, .member("a"), .initializeKey])
+        #expect(
+            seen == [.configurationKey, .failoverKey, .syncOrSuccessorsKey, .statusKey, .member("a"), .initializeKey])
         await a.close()
         await b.close()
     }

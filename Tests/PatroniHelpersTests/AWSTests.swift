@@ -21,7 +21,8 @@ import Testing
         #expect(instance == EC2InstanceIdentity(id: "i-1", region: "eu-central-1"))
         #expect(server.requests.last == Self.document + " token abc")
         #expect(
-            try await PlayedServer([Self.document: [identity]]).run { try await EC2InstanceIdentity.fetch($0) } == instance
+            try await PlayedServer([Self.document: [identity]]).run { try await EC2InstanceIdentity.fetch($0) }
+                == instance
         )
         await #expect(throws: EC2InstanceIdentity.LookupError.self) {
             try await PlayedServer([Self.document: [.text(200, "{}")]]).run { try await EC2InstanceIdentity.fetch($0) }

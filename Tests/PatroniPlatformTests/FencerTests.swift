@@ -222,7 +222,8 @@ import Testing
         let (fencer, _) = try Fencer.start(guarding: FilePath(directory.path))
         defer { fencer.terminate() }
         fencer.setPostmaster(
-            FencerSharedMemory.PostmasterIdentity(pid: stranger.pid, startTicks: (stranger.startTicksSinceBoot ?? 0) - 1))
+            FencerSharedMemory.PostmasterIdentity(
+                pid: stranger.pid, startTicks: (stranger.startTicksSinceBoot ?? 0) - 1))
         #expect(await answer(of: fencer) == false)
         fencer.setDeadline(time.now)
         await time.sleep(until: time.now + .milliseconds(300))

@@ -17,7 +17,10 @@ import Testing
         let member = try TestMember("one")
         try await withMembers(member) {
             var settings = BootstrapSettings()
-            settings.initdbOptions = [CommandLineToolOption("data-checksums"), CommandLineToolOption("no-sync"), CommandLineToolOption("encoding", "'UTF8'")]
+            settings.initdbOptions = [
+                CommandLineToolOption("data-checksums"), CommandLineToolOption("no-sync"),
+                CommandLineToolOption("encoding", "'UTF8'"),
+            ]
             let hook = member.directory + "/hook"
             try AtomicFile.write(
                 FilePath(hook),
@@ -69,7 +72,9 @@ import Testing
         let member = try TestMember("one")
         try await withMembers(member) {
             var settings = BootstrapSettings()
-            settings.initdbOptions = [CommandLineToolOption("pgdata", "/elsewhere"), CommandLineToolOption("pwfile", "/etc/passwd")]
+            settings.initdbOptions = [
+                CommandLineToolOption("pgdata", "/elsewhere"), CommandLineToolOption("pwfile", "/etc/passwd"),
+            ]
             await #expect(throws: BootstrapError.forbiddenOptions(tool: "initdb", ["pgdata", "pwfile"])) {
                 try await Bootstrap(server: member.server, settings: settings, binaries: member.programs).run(
                     by: soon())
@@ -103,7 +108,9 @@ import Testing
                 """, mode: 0o755)
             var settings = BootstrapSettings()
             settings.method = "restore"
-            settings.customMethodSections = ["restore": ["command": .string(script), "label": "x y", "no_params": false]]
+            settings.customMethodSections = [
+                "restore": ["command": .string(script), "label": "x y", "no_params": false]
+            ]
             let bootstrap = Bootstrap(server: member.server, settings: settings, binaries: member.programs)
             #expect(bootstrap.plan.isCustom)
             try await bootstrap.run(by: soon())

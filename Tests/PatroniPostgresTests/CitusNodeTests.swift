@@ -38,7 +38,8 @@ import Testing
 
         /// One transaction.
         mutating func bring(to wanted: CitusTopology, isHidden: Bool = false) throws {
-            let changes = CitusNodeChanges.changes(from: rows, to: wanted, makesPrimaryUnreachable: isHidden, transactionHasMovedNode: !mayResize)
+            let changes = CitusNodeChanges.changes(
+                from: rows, to: wanted, makesPrimaryUnreachable: isHidden, transactionHasMovedNode: !mayResize)
             for change in changes { try take(change) }
         }
 
@@ -117,7 +118,9 @@ import Testing
     }
 
     private func notice(_ kind: CitusWorkerNotification.Kind, _ group: Int) -> CitusWorkerNotification {
-        CitusWorkerNotification(kind, group: group, leader: "a", clientPauseTimeout: .seconds(30), runningStatementGracePeriod: .seconds(10))
+        CitusWorkerNotification(
+            kind, group: group, leader: "a", clientPauseTimeout: .seconds(30), runningStatementGracePeriod: .seconds(10)
+        )
     }
 
     /// The group and the notice of the order that comes next.
@@ -186,7 +189,8 @@ import Testing
         #expect(!IgnoredSlots(Cluster(), citusDatabase: "other").matches(slot, isPrimary: true))
         #expect(!IgnoredSlots(Cluster()).matches(slot))
         let actions = SlotPlan.actions(
-            desired: DesiredSlots(), existing: [slot], ignored: ignored, isPaused: false, mayDropSlotsHoldingBackVacuum: false,
+            desired: DesiredSlots(), existing: [slot], ignored: ignored, isPaused: false,
+            mayDropSlotsHoldingBackVacuum: false,
             isPrimary: true)
         #expect(actions.isEmpty == isTheirs)
     }

@@ -69,7 +69,8 @@ private final class Client: Sendable {
     private func notice(
         _ kind: CitusWorkerNotification.Kind, _ leader: MemberName, patience: Duration = .seconds(300)
     ) -> CitusWorkerNotification {
-        CitusWorkerNotification(kind, group: 1, leader: leader, clientPauseTimeout: patience, runningStatementGracePeriod: .seconds(10))
+        CitusWorkerNotification(
+            kind, group: 1, leader: leader, clientPauseTimeout: patience, runningStatementGracePeriod: .seconds(10))
     }
 
     @Test func `a client that writes all the time sees no error while a worker hands over`() async throws {

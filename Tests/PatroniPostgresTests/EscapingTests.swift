@@ -31,7 +31,8 @@ import Testing
                 let column = "SELECT json_object_keys(to_json(t)) FROM (SELECT 1 AS \(SQLQuoting.identifier(text))) t"
                 #expect(bytes(try await member.value(column)) == bytes(text))
 
-                let names = try #require(SynchronousNames.waitingForAll(of: [MemberName(text), MemberName("z")]).settingValue)
+                let names = try #require(
+                    SynchronousNames.waitingForAll(of: [MemberName(text), MemberName("z")]).settingValue)
                 #expect(
                     Set(SynchronousNames(parsing: names)?.names.map { bytes($0.text) } ?? []) == [
                         bytes(text), bytes("z"),

@@ -73,7 +73,9 @@ import Testing
             }
             await postmaster.suspend()
             let monitor = LivenessMonitor(time: time)
-            for _ in 0..<3 { #expect(await monitor.checkLiveness(postmaster, by: soon()) { _ in false } == .noSignOfLife) }
+            for _ in 0..<3 {
+                #expect(await monitor.checkLiveness(postmaster, by: soon()) { _ in false } == .noSignOfLife)
+            }
             #expect(await postmaster.resume(before: nil))
             #expect(await monitor.checkLiveness(postmaster, by: soon()) { _ in true } != .noSignOfLife)
         }
@@ -106,7 +108,8 @@ import Testing
         var later = ActivitySample(sampledAt: earlier.sampledAt + .seconds(3), processes: [:], walSegments: [:])
         for (pid, change) in zip(Int32(1)..., changes) {
             var process = ActivitySample.Process(
-                startTicks: 1, title: "postgres: shop: \(change.activity)", state: change.state, voluntaryContextSwitches: 0,
+                startTicks: 1, title: "postgres: shop: \(change.activity)", state: change.state,
+                voluntaryContextSwitches: 0,
                 cpuTime: .zero)
             earlier.processes[pid] = process
             (process.voluntaryContextSwitches, process.cpuTime) = (change.wakeUps, change.cpuTime)

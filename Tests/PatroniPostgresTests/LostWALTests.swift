@@ -135,7 +135,9 @@ import Testing
             try await new.startFollowing(nil)
             try await new.promote()
             #expect(await old.rewind.recoverInSingleUserMode(by: soon(60)) == nil)
-            guard case .diverged(let fork) = await old.rewind.findDivergencePoint(from: ServerAddress(new.endpoint), by: soon())
+            guard
+                case .diverged(let fork) = await old.rewind.findDivergencePoint(
+                    from: ServerAddress(new.endpoint), by: soon())
             else {
                 Issue.record("the histories part")
                 return

@@ -154,6 +154,8 @@ import Testing
     }
 
     @Test func `recovery settings and hot_standby are nobody's pending restart`() {
-        #expect(ParameterDifference.namesToQuery(desired: ["hot_standby": "on", "restore_command": "x"], previous: [:]) == [])
+        #expect(
+            ParameterDifference.namesToQuery(desired: ["hot_standby": "on", "restore_command": "x"], previous: [:])
+                == [])
     }
 }

@@ -87,7 +87,8 @@ import Testing
                         == .reusedByUnrelatedProcess(isElsewhere: isElsewhere))
                 try await server.write(server.data + "/postmaster.pid", "\(stranger.pid)\n\(server.data)\n1000\n")
                 #expect(await attached(server) == nil)
-                let environment = Postmaster.environmentToIgnoreStalePID(in: FilePath(server.data), programName: "postgres")
+                let environment = Postmaster.environmentToIgnoreStalePID(
+                    in: FilePath(server.data), programName: "postgres")
                 #expect(environment == (isElsewhere ? ["PG_GRANDPARENT_PID": "\(stranger.pid)"] : [:]))
                 _ = try stranger.send(SIGKILL)
                 await stranger.waitForExit()

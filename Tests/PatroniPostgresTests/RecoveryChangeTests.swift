@@ -22,7 +22,9 @@ import Testing
         let parameters = RecoveryConfiguration.comparedSettings.map { name -> RunningParameter in
             let value =
                 name == "primary_conninfo"
-                ? recovery.upstream.map { RecoveryConfiguration.primaryConninfo(to: $0, for: server).text(version: 150_004) } ?? ""
+                ? recovery.upstream.map {
+                    RecoveryConfiguration.primaryConninfo(to: $0, for: server).text(version: 150_004)
+                } ?? ""
                 : recovery.parameters[name] ?? (name == "recovery_min_apply_delay" ? "0" : "")
             return RunningParameter(
                 name: name, setting: value, type: "string",

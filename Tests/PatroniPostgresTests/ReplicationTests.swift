@@ -21,9 +21,11 @@ import Testing
             let keeper = try await SQLConnection.open(one.superuser, by: soon())
             var slots = DesiredSlots()
             slots.physical = [
-                "two": DesiredPhysicalSlot(isExpectedActive: true), "three_x": DesiredPhysicalSlot(isExpectedActive: true),
+                "two": DesiredPhysicalSlot(isExpectedActive: true),
+                "three_x": DesiredPhysicalSlot(isExpectedActive: true),
             ]
-            #expect(try await keep(slots, keeper).performedActions == [.createPhysical("three_x"), .createPhysical("two")])
+            #expect(
+                try await keep(slots, keeper).performedActions == [.createPhysical("three_x"), .createPhysical("two")])
 
             try await two.clone(from: one)
             #expect(FileReading.exists(two.server.files.mainConfigurationFile))
@@ -71,7 +73,9 @@ import Testing
         return round
     }
 
-    private func change(of member: TestMember, to other: TestMember, useSlots: Bool) async throws -> RequiredRecoveryAction {
+    private func change(of member: TestMember, to other: TestMember, useSlots: Bool) async throws
+        -> RequiredRecoveryAction
+    {
         let connection = try await SQLConnection.open(member.superuser, by: soon())
         let running = try await RunningSettings.readRecoverySettings(member.configuration, connection, by: soon())
         await connection.close()

@@ -131,8 +131,10 @@ extension LocalServer {
 
     @Test func `newer libpq's words are written for newer servers only`() {
         let endpoint = Endpoint(host: "h", port: 1, database: "d")
-        let old = RecoveryConfiguration.walReceiverConnection(to: ServerAddress(endpoint), for: .sample(version: 160_000))
-        let new = RecoveryConfiguration.walReceiverConnection(to: ServerAddress(endpoint), for: .sample(version: 170_000))
+        let old = RecoveryConfiguration.walReceiverConnection(
+            to: ServerAddress(endpoint), for: .sample(version: 160_000))
+        let new = RecoveryConfiguration.walReceiverConnection(
+            to: ServerAddress(endpoint), for: .sample(version: 170_000))
         #expect(old["sslnegotiation"] == nil)
         #expect(new["sslnegotiation"] == "postgres")
     }
@@ -149,7 +151,9 @@ extension LocalServer {
         var server = LocalServer.sample()
         server.settings.parameters["synchronous_standby_names"] = "mine"
         #expect(ServerParameters.desired(server)["synchronous_standby_names"] == "mine")
-        #expect(ServerParameters.desired(server, synchronous: .managedByAgent("ours"))["synchronous_standby_names"] == "ours")
+        #expect(
+            ServerParameters.desired(server, synchronous: .managedByAgent("ours"))["synchronous_standby_names"]
+                == "ours")
         #expect(ServerParameters.desired(server, synchronous: .managedByAgent(nil))["synchronous_standby_names"] == nil)
     }
 

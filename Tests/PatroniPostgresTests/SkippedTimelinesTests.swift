@@ -13,7 +13,8 @@ import Testing
 
     @Test func `a promotion that did not take place leaves nothing that keeps a standby from starting`() throws {
         try withFolder {
-            try SkippedTimelines.writePlaceholders(for: [Timeline(4), Timeline(5)], parentTimeline: Timeline(3), in: FilePath(wal))
+            try SkippedTimelines.writePlaceholders(
+                for: [Timeline(4), Timeline(5)], parentTimeline: Timeline(3), in: FilePath(wal))
             #expect(names == ["00000003.history", "00000004.history", "00000005.history"])
             #expect(ready.isEmpty, "the archive must not get them before the new timeline's own")
             try AtomicFile.write(FilePath(wal + "/archive_status/00000004.history.ready"), "")

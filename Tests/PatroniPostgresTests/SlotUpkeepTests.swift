@@ -81,7 +81,8 @@ import Testing
             try await eventually("the slot to be due for a new copy") {
                 try await one.value("CHECKPOINT")
                 try await one.value("SELECT pg_replication_slot_advance('feed', pg_current_wal_lsn())")
-                return await arrange(database, on: "two", leader: one, slots: slots, positions: positions).logicalSlotsToCopy
+                return await arrange(database, on: "two", leader: one, slots: slots, positions: positions)
+                    .logicalSlotsToCopy
                     == ["feed"]
             }
         }

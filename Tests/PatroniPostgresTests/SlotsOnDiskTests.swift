@@ -40,7 +40,9 @@ import Testing
     @Test func `without slots nothing is raised`() {
         let wanted: Parameters = ["wal_level": "replica", "max_replication_slots": "0"]
         #expect(ServerParameters.raisedForSlots(wanted, for: SlotsOnDisk(), version: 150_000).parameters == wanted)
-        #expect(ServerParameters.raisedForSlots(wanted, for: SlotsOnDisk("/nowhere"), version: 150_000).pendingRestart.isEmpty)
+        #expect(
+            ServerParameters.raisedForSlots(wanted, for: SlotsOnDisk("/nowhere"), version: 150_000).pendingRestart
+                .isEmpty)
     }
 
     @Test(.enabled(if: installedVersion >= 170_000, "failover slots came with PostgreSQL 17"))

@@ -68,7 +68,8 @@ final class TestMember: Sendable {
         if settings.initdbOptions.isEmpty {
             // Before 14 the superuser's password is kept in the older way, unless this asks for the newer one.
             settings.initdbOptions = [
-                CommandLineToolOption("no-sync"), CommandLineToolOption("encoding", "UTF8"), CommandLineToolOption("locale", "C"),
+                CommandLineToolOption("no-sync"), CommandLineToolOption("encoding", "UTF8"),
+                CommandLineToolOption("locale", "C"),
                 CommandLineToolOption("auth-host", "scram-sha-256"),
             ]
         }
@@ -92,7 +93,8 @@ final class TestMember: Sendable {
     }
 
     private func start(_ parameters: Parameters) async throws {
-        let postmaster = try await Postmaster.start(ServerParameters.launchConfiguration(server, parameters), binaries: programs)
+        let postmaster = try await Postmaster.start(
+            ServerParameters.launchConfiguration(server, parameters), binaries: programs)
         let outcome = await postmaster.waitUntilReady(by: soon(60))
         try #require(outcome == .ready, "\((try? FileReading.text(FilePath(directory + "/log"))) ?? "no log")")
         try await configuration.saveBackupCopies(parameters)

@@ -50,12 +50,16 @@ import Testing
         let creation = ReplicaCreation(
             .sample(), PostgresBinaries(binDirectory: ""), logger: Logger(label: "test"))
         #expect(
-            creation.customMethodArguments(section: ["command": "x", "keep_data": true, "k": 1], connectionString: "c") == [
-                "--keep_data=True", "--k=1", "--scope=batman", "--role=replica", "--datadir=/data/postgresql0",
-                "--connstring=c",
-            ])
+            creation.customMethodArguments(section: ["command": "x", "keep_data": true, "k": 1], connectionString: "c")
+                == [
+                    "--keep_data=True", "--k=1", "--scope=batman", "--role=replica", "--datadir=/data/postgresql0",
+                    "--connstring=c",
+                ])
         #expect(
-            creation.customMethodArguments(section: ["command": "x", "no_params": true, "no_leader": true, "k": "v"], connectionString: "c") == ["--k=v"]
+            creation.customMethodArguments(
+                section: ["command": "x", "no_params": true, "no_leader": true, "k": "v"], connectionString: "c") == [
+                    "--k=v"
+                ]
         )
     }
 
@@ -67,7 +71,9 @@ import Testing
             BootstrapUsers.createOrAlterRoleStatement(for: user, attribute: "REPLICATION", exists: false)
                 == "CREATE ROLE \"it\"\"s\" WITH REPLICATION LOGIN PASSWORD E'p''\\\\w'")
         user.password = nil
-        #expect(BootstrapUsers.createOrAlterRoleStatement(for: user, attribute: nil, exists: true) == "ALTER ROLE \"it\"\"s\" WITH LOGIN")
+        #expect(
+            BootstrapUsers.createOrAlterRoleStatement(for: user, attribute: nil, exists: true)
+                == "ALTER ROLE \"it\"\"s\" WITH LOGIN")
     }
 
     @Test func `whoever wants a restore never gets an empty cluster`() {
@@ -80,7 +86,9 @@ import Testing
         #expect(
             Bootstrap(server: .sample(), settings: settings, binaries: PostgresBinaries(binDirectory: "")).plan.method
                 == .custom(name: "restore"))
-        settings.customMethodSections = ["restore": ["command": "x", "recovery_conf": ["recovery_target_action": "promote"]]]
+        settings.customMethodSections = [
+            "restore": ["command": "x", "recovery_conf": ["recovery_target_action": "promote"]]
+        ]
         let plan = Bootstrap(server: .sample(), settings: settings, binaries: PostgresBinaries(binDirectory: "")).plan
         #expect(plan.method == .custom(name: "restore"))
         #expect(plan.recovery?.signal == .recovery)

@@ -97,7 +97,8 @@ import Testing
         try await with { root, layout in
             let base = "# gone = 1\r\n  Gone=5\r\ngone_not = 1\ninclude_dir = 'it''s'\ninclude '../outside.conf'\n"
             try write(
-                ["base.conf": base, "it's/a.conf": "gone 1", "other.conf": "gone = 1"], in: layout.newClusterStagingDirectory)
+                ["base.conf": base, "it's/a.conf": "gone 1", "other.conf": "gone = 1"],
+                in: layout.newClusterStagingDirectory)
             try write(["outside.conf": "gone = 1\nalso_gone = 2"], in: root)
             let files = SettingsFiles([layout.newClusterStagingDirectory.appending("base.conf")])
             #expect(files.names == ["gone", "gone_not", "also_gone"])
@@ -167,7 +168,8 @@ import Testing
             let reader = try DetachedProcess.start("/usr/bin/tail", arguments, environment: [:])
             defer { _ = try? reader.send(SIGKILL) }
             let tool = try DetachedProcess.start(
-                "/usr/bin/tail", arguments, environment: [UpgradeWorkspace.processMarkerEnvironmentVariable: layout.workspace.path.string]
+                "/usr/bin/tail", arguments,
+                environment: [UpgradeWorkspace.processMarkerEnvironmentVariable: layout.workspace.path.string]
             )
             defer { _ = try? tool.send(SIGKILL) }
             try await layout.workspace.terminateProcesses(on: [layout.dataDirectory], time: SystemTime())

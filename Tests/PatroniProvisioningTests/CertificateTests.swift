@@ -52,7 +52,8 @@ import Testing
             openssl ca -config conf -batch -notext -md sha256 -in request -cert "$2" -keyfile "$3" -startdate 20900101000000Z -enddate 20910101000000Z
             """#
         let future = try await node.host.tools.run([
-            "sh", "-c", script, layout.root.string, layout.etcdCertificateAndKeyFile.string, layout.caCertificate.string,
+            "sh", "-c", script, layout.root.string, layout.etcdCertificateAndKeyFile.string,
+            layout.caCertificate.string,
             layout.caKey.string,
         ])
         try OwnedFile.write(layout.etcdCertificateAndKeyFile, future, for: .owner)
@@ -82,7 +83,9 @@ import Testing
         #expect(!FileReading.exists(witness.layout.caKey))
 
         let late = witness.certificates(clockOffset: 300)
-        (renewal, signer) = (WitnessCertificateRenewal(late), WitnessCertificateSigner(pg1.certificates(clockOffset: 300).host))
+        (renewal, signer) = (
+            WitnessCertificateRenewal(late), WitnessCertificateSigner(pg1.certificates(clockOffset: 300).host)
+        )
         #expect(try await renewal.performNextStep(using: keys) == false)
         #expect(try await signer.signRequests(keys, survey) == ["pg3"])
         #expect(try await renewal.performNextStep(using: keys) == true)

@@ -76,7 +76,9 @@ import Testing
         #expect(try addresses.chooseAddress(specified: "fd00:0::1") == "fd00::1")
         #expect(try addresses.chooseAddress(specified: nil, seenByJoinService: "10.0.0.1") == "10.0.0.1")
         for (given, seen) in [(nil, nil), ("127.0.0.1", nil), ("pg1", nil), (nil, "10.9.9.9")] as [(String?, String?)] {
-            #expect(await complaint { _ = try addresses.chooseAddress(specified: given, seenByJoinService: seen) }.contains("--address"))
+            #expect(
+                await complaint { _ = try addresses.chooseAddress(specified: given, seenByJoinService: seen) }.contains(
+                    "--address"))
         }
     }
 
@@ -89,7 +91,8 @@ import Testing
             .database, ["ca.crt": "a\nb"], ExistingServer(dataDirectory: "/a")
         )
         let machine = NodeRecord(
-            scope: "shop", name: "pg1", address: "10.0.0.1", role: .initialDatabaseNode, runsEtcd: true, stage: .settingUp(plan))
+            scope: "shop", name: "pg1", address: "10.0.0.1", role: .initialDatabaseNode, runsEtcd: true,
+            stage: .settingUp(plan))
         try machine.write(layout)
         #expect(try NodeRecord.read(layout) == machine)
         #expect(try FileOwnership.of(layout.nodeRecordFile)?.mode == 0o600)

@@ -61,7 +61,8 @@ import Testing
     }
 
     @Test(arguments: ["3.6.0", "3.3.25"]) func `etcd skips no minor version, and goes back to none`(_ version: String) {
-        let condition = EtcdHealth(clusterStatus: survey("www"), localAddress: "10.0.0.1", newlyInstalledBinaryVersion: version)
+        let condition = EtcdHealth(
+            clusterStatus: survey("www"), localAddress: "10.0.0.1", newlyInstalledBinaryVersion: version)
         #expect(condition.pendingTask == nil)
         #expect(condition.problems.first?.contains("can't follow 3.4.23") == true)
     }

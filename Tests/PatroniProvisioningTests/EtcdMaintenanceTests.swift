@@ -57,7 +57,8 @@ import Testing
         (["3.6.0", "3.5.16"], "3.6.4", true), (["3.6.4"], "3.7.0", true), (["3.5.26"], "unknown", false),
     ])
     func `the upgrade to 3.6 requires 3.5.26 on every member`(_ running: [String], _ new: String, _ isAllowed: Bool) {
-        let condition = EtcdHealth(clusterStatus: survey(running), localAddress: "10.0.0.1", newlyInstalledBinaryVersion: new)
+        let condition = EtcdHealth(
+            clusterStatus: survey(running), localAddress: "10.0.0.1", newlyInstalledBinaryVersion: new)
         #expect(condition.pendingTask == (isAllowed ? .restartWithNewBinary : nil))
         #expect((condition.upgradeBlocker == nil) == isAllowed)
     }
@@ -73,7 +74,8 @@ import Testing
             await complaint { try EtcdStartCheckCommand.requireSafeToStart(node.layout, installedVersion: version) }
         }
         #expect(await refusal("3.6.4").isEmpty, "nothing is recorded before the first start")
-        try EtcdUpgradePath(localVersion: "3.5.16", oldestMemberVersion: "3.5.16").save(in: node.layout, allMembersReported: true)
+        try EtcdUpgradePath(localVersion: "3.5.16", oldestMemberVersion: "3.5.16").save(
+            in: node.layout, allMembersReported: true)
         #expect(await refusal("3.6.4").contains("3.5.26"))
         #expect(await refusal("3.5.26").isEmpty)
         let upgraded = EtcdUpgradePath(localVersion: "3.5.26", oldestMemberVersion: "3.5.26")
@@ -94,7 +96,8 @@ import Testing
     }
 
     @Test func `promtool accepts the metrics, and the alerts on them fire when they should`() async throws {
-        let node = NodeRecord(scope: "shop", name: "pg1", address: "", role: .joinedDatabaseNode, runsEtcd: true, stage: .fullMember)
+        let node = NodeRecord(
+            scope: "shop", name: "pg1", address: "", role: .joinedDatabaseNode, runsEtcd: true, stage: .fullMember)
         let time = WallTime(secondsSince1970: 1_800_000_000)
         let text = MaintenanceMetrics(
             node: node, updatedAt: time, certificateExpiryByNode: ["pg1": time, "pg3": time], etcdVoterCounts: (4, 2)

@@ -34,7 +34,8 @@ import Testing
         let nodes = [pg1, try await TestMachine(2, beside: pg1), try await TestMachine(3, beside: pg1)]
         let members = nodes.map { node in
             EtcdClusterStatus.Member([
-                "name": .string(node.record.name), "peerURLs": [.string(node.layout.etcdPeerURL(at: node.record.address))],
+                "name": .string(node.record.name),
+                "peerURLs": [.string(node.layout.etcdPeerURL(at: node.record.address))],
                 "clientURLs": [.string(node.url)],
             ])
         }
@@ -55,8 +56,11 @@ import Testing
         let (pg1, pg2, pg3) = (nodes[0], nodes[1], nodes[2])
         try await put("initialize", "7000000000000000001", on: pg1)
         let admin = try EtcdAdmin(pg1.host, pg1.record)
-        _ = await NodeStatus(etcdFreeDiskBytes: 1, certificateExpiry: pg3.host.time.wallTime, witnessAddress: "127.0.0.3")
-            .publishAndFetchAll(as: "pg3", among: try await admin.clusterStatus(), using: MaintenanceKeys(admin: admin, etcdURL: pg1.url))
+        _ = await NodeStatus(
+            etcdFreeDiskBytes: 1, certificateExpiry: pg3.host.time.wallTime, witnessAddress: "127.0.0.3"
+        )
+        .publishAndFetchAll(
+            as: "pg3", among: try await admin.clusterStatus(), using: MaintenanceKeys(admin: admin, etcdURL: pg1.url))
         try await put("members/pg1", "{}", on: pg1)
         try await put("marker", "snapshot", on: pg1)
         let file = try await EtcdSnapshots(host: pg1.host).take(from: pg1.url, label: "manual")
@@ -75,7 +79,8 @@ import Testing
         ]
         #expect(
             try await plans[0].snapshot.trialRestoreAndReadContents(scope: "shop", in: pg1.layout.stateDirectory)
-                == .init(systemIdentifier: "7000000000000000001", memberNames: ["pg1"], witnessAddresses: ["127.0.0.3"]))
+                == .init(systemIdentifier: "7000000000000000001", memberNames: ["pg1"], witnessAddresses: ["127.0.0.3"])
+        )
         #expect(Set(plans.map(\.id)).count == 1)
         #expect(
             await complaint { try await plans[0].rehearse(in: pg1.layout.stateDirectory, force: false) }.contains(
@@ -97,7 +102,9 @@ import Testing
 
         // An interrupted restore keeps etcd from starting, and is repeated.
         try RestoreJournal(isReplacingData: true).write(pg3.layout)
-        #expect(throws: NodeError.self) { try EtcdStartCheckCommand.requireSafeToStart(pg3.layout, installedVersion: nil) }
+        #expect(throws: NodeError.self) {
+            try EtcdStartCheckCommand.requireSafeToStart(pg3.layout, installedVersion: nil)
+        }
         #expect(try !plans[2].isComplete())
         try await restore(2)
         #expect(await marker(on: pg3) == "snapshot")
@@ -108,10 +115,13 @@ import Testing
         pg3.stopEtcd()
         try OwnedFile.remove(pg3.layout.etcdDataDirectory)
         #expect(await complaint { _ = try plans[2].isComplete() }.contains("--attempt"))
-        try EtcdUpgradePath(localVersion: "3.4.23", oldestMemberVersion: "3.4.23").save(in: pg3.layout, allMembersReported: true)
+        try EtcdUpgradePath(localVersion: "3.4.23", oldestMemberVersion: "3.4.23").save(
+            in: pg3.layout, allMembersReported: true)
         #expect(
-            await complaint { try EtcdStartCheckCommand.requireSafeToStart(pg3.layout, installedVersion: nil) }.contains("has been lost"))
-        try EtcdUpgradePath(localVersion: "3.4.23", oldestMemberVersion: "3.4.23").save(in: pg2.layout, allMembersReported: true)
+            await complaint { try EtcdStartCheckCommand.requireSafeToStart(pg3.layout, installedVersion: nil) }
+                .contains("has been lost"))
+        try EtcdUpgradePath(localVersion: "3.4.23", oldestMemberVersion: "3.4.23").save(
+            in: pg2.layout, allMembersReported: true)
         try EtcdStartCheckCommand.requireSafeToStart(pg2.layout, installedVersion: nil)
         withExtendedLifetime(nodes) {}
     }
@@ -124,14 +134,18 @@ import Testing
             return check.blocker(toRestoring: contents, scope: "shop", force: force) ?? ""
         }
         let withWitness = SnapshotFile.Contents(systemIdentifier: "7000000001", witnessAddresses: ["10.0.0.3"])
-        #expect(RestoreCheck(unreachableAddresses: ["10.0.0.3"]).blocker(toRestoring: withWitness, scope: "shop", force: false) == nil)
+        #expect(
+            RestoreCheck(unreachableAddresses: ["10.0.0.3"]).blocker(
+                toRestoring: withWitness, scope: "shop", force: false) == nil)
         let healthy = RestoreCheck(
             systemIdentifiers: ["7000000001"], hasRunningPrimary: true, unreachableAddresses: ["10.0.0.3"])
         #expect(obstacle("7000000001", healthy).isEmpty)
         #expect(obstacle(nil, healthy, force: true).contains("does not contain"))
         #expect(obstacle("7000000002", healthy, force: true).contains("system identifier 7000000002"))
         #expect(obstacle("7000000001", isUpgrading: true, healthy, force: true).contains("during a major upgrade"))
-        #expect(obstacle("7000000001", RestoreCheck(unreachableAddresses: ["10.0.0.3"])).contains("10.0.0.3 is not responding"))
+        #expect(
+            obstacle("7000000001", RestoreCheck(unreachableAddresses: ["10.0.0.3"])).contains(
+                "10.0.0.3 is not responding"))
         #expect(obstacle("7000000001", RestoreCheck()).isEmpty)
         #expect(obstacle("7000000001", RestoreCheck(respondingMemberNames: ["pg2"])).contains("does not list pg2"))
     }

@@ -120,7 +120,8 @@ import Testing
     {
         let door = try await Open()
         let witness = try await TestMachine(3, beside: door.machine, role: .witness)
-        try OwnedFile.remove(witness.layout.caKey, witness.layout.memberCertificateAndKeyFile, witness.layout.etcdCertificateAndKeyFile)
+        try OwnedFile.remove(
+            witness.layout.caKey, witness.layout.memberCertificateAndKeyFile, witness.layout.etcdCertificateAndKeyFile)
         var record = witness.record
         record.stage = .settingUp(SetupPlan())
         let client = JoinClient(endpoint: door.place, token: door.token, host: witness.host)

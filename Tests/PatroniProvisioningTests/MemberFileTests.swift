@@ -21,7 +21,8 @@ import Testing
         var invitation = JoinBundle(scope: "shop", clientAddress: "10.0.0.2")
         invitation.peerConfiguration = theirs
         return MemberConfigurationBuilder(layout: NodeLayout(), name: "pg2", address: "10.0.0.2")
-            .joiningMemberConfiguration(invitation, .init(dataDirectory: "/srv/two", binDirectory: "/opt/bin", port: 5433))
+            .joiningMemberConfiguration(
+                invitation, .init(dataDirectory: "/srv/two", binDirectory: "/opt/bin", port: 5433))
     }
 
     private func agent(_ tree: JSONObject) throws -> LayeredConfiguration {
@@ -75,6 +76,7 @@ import Testing
         #expect(tree["postgresql"]?["parameters"]?["ssl_cert_file"] == "/etc/ssl/own.pem")
         #expect(tree["postgresql"]?["pg_hba"]?.array?.last == "local all all peer")
         #expect(
-            joining(tree)["postgresql"]?["parameters"]?["ssl_cert_file"] == .string(NodeLayout().memberCertificateAndKeyFile.string))
+            joining(tree)["postgresql"]?["parameters"]?["ssl_cert_file"]
+                == .string(NodeLayout().memberCertificateAndKeyFile.string))
     }
 }

@@ -154,10 +154,13 @@ import Testing
         func assess(voters: Int = 2) -> SurvivorDataLossRisk {
             SurvivorDataLossRisk(name: MemberName("pg2"), cluster: cluster, settings: settings, voters: voters)
         }
-        #expect(assess().requiresAcceptDataLossFlag == (risk != .wasLeader), "without synchronous_mode, /sync guarantees nothing")
+        #expect(
+            assess().requiresAcceptDataLossFlag == (risk != .wasLeader),
+            "without synchronous_mode, /sync guarantees nothing")
         settings.synchronousMode = .on
         #expect(assess() == risk)
-        #expect(assess(voters: 3).requiresAcceptDataLossFlag == (risk != .wasLeader), "two other voters can drop a standby")
+        #expect(
+            assess(voters: 3).requiresAcceptDataLossFlag == (risk != .wasLeader), "two other voters can drop a standby")
     }
 
     @Test func `a join that cannot succeed names the cause and is not retried`() async throws {
@@ -188,9 +191,10 @@ import Testing
 
     @Test func `init prints a connection string for the new cluster`() {
         let layout = NodeLayout()
-        let settings = MemberConfigurationBuilder(layout: layout, name: "pg1", address: "fd00::1").firstMemberConfiguration(
-            scope: "shop", .init(dataDirectory: "/srv/shop", binDirectory: "", port: 5433),
-            .init(superuser: "secret-1", replication: "b", restAPI: "c"), dcs: nil, locale: "C")
+        let settings = MemberConfigurationBuilder(layout: layout, name: "pg1", address: "fd00::1")
+            .firstMemberConfiguration(
+                scope: "shop", .init(dataDirectory: "/srv/shop", binDirectory: "", port: 5433),
+                .init(superuser: "secret-1", replication: "b", restAPI: "c"), dcs: nil, locale: "C")
         let text = InitCommand.connectionHelp(settings, layout)
         #expect(text.contains("host=fd00::1 port=5433 user=postgres") && text.contains(layout.caCertificate.string))
         #expect(!text.contains("secret-1"))

@@ -12,9 +12,10 @@ import Testing
 
 @Suite("TLS in a new cluster", .fewAtATime) struct PostgresTLSTests {
     private func settings(_ layout: NodeLayout, certificate: String? = nil) -> JSONObject {
-        var tree = MemberConfigurationBuilder(layout: layout, name: "pg1", address: "127.0.0.1").firstMemberConfiguration(
-            scope: "shop", .init(dataDirectory: "/srv/shop", binDirectory: "/opt/bin", port: 5432),
-            .init(superuser: "secret", replication: "secret", restAPI: "secret"), dcs: nil, locale: "C")
+        var tree = MemberConfigurationBuilder(layout: layout, name: "pg1", address: "127.0.0.1")
+            .firstMemberConfiguration(
+                scope: "shop", .init(dataDirectory: "/srv/shop", binDirectory: "/opt/bin", port: 5432),
+                .init(superuser: "secret", replication: "secret", restAPI: "secret"), dcs: nil, locale: "C")
         if let certificate { tree.set(.string(certificate), at: ["postgresql", "parameters", "ssl_cert_file"]) }
         PostgresTLSPolicy(layout: layout).apply(to: &tree, isAdopted: certificate != nil)
         return tree
@@ -29,7 +30,8 @@ import Testing
         try FileTree.create(root.appending("server"))
         try AtomicFile.write(
             root.appending("server/hba"), (tree["postgresql"]?["pg_hba"]).stringArray.joined(separator: "\n"))
-        try AtomicFile.write(root.appending("server/identity"), try OwnedFile.read(node.layout.memberCertificateAndKeyFile))
+        try AtomicFile.write(
+            root.appending("server/identity"), try OwnedFile.read(node.layout.memberCertificateAndKeyFile))
         chmod(root.string, 0o755)
         if SystemInfo.isSuperuser { try await tools.run(["chown", "-R", "postgres", root.appending("server").string]) }
         try await postgres.run([bin + "/initdb", "-N", "-U", "postgres", "-D", data])
@@ -70,7 +72,8 @@ import Testing
             var invitation = JoinBundle(scope: "shop", clientAddress: "10.0.0.2")
             invitation.peerConfiguration = theirs
             let joined = MemberConfigurationBuilder(layout: NodeLayout(), name: "pg2", address: "10.0.0.2")
-                .joiningMemberConfiguration(invitation, .init(dataDirectory: "/srv/shop", binDirectory: "/opt/bin", port: 5432))
+                .joiningMemberConfiguration(
+                    invitation, .init(dataDirectory: "/srv/shop", binDirectory: "/opt/bin", port: 5432))
             for key in ["authentication", "pg_hba", "use_unix_socket"] {
                 #expect(joined["postgresql"]?[key] == theirs["postgresql"]?[key])
             }

@@ -68,11 +68,14 @@ import Testing
         }
 
         // The gateway refuses a certificate with a common name once logins are on; ours have none.
-        try await admin.post(to: pg1.url, path: "auth/user/add", body: ["name": "root", "password": "p"], within: .seconds(60))
+        try await admin.post(
+            to: pg1.url, path: "auth/user/add", body: ["name": "root", "password": "p"], within: .seconds(60))
         try await admin.post(to: pg1.url, path: "auth/user/grant", body: ["user": "root", "role": "root"])
         try await admin.post(to: pg1.url, path: "auth/enable")
         let login: JSONObject = ["name": "root", "password": "p"]
-        #expect(try await admin.post(to: pg1.url, path: "auth/authenticate", body: login, within: .seconds(60))["token"] != nil)
+        #expect(
+            try await admin.post(to: pg1.url, path: "auth/authenticate", body: login, within: .seconds(60))["token"]
+                != nil)
         withExtendedLifetime(pg1) {}
     }
 
@@ -96,7 +99,9 @@ import Testing
         let upkeep = EtcdMaintenance(admin: admin, host: pg1.host)
         var cramped = full
         cramped.freeDiskBytesByMember = ["pg1": 1 << 20]
-        #expect(await complaint { _ = try await upkeep.perform(.clearNoSpaceAlarm, cramped) }.contains("of free disk space"))
+        #expect(
+            await complaint { _ = try await upkeep.perform(.clearNoSpaceAlarm, cramped) }.contains("of free disk space")
+        )
         #expect(try await admin.clusterStatus().hasAlarm("NOSPACE"))
         #expect(try await upkeep.perform(.clearNoSpaceAlarm, full) != nil)
         try await admin.post(to: pg1.url, path: "kv/put", body: put)

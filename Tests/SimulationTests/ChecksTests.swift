@@ -113,8 +113,10 @@ import Testing
         let now = Observation(
             now: world.now, wallTime: WallTime(secondsSince1970: 0), me: "alpha", settings: settings,
             dcs: .cluster(Cluster()), dataDirectory: .empty, server: .stopped)
-        let verdict = RuleVerdict(decision: .act(.startJob(.promote), because: .promotedWhileHoldingLock), ruleName: "a/b")
-        world.invariantChecker.checkDecision(world, SimulatedAgentProcess(number: 0, memberIndex: 0), verdict, DecisionCycle(now, RuleState()))
+        let verdict = RuleVerdict(
+            decision: .act(.startJob(.promote), because: .promotedWhileHoldingLock), ruleName: "a/b")
+        world.invariantChecker.checkDecision(
+            world, SimulatedAgentProcess(number: 0, memberIndex: 0), verdict, DecisionCycle(now, RuleState()))
         #expect(world.violation?.invariant == .maintenanceModeRespected)
     }
 

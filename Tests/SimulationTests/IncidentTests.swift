@@ -10,10 +10,15 @@ import Testing
 @Suite("Incidents", .fewAtATime) struct IncidentTests {
     private var cloneDuringFailsafe: SimulationPlan {
         var plan = SimulationPlan(seed: 1, mode: .noFaults)
-        plan.members = Array(repeating: SimulationPlan.MemberPlan(), count: 3) + [SimulationPlan.MemberPlan(isReservedForClone: true)]
+        plan.members =
+            Array(repeating: SimulationPlan.MemberPlan(), count: 3) + [
+                SimulationPlan.MemberPlan(isReservedForClone: true)
+            ]
         plan.dynamicConfiguration = ["ttl": 30, "loop_wait": 10, "retry_timeout": 10, "failsafe_mode": true]
         (plan.hasFencer, plan.usesTypicalDurations, plan.startsAgentsSimultaneously) = (true, true, false)
-        (plan.isApplicationIdle, plan.keepsClonedHostRunning, plan.healthyTimeBeforeEarlyExit) = (true, true, .seconds(10))
+        (plan.isApplicationIdle, plan.keepsClonedHostRunning, plan.healthyTimeBeforeEarlyExit) = (
+            true, true, .seconds(10)
+        )
         plan.faults = [
             PlannedFault(fault: .clonedHost(0, offline: .seconds(60)), start: .seconds(60), duration: .seconds(170)),
             PlannedFault(fault: .dcsPartition(0), start: .seconds(61), duration: .seconds(120)),

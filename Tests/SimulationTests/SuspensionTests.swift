@@ -10,7 +10,8 @@ import Testing
 
 @Suite("Suspensions and orphaned promotions", .fewAtATime) struct SuspensionHistoryTests {
     /// Alpha is the leader when the first fault begins.
-    private func plan(_ settings: JSONObject, members: Int = 3, _ faults: [(Fault, at: Int, lasts: Int)]) -> SimulationPlan
+    private func plan(_ settings: JSONObject, members: Int = 3, _ faults: [(Fault, at: Int, lasts: Int)])
+        -> SimulationPlan
     {
         var plan = SimulationPlan(seed: 1, mode: .noFaults)
         plan.members = Array(repeating: SimulationPlan.MemberPlan(), count: members)

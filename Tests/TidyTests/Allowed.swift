@@ -4,16 +4,16 @@ enum Allowed {
     /// Rule → file → why it is safe there.
     static let words: [String: [String: String]] = [
         "unchecked": [
-            "Sources/PatroniSimulation/Engine/World.swift":
+            "Sources/PatroniSimulation/Engine/SimulationWorld.swift":
                 "one thread runs all of a history's tasks; nobody else sees it",
             "Sources/PatroniPlatform/Fencer.swift": "memory that two processes share, changed by single atomic writes",
         ],
         "clock": [
-            "Sources/PatroniHTTP/Client/HostCache.swift": "NIO's timers take deadlines on NIO's clock",
+            "Sources/PatroniHTTP/Client/DNSCache.swift": "NIO's timers take deadlines on NIO's clock",
             "Sources/PatroniHTTP/Client/TCPConnector.swift": "NIO's timers take deadlines on NIO's clock",
         ],
         "Any": [
-            "Sources/PatroniHTTP/Client/Exchange.swift": "the signature of NIO's handler says so",
+            "Sources/PatroniHTTP/Client/HTTPExchange.swift": "the signature of NIO's handler says so",
             "Sources/PatroniHTTP/Server/ServerConnection.swift": "the signature of NIO's handler says so",
             "Sources/PatroniSupport/JSONEncoding.swift": "the signature of Encoder says so",
             "Sources/PatroniSupport/JSONDecoding.swift": "the signature of Decoder says so",

@@ -76,7 +76,8 @@ import Testing
     }
 
     @Test func `every variable is a setting, or one of the entrypoint's own`() throws {
-        let known = Set((Schema.localSettings + Schema.dynamicSettings).flatMap(\.environmentVariables).map { "PATRONI_" + $0 })
+        let known = Set(
+            (Schema.localSettings + Schema.dynamicSettings).flatMap(\.environmentVariables).map { "PATRONI_" + $0 })
         let hasKubernetes = known.contains { $0.hasPrefix("PATRONI_KUBERNETES_") }
         let entrypoint = try #require(
             SourceTree.files(below: "deploy/image").first { $0.path.hasSuffix("/entrypoint") }

@@ -84,7 +84,8 @@ import Testing
         let fallback = setting.isRequired ? "required" : setting.defaultValue.map { "`\($0.text())`" } ?? ""
         let variable = setting.environmentVariables.first.map { "`PATRONI_\($0)`" } ?? ""
         let cells = [
-            "`\(setting.path)`", words(for: setting.valueType), fallback, words(for: setting.changeAppliedAt), variable, setting.help,
+            "`\(setting.path)`", words(for: setting.valueType), fallback, words(for: setting.changeAppliedAt), variable,
+            setting.help,
         ]
         return "| " + cells.map { $0.replacing("|", with: "\\|") }.joined(separator: " | ") + " |\n"
     }

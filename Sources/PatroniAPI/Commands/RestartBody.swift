@@ -20,7 +20,9 @@ struct RestartBody: Sendable, Hashable {
             case "role":
                 guard let word = value.string, let role = MemberRole(rawValue: word),
                     [.primary, .standbyLeader, .replica].contains(role)
-                else { throw RequestRejection(400, "PostgreSQL role should be either primary, standby_leader, or replica") }
+                else {
+                    throw RequestRejection(400, "PostgreSQL role should be either primary, standby_leader, or replica")
+                }
                 request.role = role
             case "postgres_version": request.onlyIfVersionBelow = try Self.parsePostgresVersion(value)
             case "timeout":
@@ -41,7 +43,9 @@ struct RestartBody: Sendable, Hashable {
 
     /// Converts a version to its numeric form: `15.4` to 150004, and `9.6.3` to 90603.
     private static func parsePostgresVersion(_ value: JSON) throws(RequestRejection) -> Int {
-        guard let text = value.string else { throw RequestRejection(400, "Invalid PostgreSQL version: \(value.text())") }
+        guard let text = value.string else {
+            throw RequestRejection(400, "Invalid PostgreSQL version: \(value.text())")
+        }
         let parts = text.split(separator: ".", omittingEmptySubsequences: false)
         let numbers = parts.compactMap { Int($0) }.filter { (0..<1000).contains($0) }
         guard numbers.count == parts.count else { throw RequestRejection(400, "Invalid PostgreSQL version: \(text)") }

@@ -96,7 +96,9 @@ struct SwitchoverCommand: Sendable {
                 throw RequestRejection(
                     412, "candidate name does not match with sync_standby", candidates: cluster.sync.standbys)
             }
-            guard let member = cluster.member(candidate) else { throw RequestRejection(412, "candidate does not exists") }
+            guard let member = cluster.member(candidate) else {
+                throw RequestRejection(412, "candidate does not exists")
+            }
             return [member]
         }
         if needsSyncStandby {

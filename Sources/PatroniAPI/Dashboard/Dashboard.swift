@@ -33,7 +33,8 @@ actor Dashboard {
     private var updateTask: Task<Void, Never>?
 
     init(
-        _ status: StatusHolder, _ liveStatus: LiveStatusCache, _ writeProbeCache: WriteProbeCache, _ backend: any APIBackend,
+        _ status: StatusHolder, _ liveStatus: LiveStatusCache, _ writeProbeCache: WriteProbeCache,
+        _ backend: any APIBackend,
         time: any TimeSource
     ) {
         (self.status, self.liveStatus, self.writeProbeCache, self.backend, self.time) = (

@@ -22,7 +22,8 @@ struct DashboardView {
         var why = WhyPage(snapshot: snapshot, log: log, now: wallTime, etcd: etcd).json
         let status = JSON.object(StatusPage.json(snapshot, now: now))
         var responses = peers.responses
-        responses[snapshot.name] = MemberResponse(status: .reachable(status), whyResponse: .object(why), writeReport: writeReport)
+        responses[snapshot.name] = MemberResponse(
+            status: .reachable(status), whyResponse: .object(why), writeReport: writeReport)
         let cluster = snapshot.cluster == nil ? cluster?.updated(with: responses) : cluster
         let assessment = assessment(cluster, responses)
         // Omit the response's timestamp, which would make every event differ from the previous one.
@@ -30,7 +31,8 @@ struct DashboardView {
         why["remembered"] = nil
         why["etcd"] = nil
         var out: JSONObject = [
-            "member": .string(snapshot.name.text), "why": .object(why), "changes": .array(leaderChanges), "lease": leaderLockExpiry,
+            "member": .string(snapshot.name.text), "why": .object(why), "changes": .array(leaderChanges),
+            "lease": leaderLockExpiry,
             "patroni": status, "settings": .array(settingRows),
             "headline": .object(assessment.headline.json),
             "judged": .object(JSONObject(assessment.members.map { ($0.name.text, .object($0.json)) })),

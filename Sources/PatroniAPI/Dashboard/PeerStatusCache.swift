@@ -19,7 +19,9 @@ struct PeerStatusCache {
     /// Returns true if it is time to fetch the members' `/why` pages, and records the fetch. The pages are large, so
     /// they are fetched only every six seconds or after a timeline change.
     mutating func beginWhyPagePollIfDue(on timeline: Timeline?, at now: Moment) -> Bool {
-        if let whyPagesPolledAt, now - whyPagesPolledAt < .seconds(6), timeline == self.timelineAtLastWhyPoll { return false }
+        if let whyPagesPolledAt, now - whyPagesPolledAt < .seconds(6), timeline == self.timelineAtLastWhyPoll {
+            return false
+        }
         (whyPagesPolledAt, self.timelineAtLastWhyPoll) = (now, timeline)
         return true
     }

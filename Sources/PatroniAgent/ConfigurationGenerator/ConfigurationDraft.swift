@@ -21,10 +21,14 @@ struct ConfigurationDraft {
         let (own, listen) = (address ?? host, address ?? "0.0.0.0")
         let version = version ?? .max
         let method = version < 10 ? "md5" : "scram-sha-256"
-        var users: JSONObject = ["superuser": Self.placeholderCredentials(for: "postgres"), "replication": Self.placeholderCredentials(for: "replicator")]
+        var users: JSONObject = [
+            "superuser": Self.placeholderCredentials(for: "postgres"),
+            "replication": Self.placeholderCredentials(for: "replicator"),
+        ]
         if version >= 11 { users["rewind"] = Self.placeholderCredentials(for: "rewinder") }
         var parameters = JSONObject(
-            AgentControlledParameter.all.compactMap { parameter in parameter.defaultValue.map { (parameter.name, $0) } })
+            AgentControlledParameter.all.compactMap { parameter in parameter.defaultValue.map { (parameter.name, $0) } }
+        )
         parameters["wal_level"] = "replica"
         // Set the value 64 only before PostgreSQL 19 or if the version is unknown. From PostgreSQL 19 on, the default
         // is 128 because locks are counted differently.
@@ -54,7 +58,9 @@ struct ConfigurationDraft {
         ]
     }
 
-    private static func placeholderCredentials(for name: String) -> JSON { ["username": .string(name), "password": .string(placeholder)] }
+    private static func placeholderCredentials(for name: String) -> JSON {
+        ["username": .string(name), "password": .string(placeholder)]
+    }
 
     /// `PATRONI_*` variables override guessed values.
     mutating func applyEnvironmentSettings(_ environment: JSONObject) {
@@ -71,7 +77,8 @@ struct ConfigurationDraft {
         let sections = (order + others + last).compactMap { key in
             tree[key].map { YAML.text(.object([key: $0])) }
         }
-        let reference = FileReading.exists(EditorJSONSchema.installedPath) ? EditorJSONSchema.yamlLanguageServerComment + "\n" : ""
+        let reference =
+            FileReading.exists(EditorJSONSchema.installedPath) ? EditorJSONSchema.yamlLanguageServerComment + "\n" : ""
         return """
             \(reference)# Replace every \(Self.placeholder), then see what `patroni --validate-config` and `patroni preflight` say of this file.
             # `bootstrap` counts once, when the cluster is created. Later `patronictl edit-config` changes `bootstrap.dcs`.

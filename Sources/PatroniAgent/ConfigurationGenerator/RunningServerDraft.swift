@@ -69,7 +69,9 @@ extension ConfigurationDraft {
         var (cluster, local) = (JSONObject(), JSONObject())
         for (name, value) in server.settings where !Self.excludedParameters.contains(name) {
             // A value that the agent would reject is left at its default.
-            guard AgentControlledParameter.validatedValues(in: [name: .string(value)]).warnings.isEmpty else { continue }
+            guard AgentControlledParameter.validatedValues(in: [name: .string(value)]).warnings.isEmpty else {
+                continue
+            }
             if Self.localParameters.contains(name) {
                 local[name] = .string(value)
             } else {

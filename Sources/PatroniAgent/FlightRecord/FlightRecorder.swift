@@ -19,7 +19,9 @@ final class FlightRecorder: FlightRecording {
 
     /// Creates the recorder and reads the end of the existing flight record. This call blocks.
     init(_ settings: FlightRecordSettings, logger: Logger) {
-        let place = settings.isEnabled ? RotatingLineFile.Destination(path: settings.path, maximumFileSize: settings.maximumFileSize) : nil
+        let place =
+            settings.isEnabled
+            ? RotatingLineFile.Destination(path: settings.path, maximumFileSize: settings.maximumFileSize) : nil
         file = RotatingLineFile(place) { problem in
             logger.warning(
                 "the flight record has gaps: \(problem) (flight_record.path says where it is, flight_record.enabled: false switches it off)"

@@ -23,7 +23,8 @@ struct ConfiguredCommand: Sendable {
     let kind: Kind
 
     /// Returns a finding for each command that cannot be executed, or a single finding if all can. This call blocks.
-    static func findings(_ local: AgentConfiguration, standby: StandbyClusterSource?, isBootstrapped: Bool) -> [PreflightFinding]
+    static func findings(_ local: AgentConfiguration, standby: StandbyClusterSource?, isBootstrapped: Bool)
+        -> [PreflightFinding]
     {
         let commands = all(local, standby: standby, isBootstrapped: isBootstrapped)
         let problems = commands.compactMap(\.findingIfNotExecutable)
@@ -47,7 +48,9 @@ struct ConfiguredCommand: Sendable {
         if let bootstrap = local.bootstrap {
             let kind: Kind = isBootstrapped ? .bootstrapOnly : .runWithoutShell
             if bootstrap.usesCustomMethod {
-                let (prefix, section) = ("bootstrap.\(bootstrap.method)", bootstrap.customMethodSections[bootstrap.method])
+                let (prefix, section) = (
+                    "bootstrap.\(bootstrap.method)", bootstrap.customMethodSections[bootstrap.method]
+                )
                 let text = section?["command"]?.string ?? ""
                 commands.append(ConfiguredCommand(settingName: "\(prefix).command", commandLine: text, kind: kind))
                 for name in shellCommandParameters {
@@ -86,7 +89,9 @@ struct ConfiguredCommand: Sendable {
     /// Whether the first word names an executable that can be checked here. False for shell keywords, shell syntax and
     /// relative paths, which only a shell running in the data directory can resolve.
     private var startsWithExecutable: Bool {
-        guard let word = ParsedCommand(commandLine)?.executable, !Self.shellKeywordsAndBuiltins.contains(word) else { return false }
+        guard let word = ParsedCommand(commandLine)?.executable, !Self.shellKeywordsAndBuiltins.contains(word) else {
+            return false
+        }
         return word.allSatisfy { $0.isLetter || $0.isNumber || "/._-+".contains($0) }
             && (word.hasPrefix("/") || !word.contains("/"))
     }

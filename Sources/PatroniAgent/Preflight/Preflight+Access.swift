@@ -15,7 +15,9 @@ extension Preflight {
         let name = "agent's connection"
         let access = await AgentHBACheck(postgres)
         let remedy = access?.remedy(isLocal: configuration.localTree["postgresql"]?["pg_hba"] != nil)
-        if let access, access.verdict == .denied { return PreflightFinding(name, .failure, access.denialMessage, remedy: remedy) }
+        if let access, access.verdict == .denied {
+            return PreflightFinding(name, .failure, access.denialMessage, remedy: remedy)
+        }
         guard isRunning else { return nil }
         do throws(SQLError) {
             try await SQLConnection.open(postgres.agentConnection, by: time.now + .seconds(5)).close()
@@ -23,7 +25,9 @@ extension Preflight {
         } catch {
             guard let refusal = LoginRefusal(error), [.hostBasedAuthentication, .credentials].contains(refusal.cause)
             else { return nil }
-            if refusal.cause == .credentials { return PreflightFinding(name, .failure, refusal.message, remedy: refusal.advice) }
+            if refusal.cause == .credentials {
+                return PreflightFinding(name, .failure, refusal.message, remedy: refusal.advice)
+            }
             guard access?.verdict == .allowed else {
                 return PreflightFinding(
                     name, .failure, refusal.message, remedy: remedy ?? "add a rule for the agent to pg_hba.conf")
@@ -43,7 +47,8 @@ extension Preflight {
         }
         if await offPool({ EtcdMembership.read(EtcdMembership.path(scope: local.scope)) })?.isRemoved == true {
             findings.append(
-                PreflightFinding("membership", .failure, EtcdMembership.removalMessage, remedy: EtcdMembership.removalHint))
+                PreflightFinding(
+                    "membership", .failure, EtcdMembership.removalMessage, remedy: EtcdMembership.removalHint))
         }
         return findings
     }

@@ -32,7 +32,9 @@ extension Preflight {
             findings.append(.ok("store", "\(dcs.dcsType): \(Self.summary(cluster))"))
             findings.append(Self.latencyFinding(times, settings: configuration.cluster))
             findings.append(await systemIdentifierFinding(cluster))
-            if ClusterDCSLocation.needsSearchOfAlternateLocations(cluster) { findings += [await clusterLocationFinding()].compactMap(\.self) }
+            if ClusterDCSLocation.needsSearchOfAlternateLocations(cluster) {
+                findings += [await clusterLocationFinding()].compactMap(\.self)
+            }
         } catch {
             let text = "\(error)"
             findings.append(
@@ -67,10 +69,13 @@ extension Preflight {
         }
     }
 
-    static func permissionFindings(_ rights: DCSProbe.PermissionReport) -> (findings: [PreflightFinding], manifest: String) {
+    static func permissionFindings(_ rights: DCSProbe.PermissionReport) -> (
+        findings: [PreflightFinding], manifest: String
+    ) {
         switch rights {
         case .notApplicable: return ([], "")
-        case .checkFailed(let failure): return ([PreflightFinding("rights", .failure, "can't be asked for: \(failure)")], "")
+        case .checkFailed(let failure):
+            return ([PreflightFinding("rights", .failure, "can't be asked for: \(failure)")], "")
         case .checked(let missing, let all, let account):
             let who = "\(account.namespace)/\(account.name)"
             if missing.isEmpty { return ([.ok("rights", "all \(all.count) that \(who) needs")], "") }
@@ -146,7 +151,8 @@ extension Preflight {
                 "store's speed", .failure, detail, remedy: "a primary would be demoted: make it faster, or raise ttl")
         }
         if worst * 4 >= settings.retryTimeout || median * 10 >= settings.loopWait {
-            return PreflightFinding("store's speed", .warning, detail, remedy: "slow disks under the store are the usual reason")
+            return PreflightFinding(
+                "store's speed", .warning, detail, remedy: "slow disks under the store are the usual reason")
         }
         return .ok("store's speed", detail)
     }
@@ -169,7 +175,9 @@ extension Preflight {
         let directory = await controlDataReader.inspect(by: time.now + .seconds(5))
         let places = AlternateLocationScanner(local, time: time)
         let home = ClusterDCSLocation.locateCluster(owning: directory, among: await places.scan(), me: local.name)
-        guard let text = home.operatorMessage(directory, configuredLocation: places.configuredLocation) else { return nil }
+        guard let text = home.operatorMessage(directory, configuredLocation: places.configuredLocation) else {
+            return nil
+        }
         if case .moved = home { return PreflightFinding("cluster's place", .warning, text) }
         return PreflightFinding("cluster's place", .failure, text)
     }
@@ -180,7 +188,9 @@ extension Preflight {
         return Self.systemIdentifierFinding(ours: ours, cluster.initialize, scope: local.scope)
     }
 
-    static func systemIdentifierFinding(ours: SystemIdentifier?, _ stored: InitializeKey, scope: String) -> PreflightFinding {
+    static func systemIdentifierFinding(ours: SystemIdentifier?, _ stored: InitializeKey, scope: String)
+        -> PreflightFinding
+    {
         let name = "cluster's identity"
         switch stored {
         case .absent:

@@ -36,7 +36,9 @@ extension Preflight {
         guard let version else {
             return PreflightFinding("programs", .failure, "\(binaries.path(.postgres)) does not tell its version")
         }
-        if let obstacle = OldestSupportedVersion.unsupportedReason(version) { return PreflightFinding("programs", .failure, obstacle) }
+        if let obstacle = OldestSupportedVersion.unsupportedReason(version) {
+            return PreflightFinding("programs", .failure, obstacle)
+        }
         return .ok("programs", "PostgreSQL \(version) in \(place)")
     }
 
@@ -58,7 +60,10 @@ extension Preflight {
                 return [absentDirectoryFinding(path), spaceFinding(path)]
             }
             let access = Self.dataDirectoryPermissionsFinding(path, found, user: SystemInfo.userID)
-            return [access, Self.versionFinding(dataVersion: DataDirectoryVersion.read(path), binaryVersion: version), spaceFinding(path)]
+            return [
+                access, Self.versionFinding(dataVersion: DataDirectoryVersion.read(path), binaryVersion: version),
+                spaceFinding(path),
+            ]
         } catch {
             return [PreflightFinding("data directory", .failure, error.description)]
         }
@@ -81,14 +86,18 @@ extension Preflight {
         FileReading.exists(path) || path == "/" || path == "." ? path : nearestExistingPath(path.parent)
     }
 
-    static func dataDirectoryPermissionsFinding(_ path: FilePath, _ found: FileOwnership, user: UInt32) -> PreflightFinding {
+    static func dataDirectoryPermissionsFinding(_ path: FilePath, _ found: FileOwnership, user: UInt32)
+        -> PreflightFinding
+    {
         let mode = FileOwnership.octalString(mode: found.mode)
         guard found.user == user else {
             let obstacle = DataDirectoryAccessError.wrongOwner(path: path, owner: found.user, us: user)
             return PreflightFinding(
                 "data directory", .failure, "mode \(mode), owned by uid \(found.user)", remedy: obstacle.description)
         }
-        if DataDirectoryAccess.isModeAcceptedByPostgres(found.mode) { return .ok("data directory", "\(path), mode \(mode), ours") }
+        if DataDirectoryAccess.isModeAcceptedByPostgres(found.mode) {
+            return .ok("data directory", "\(path), mode \(mode), ours")
+        }
         return PreflightFinding(
             "data directory", .warning, "\(path) has mode \(mode), which PostgreSQL refuses",
             remedy: "it is corrected at the start; to keep a volume's fsGroup from doing it again: "

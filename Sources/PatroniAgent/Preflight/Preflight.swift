@@ -42,7 +42,8 @@ struct Preflight: Sendable {
         findings += await offPool { certificateFindings }
         findings.append(await offPool { fencerAndWatchdogFinding(search) })
         let (ofDCS, manifest) = await dcs
-        return PreflightReport(findings: findings + ofDCS + (await etcdFindings()), missingPermissionsManifest: manifest)
+        return PreflightReport(
+            findings: findings + ofDCS + (await etcdFindings()), missingPermissionsManifest: manifest)
     }
 
     /// Returns the status of the etcd that `patroni init` has set up, as reported by the patroni-care maintenance

@@ -54,7 +54,8 @@ actor ClusterPathGuard: DCSClient {
         let reader = ControlDataReader(
             dataDirectory: member.postgres.dataDirectory, binaries: binaries, time: time)
         self.init(
-            wrappedClient, configuredLocation: places.configuredLocation, memberName: member.name, time: time, logger: logger
+            wrappedClient, configuredLocation: places.configuredLocation, memberName: member.name, time: time,
+            logger: logger
         ) {
             (await reader.inspect(by: time.now + .seconds(5)), await places.scan())
         }
@@ -107,7 +108,9 @@ actor ClusterPathGuard: DCSClient {
     }
 
     private func logResult(_ text: String, _ home: ClusterDCSLocation) {
-        if let lastLogged, lastLogged.text == text, time.now - lastLogged.at < Self.searchAndLogIntervals.telling { return }
+        if let lastLogged, lastLogged.text == text, time.now - lastLogged.at < Self.searchAndLogIntervals.telling {
+            return
+        }
         lastLogged = (text, time.now)
         if case .moved = home { logger.warning("\(text)") } else { logger.critical("\(text)") }
     }

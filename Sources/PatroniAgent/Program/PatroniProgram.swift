@@ -118,7 +118,9 @@ struct PatroniProgram: Sendable {
             let problems = await offPool { [now = time.wallTime] in CertificateProblem.find(in: local, at: now) }
             if lastLogged?.problems != problems || lastLogged.map({ time.now - $0.at >= .seconds(86400) }) ?? true {
                 for problem in problems {
-                    log.log(level: problem.isOutsideValidityPeriod ? .error : .warning, "\(problem): renew it, then reload patroni")
+                    log.log(
+                        level: problem.isOutsideValidityPeriod ? .error : .warning,
+                        "\(problem): renew it, then reload patroni")
                 }
                 lastLogged = (problems, time.now)
             }
@@ -166,7 +168,8 @@ struct PatroniProgram: Sendable {
             server: database.server, peers: members, callbacks: database.callbacks,
             logger: Logger(label: "patroni.ha"), status: status,
             host: SystemHost(
-                serviceReporter: serviceReporter, clients: .init(dcs: dcs, groups: citus?.groupReader, members: members)))
+                serviceReporter: serviceReporter, clients: .init(dcs: dcs, groups: citus?.groupReader, members: members)
+            ))
         ports.instance = AgentInstance(dataDirectory: local.postgres.dataDirectory, at: time.wallTime)
         ports.citus = citus
         ports.leaseGuard = guards
@@ -177,7 +180,8 @@ struct PatroniProgram: Sendable {
         guard let citus = local.citus else { return nil }
         let groups: any CitusGroupReader
         do throws(DCSError) {
-            groups = try DCSFactory.makeCitusGroupReader(configuration: local, time: time, logger: Logger(label: "patroni.dcs"))
+            groups = try DCSFactory.makeCitusGroupReader(
+                configuration: local, time: time, logger: Logger(label: "patroni.dcs"))
         } catch { throw StartFailure(error.description) }
         return CitusDependencies(
             group: citus.group, groupReader: groups,

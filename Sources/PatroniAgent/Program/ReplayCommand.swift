@@ -93,7 +93,9 @@ struct FlightRecordReplay {
             if let step = record.firstStepDifferingOnReplay() {
                 decisionMismatches.append((line, "step \(step) of the promotion would be another one now"))
             }
-        case .agentStarted, .jobRequested, .jobEnded, .noLeader, .fenced, .primarySuspended, .primaryResumed, .transactionsLost: break
+        case .agentStarted, .jobRequested, .jobEnded, .noLeader, .fenced, .primarySuspended, .primaryResumed,
+            .transactionsLost:
+            break
         }
     }
 
@@ -136,7 +138,8 @@ struct FlightRecordReplay {
             .array(found.map { ["line": .int(Int64($0.line)), "text": .string($0.text)] })
         }
         return [
-            "turns": .int(Int64(cycleCount)), "decisions": .int(Int64(decisionCount)), "same": .bool(decisionMismatches.isEmpty),
+            "turns": .int(Int64(cycleCount)), "decisions": .int(Int64(decisionCount)),
+            "same": .bool(decisionMismatches.isEmpty),
             "differences": list(decisionMismatches), "damages": list(parseErrors.map { ($0.line, $0.problem) }),
             "torn": .bool(isLastLineTruncated), "entries": .array(told),
         ]

@@ -62,9 +62,13 @@ struct SystemHost: AgentHost {
         return (text ?? nil).flatMap { Seal($0, of: member) }
     }
 
-    private static func otherMembersMarkerFile(_ directory: FilePath) -> FilePath { directory.appending("patroni.others") }
+    private static func otherMembersMarkerFile(_ directory: FilePath) -> FilePath {
+        directory.appending("patroni.others")
+    }
 
-    func recordClusterHasHadOtherMembers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> String? {
+    func recordClusterHasHadOtherMembers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async
+        -> String?
+    {
         await write(
             Self.otherMembersMarkerFile(directory),
             "This server's cluster has had other members, who may come back and take over.\n",
@@ -74,7 +78,8 @@ struct SystemHost: AgentHost {
     /// Returns whether a marker file in the data directory records that this cluster has had other members. If the disk
     /// does not respond, the result is true.
     func hasHadOtherMembers(in directory: FilePath) async -> Bool {
-        await offPool(by: SystemTime().now + .seconds(1)) { FileReading.exists(Self.otherMembersMarkerFile(directory)) } ?? true
+        await offPool(by: SystemTime().now + .seconds(1)) { FileReading.exists(Self.otherMembersMarkerFile(directory)) }
+            ?? true
     }
 
     func configureLog(_ options: LogOptions) { LogSystem.configure(options) }

@@ -22,9 +22,13 @@ struct ConfigurationCheck: Sendable {
         var complaints = validation.issues
         var check = self
         // Accept ports that are in use if this member is already running, because it occupies its own ports.
-        if !ignoresListenPorts { check.ignoresListenPorts = await LocalAgentProbe.isRunning(tree, timeout: portProbeTimeout) }
+        if !ignoresListenPorts {
+            check.ignoresListenPorts = await LocalAgentProbe.isRunning(tree, timeout: portProbeTimeout)
+        }
         for (requirement, path, value) in validation.hostRequirements {
-            complaints += await check.errors(for: requirement).map { ValidationIssue(path: path, value: value, message: $0) }
+            complaints += await check.errors(for: requirement).map {
+                ValidationIssue(path: path, value: value, message: $0)
+            }
         }
         return complaints.map(\.description)
     }
@@ -32,10 +36,13 @@ struct ConfigurationCheck: Sendable {
     /// Returns the errors for one requirement. The result is empty if it is met.
     private func errors(for requirement: HostRequirement) async -> [String] {
         switch requirement {
-        case .portIsFree(let hosts, let port): return Self.validationFailureMessages(await offPool { listenError(hosts: hosts, port) })
-        case .reachable(let servers): return Self.validationFailureMessages(await offPool { reachabilityError(servers: servers) })
+        case .portIsFree(let hosts, let port):
+            return Self.validationFailureMessages(await offPool { listenError(hosts: hosts, port) })
+        case .reachable(let servers):
+            return Self.validationFailureMessages(await offPool { reachabilityError(servers: servers) })
         case .hasBinary(let name, let folder):
-            return Self.validationFailureMessages(name.isEmpty ? "is an empty string" : Self.missingBinaryError(name, in: folder))
+            return Self.validationFailureMessages(
+                name.isEmpty ? "is an empty string" : Self.missingBinaryError(name, in: folder))
         case .hasBinaries(let names, let folder):
             if !folder.isEmpty {
                 guard let kind = try? FileReading.kind(FilePath(folder)) else {

@@ -21,7 +21,10 @@ package struct CitusWorkerNotification: Sendable, Hashable {
     /// How long running statements can continue before they are terminated.
     package var runningStatementGracePeriod: Duration
 
-    package init(_ kind: Kind, group: Int, leader: MemberName, clientPauseTimeout: Duration, runningStatementGracePeriod: Duration) {
+    package init(
+        _ kind: Kind, group: Int, leader: MemberName, clientPauseTimeout: Duration,
+        runningStatementGracePeriod: Duration
+    ) {
         self.kind = kind
         self.group = group
         self.leader = leader
@@ -43,7 +46,8 @@ package struct CitusWorkerNotification: Sendable, Hashable {
     package var json: JSONObject {
         [
             "type": .string(kind.rawValue), "group": .int(Int64(group)), "leader": .string(leader.text),
-            "timeout": .int(clientPauseTimeout.wholeSeconds), "cooldown": .int(runningStatementGracePeriod.wholeSeconds),
+            "timeout": .int(clientPauseTimeout.wholeSeconds),
+            "cooldown": .int(runningStatementGracePeriod.wholeSeconds),
         ]
     }
 }

@@ -28,7 +28,7 @@ package enum ClusterKey {
     package static let sync = "sync"
     package static let history = "history"
     package static let failsafe = "failsafe"
-    /// The newest timeline assigned to a promotion (``TimelineClaim``). Patroni does not have this key.
+    /// The newest timeline assigned to a promotion (``TimelineIDReservation``). Patroni does not have this key.
     package static let timeline = "timeline"
     /// The plan of a major upgrade. Patroni does not have this key.
     package static let upgrade = "upgrade"

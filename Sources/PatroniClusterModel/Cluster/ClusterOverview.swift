@@ -73,10 +73,12 @@ package struct ClusterOverview: Sendable, Hashable {
         }
     }
 
-    /// Returns the overview as JSON. The REST API passes `scope`, which becomes the last field (API-101). `withGuards`
-    /// adds each member's fencing mechanisms, and is used only for display.
+    /// Returns the overview as JSON. The REST API passes `scope`, which becomes the last field (API-101).
+    /// `includingFencingMechanisms` adds each member's fencing mechanisms, and is used only for display.
     package func json(scope: String? = nil, includingFencingMechanisms: Bool = false) -> JSONObject {
-        var out: JSONObject = ["members": .array(rows.map { .object($0.json(includingFencingMechanisms: includingFencingMechanisms)) })]
+        var out: JSONObject = [
+            "members": .array(rows.map { .object($0.json(includingFencingMechanisms: includingFencingMechanisms)) })
+        ]
         if isPaused { out["pause"] = true }
         if let scheduledSwitchover { out["scheduled_switchover"] = .object(scheduledSwitchover.json) }
         out["scope"] = scope.map(JSON.string)

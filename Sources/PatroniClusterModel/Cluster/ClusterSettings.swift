@@ -28,7 +28,7 @@ package struct ClusterSettings: Sendable, Hashable, Codable {
     /// Sealed failover is also used with asynchronous replication.
     package var allowsAsyncSealedFailover = false
     /// How long the leader must be unreachable before a sealed failover. If nil, the default for the replication mode
-    /// applies (``takeoverSilence``).
+    /// applies (``effectiveSealedFailoverSilence``).
     package var sealedFailoverSilence: Duration?
     /// A replica with more lag than this is not made synchronous. Nil means no limit.
     package var maximumLagOnSyncNode: ByteCount?

@@ -16,7 +16,7 @@ package struct ClusterStatus: Sendable, Hashable, Codable {
         self.retainedSlots = retainedSlots
     }
 
-    /// Returns this status with every nil field taken from `last` (DCS-033).
+    /// Returns this status with every nil field taken from the previously published status (DCS-033).
     package func fillingMissingFields(from last: ClusterStatus) -> ClusterStatus {
         ClusterStatus(
             leaderLSN: leaderLSN ?? last.leaderLSN, slots: slots ?? last.slots,

@@ -44,9 +44,11 @@ package struct Member: Sendable, Hashable, Codable {
     package var upgradeProtocolVersion: Int?
 
     private enum CodingKeys: String, CodingKey {
-        case name, connectionURL, apiURL, state, role, patroniVersion = "version", proxyURL, awaitsCheckpointAfterPromotion = "awaitsCheckpoint", tags, pendingRestart
+        case name, connectionURL, apiURL, state, role, patroniVersion = "version", proxyURL,
+            awaitsCheckpointAfterPromotion = "awaitsCheckpoint", tags, pendingRestart
         case pendingRestartReason, position, replayedPosition, receivedPosition, replicationState, timeline
-        case scheduledRestart, isPaused, fencingMechanisms = "guards", sealedFailoverStatus = "sealing", instance, conflictingInstance =
+        case scheduledRestart, isPaused, fencingMechanisms = "guards", sealedFailoverStatus = "sealing", instance,
+            conflictingInstance =
             "contender", upgradeProtocolVersion = "upgradeProtocol"
     }
 

@@ -71,7 +71,9 @@ package struct Tags: Sendable, Hashable, Codable {
     /// The member to stream from, according to the `replicatefrom` tag (CFG-199).
     package var replicateFrom: MemberName? { values["replicatefrom"]?.string.map { MemberName($0) } }
 
-    private static let builtInTagNames: Set<String> = ["clonefrom", "nofailover", "noloadbalance", "nosync", "nostream"]
+    private static let builtInTagNames: Set<String> = [
+        "clonefrom", "nofailover", "noloadbalance", "nosync", "nostream",
+    ]
 
     /// The tags to publish in the member key. Built-in tags that are false are omitted, except for `nofailover` and
     /// `nosync` if `failover_priority` or `sync_priority` is also set (CFG-202).

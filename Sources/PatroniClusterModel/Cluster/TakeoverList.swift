@@ -36,10 +36,13 @@ package struct TakeoverList: Sendable, Hashable, Codable {
 
     /// Creates the `successors` list of `leader`.
     package init(
-        of leader: MemberName?, _ standbys: [MemberName], after heartbeatSilenceTimeout: Duration, version: KeyVersion? = nil
+        of leader: MemberName?, _ standbys: [MemberName], after heartbeatSilenceTimeout: Duration,
+        version: KeyVersion? = nil
     ) {
         (key, self.leader, self.standbys, quorum) = (.successors, leader, standbys, 0)
-        (self.heartbeatSilenceTimeout, self.version) = (max(heartbeatSilenceTimeout, Heartbeat.noTakeoverPromiseDuration), version)
+        (self.heartbeatSilenceTimeout, self.version) = (
+            max(heartbeatSilenceTimeout, Heartbeat.noTakeoverPromiseDuration), version
+        )
     }
 
     package func isLed(by name: MemberName) -> Bool { leader?.matches(name) == true }

@@ -66,7 +66,9 @@ package struct LostChanges: Sendable, Hashable {
     package var incompletenessReason: String?
 
     package init(_ divergedWAL: DivergedWAL, _ transactions: [LostTransaction], incompletenessReason: String?) {
-        (self.divergedWAL, self.transactions, self.incompletenessReason) = (divergedWAL, transactions, incompletenessReason)
+        (self.divergedWAL, self.transactions, self.incompletenessReason) = (
+            divergedWAL, transactions, incompletenessReason
+        )
     }
 
     package var json: JSONObject {
@@ -79,7 +81,8 @@ package struct LostChanges: Sendable, Hashable {
     package init?(json: JSON) {
         guard let tail = DivergedWAL(json: json), let changes = json["changes"]?.array else { return nil }
         self.init(
-            tail, changes.compactMap { LostTransaction(json: $0) }, incompletenessReason: json["changes_problem"]?.string)
+            tail, changes.compactMap { LostTransaction(json: $0) },
+            incompletenessReason: json["changes_problem"]?.string)
     }
 }
 
@@ -116,13 +119,17 @@ package struct LostChangesCollector {
 
     /// The total size in bytes of the session setup statements, which are repeated in every transaction that was
     /// decoded exactly.
-    package var setupOverheadBytes: Int { changes.transactions.count * sessionSetupStatements.reduce(0) { $0 + $1.utf8.count } }
+    package var setupOverheadBytes: Int {
+        changes.transactions.count * sessionSetupStatements.reduce(0) { $0 + $1.utf8.count }
+    }
 
-    /// Returns the collected transactions. `interruption` is the problem to report if the event stream stopped before
-    /// its `end` event.
+    /// Returns the collected transactions. `problemIfInterrupted` is the problem to report if the event stream stopped
+    /// before its `end` event.
     package func collectedChanges(problemIfInterrupted: String) -> LostChanges {
         var all = problems + (hasReceivedEndMarker ? [] : [problemIfInterrupted])
-        if !changes.transactions.allSatisfy(\.isDecodedExactly) { all.append("some transactions are shown as comments") }
+        if !changes.transactions.allSatisfy(\.isDecodedExactly) {
+            all.append("some transactions are shown as comments")
+        }
         let problem = all.isEmpty ? nil : ("INCOMPLETE: " + all.joined(separator: "; ")).escapedForDisplay
         return LostChanges(changes.divergedWAL, changes.transactions, incompletenessReason: problem)
     }

@@ -212,12 +212,20 @@ extension LossSummary {
     package var summary: String {
         var parts: [String] = []
         if transactionCount > 0 {
-            parts.append("\(Self.pluralized(count: transactionCount, noun: "transaction")) with \(Self.pluralized(count: rowCount, noun: "row"))")
+            parts.append(
+                "\(Self.pluralized(count: transactionCount, noun: "transaction")) with \(Self.pluralized(count: rowCount, noun: "row"))"
+            )
         }
-        if catalogChangeCount > 0 { parts.append(Self.pluralized(count: catalogChangeCount, noun: "change") + " of the catalogue") }
-        if preparedTransactionCount > 0 { parts.append(Self.pluralized(count: preparedTransactionCount, noun: "prepared transaction")) }
+        if catalogChangeCount > 0 {
+            parts.append(Self.pluralized(count: catalogChangeCount, noun: "change") + " of the catalogue")
+        }
+        if preparedTransactionCount > 0 {
+            parts.append(Self.pluralized(count: preparedTransactionCount, noun: "prepared transaction"))
+        }
         return parts.joined(separator: ", ")
     }
 
-    private static func pluralized(count number: Int, noun word: String) -> String { "\(number) \(word)\(number == 1 ? "" : "s")" }
+    private static func pluralized(count number: Int, noun word: String) -> String {
+        "\(number) \(word)\(number == 1 ? "" : "s")"
+    }
 }

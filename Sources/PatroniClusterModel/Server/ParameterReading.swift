@@ -33,7 +33,8 @@ package struct ParameterReading: Sendable, Hashable {
 
     package init(
         name: String, value: String, context: String, source: String, isPendingRestart: Bool = false,
-        defaultValue: String, configurationFileEntries: [ConfigurationFileEntry] = [], roleAndDatabaseOverrides: [String] = []
+        defaultValue: String, configurationFileEntries: [ConfigurationFileEntry] = [],
+        roleAndDatabaseOverrides: [String] = []
     ) {
         self.name = name
         self.value = value

@@ -12,7 +12,9 @@ package enum DataDirectoryState: Sendable, Hashable, Codable {
     case systemIdentifierUnreadable(String)
     case initialized(ControlData)
 
-    private enum CodingKeys: String, CodingKey { case empty, inaccessible, systemIdentifierUnreadable = "unreadable", initialized = "holds" }
+    private enum CodingKeys: String, CodingKey {
+        case empty, inaccessible, systemIdentifierUnreadable = "unreadable", initialized = "holds"
+    }
 }
 
 /// The relevant output of `pg_controldata`.
@@ -152,7 +154,8 @@ package struct StandbyProgress: Sendable, Hashable, Codable {
     package var endOfLocalWAL: LSN?
 
     private enum CodingKeys: String, CodingKey {
-        case received, replayed, replicationState, upstream, isReplayPaused, replayedTimestamp, latestUpstreamLSN = "latestUpstreamEnd"
+        case received, replayed, replicationState, upstream, isReplayPaused, replayedTimestamp, latestUpstreamLSN =
+            "latestUpstreamEnd"
         case endOfLocalWAL
     }
 

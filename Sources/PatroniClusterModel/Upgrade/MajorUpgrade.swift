@@ -4,9 +4,9 @@ import PatroniSupport
 
 /// The plan and progress of a major upgrade, as stored in the `upgrade` key.
 ///
-/// Until the new database replaces the old one (step ``Step/open``), any primary can restart the upgrade, because the
-/// old data is still intact. Every write of the key is conditional on its previous value, so only one of two members
-/// that both act as the leader can proceed.
+/// Until the new database replaces the old one (step ``Step/activateNewDatabase``), any primary can restart the
+/// upgrade, because the old data is still intact. Every write of the key is conditional on its previous value, so only
+/// one of two members that both act as the leader can proceed.
 ///
 /// The key remains after the upgrade, so that a member that was absent can find out why its database no longer belongs
 /// to the cluster.
@@ -38,20 +38,21 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
     package var leader: MemberName?
     /// The number of times that the upgrade has been started.
     package var attempts = 0
-    /// The system identifier of the old database. It is set together with `newIdentifier` when the new database
+    /// The system identifier of the old database. It is set together with `newSystemIdentifier` when the new database
     /// replaces the old one.
     package var oldSystemIdentifier: SystemIdentifier?
     package var newSystemIdentifier: SystemIdentifier?
     /// The last timeline of the old cluster. It is nil if an earlier release performed the upgrade, in which case the
     /// new cluster starts on timeline 1.
     package var oldTimeline: Timeline?
-    /// Why the upgrade has failed, or why the new version does not start in the step ``Step/open``.
+    /// Why the upgrade has failed, or why the new version does not start in the step ``Step/activateNewDatabase``.
     package var problem: String?
     /// What the operator has to do after the upgrade.
     package var postUpgradeAdvice: [String]?
 
     private enum CodingKeys: String, CodingKey {
-        case targetVersion = "version", binDirectory = "programs", step, leader, attempts, oldSystemIdentifier = "oldIdentifier", newSystemIdentifier = "newIdentifier",
+        case targetVersion = "version", binDirectory = "programs", step, leader, attempts, oldSystemIdentifier =
+            "oldIdentifier", newSystemIdentifier = "newIdentifier",
             oldTimeline, problem, postUpgradeAdvice = "advice"
     }
 
@@ -121,7 +122,8 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
         return next
     }
 
-    /// Returns the plan with `why` recorded as its problem. The step stays the same, because it cannot be rolled back.
+    /// Returns the upgrade plan with `why` recorded as its problem. The step stays the same, because it cannot be
+    /// rolled back.
     package func recordingProblem(_ why: String) -> MajorUpgrade {
         var next = self
         next.problem = why
@@ -153,13 +155,16 @@ extension MajorUpgrade {
         case analyze
     }
 
-    /// Returns a member's task. `own` is the system identifier of its database, and `isLeader` is true if it is a
-    /// primary with the leader lock.
+    /// Returns a member's task in the upgrade. `systemIdentifier` identifies the member's database, and `isLeader` is
+    /// true if the member is a primary with the leader lock.
     package func memberTask(systemIdentifier: SystemIdentifier?, isLeader: Bool) -> Task {
-        if hasReplacedOldDatabase, let systemIdentifier, systemIdentifier == oldSystemIdentifier { return .reinitialize }
+        if hasReplacedOldDatabase, let systemIdentifier, systemIdentifier == oldSystemIdentifier {
+            return .reinitialize
+        }
         guard isLeader else { return .nothing }
         if needsConversion { return .runPgUpgrade }
-        return step == .activateNewDatabase || step == .analyze ? systemIdentifier == newSystemIdentifier ? .analyze : .nothing : .nothing
+        return step == .activateNewDatabase || step == .analyze
+            ? systemIdentifier == newSystemIdentifier ? .analyze : .nothing : .nothing
     }
 
     /// What to do with a database that pg_upgrade converted but that was not activated before the agent exited.
@@ -171,7 +176,9 @@ extension MajorUpgrade {
     }
 
     /// Decides what to do with the database `converted` that exists next to the old one.
-    package static func actionForLeftoverDatabase(_ converted: SystemIdentifier, plan: MajorUpgrade?) -> LeftoverDatabaseAction {
+    package static func actionForLeftoverDatabase(_ converted: SystemIdentifier, plan: MajorUpgrade?)
+        -> LeftoverDatabaseAction
+    {
         plan?.hasReplacedOldDatabase == true && plan?.newSystemIdentifier == converted ? .activate : .remove
     }
 }
@@ -179,7 +186,8 @@ extension MajorUpgrade {
 extension MajorUpgrade {
     /// Returns nil if the text is not a valid plan.
     package init?(stored statusMessage: String) {
-        guard let json = try? JSON.parse(statusMessage), let version = json["version"]?.int, (1...999).contains(version),
+        guard let json = try? JSON.parse(statusMessage), let version = json["version"]?.int,
+            (1...999).contains(version),
             let step = json["step"]?.string.flatMap(Step.init)
         else { return nil }
         self.targetVersion = Int(version)

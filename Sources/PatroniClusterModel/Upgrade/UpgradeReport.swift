@@ -109,6 +109,8 @@ package struct PgUpgradeResult: Sendable, Hashable {
     package var postUpgradeAdvice: [String]
 
     package init(newSystemIdentifier: SystemIdentifier, oldTimeline: Timeline, postUpgradeAdvice: [String]) {
-        (self.newSystemIdentifier, self.oldTimeline, self.postUpgradeAdvice) = (newSystemIdentifier, oldTimeline, postUpgradeAdvice)
+        (self.newSystemIdentifier, self.oldTimeline, self.postUpgradeAdvice) = (
+            newSystemIdentifier, oldTimeline, postUpgradeAdvice
+        )
     }
 }

@@ -29,7 +29,9 @@ package struct DynamicSettings: Sendable, Hashable {
         readTimings(reader)
         readLimits(reader, values)
         readModes(reader)
-        warnings += AgentControlledParameter.validatedValues(in: values.value("postgresql.parameters")?.object ?? JSONObject()).warnings
+        warnings +=
+            AgentControlledParameter.validatedValues(in: values.value("postgresql.parameters")?.object ?? JSONObject())
+            .warnings
     }
 
     private mutating func readClamped(

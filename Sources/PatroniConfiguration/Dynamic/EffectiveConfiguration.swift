@@ -13,7 +13,9 @@ package struct EffectiveConfiguration: Sendable, Equatable {
 
     /// Throws if the dynamic configuration must be rejected entirely or the local one is invalid. The caller then keeps
     /// its current settings.
-    package init(local: JSONObject, dynamic: JSONObject, at place: PathResolutionContext? = nil) throws(ConfigurationError) {
+    package init(local: JSONObject, dynamic: JSONObject, at place: PathResolutionContext? = nil)
+        throws(ConfigurationError)
+    {
         let shared = try DynamicSettings(dynamic)
         cluster = shared.settings
         warnings = shared.warnings

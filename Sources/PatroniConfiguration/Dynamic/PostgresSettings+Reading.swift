@@ -36,8 +36,12 @@ extension PostgresSettings {
         citus = CitusSettings(SettingsReader(local))
         readOptionalSettings(reader)
         readParameters(local: localSection, dynamic: dynamicSection)
-        let known = Set(Schema.postgresSettings.compactMap { $0.pathComponents.dropFirst().first }).subtracting(["basebackup"])
-        for (name, value) in merged.pairs where !known.contains(name) && !value.isScalar { replicaMethodSections[name] = value }
+        let known = Set(Schema.postgresSettings.compactMap { $0.pathComponents.dropFirst().first }).subtracting([
+            "basebackup"
+        ])
+        for (name, value) in merged.pairs where !known.contains(name) && !value.isScalar {
+            replicaMethodSections[name] = value
+        }
         lostWAL.directory = reader.nonEmptyText("postgresql.lost_wal.directory").map(normalized)
     }
 
@@ -77,7 +81,8 @@ extension PostgresSettings {
             }
         }
         parameters = JSONObject(merged.map { ($0.name, $0.value) })
-        agentControlledParameters = AgentControlledParameter.validatedValues(in: dynamic["parameters"]?.object ?? JSONObject()).values
+        agentControlledParameters =
+            AgentControlledParameter.validatedValues(in: dynamic["parameters"]?.object ?? JSONObject()).values
     }
 
     /// Returns the dynamic section without local-only settings and without values of the wrong type.

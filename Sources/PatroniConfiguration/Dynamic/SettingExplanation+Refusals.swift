@@ -13,7 +13,7 @@ extension SettingExplanation {
         private(set) var dynamicValueRejectionMessage: String?
         /// The explanation to show if the whole dynamic configuration is rejected and the previous one stays in effect.
         private(set) var dynamicConfigurationRejection: String?
-        /// The value that applies instead of the configured one. `corrections` has the reasons.
+        /// The value that applies instead of the configured one. `correctionReasons` explains why.
         private(set) var correctedValue: JSON?
         private(set) var correctionReasons: [String] = []
 
@@ -106,7 +106,8 @@ extension SettingExplanation {
         layers = places.compactMap { origin, value in
             value.map {
                 Layer(
-                    origin: origin, value: Redaction.redactText(Self.redactedText(of: $0, forSetting: parameter)), precedence: .ignored)
+                    origin: origin, value: Redaction.redactText(Self.redactedText(of: $0, forSetting: parameter)),
+                    precedence: .ignored)
             }
         }
         let meant = KnownSettingNames.mostSimilar(to: parameter.lowercased(), among: Schema.parameterNames)

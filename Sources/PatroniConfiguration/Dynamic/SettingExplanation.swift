@@ -19,7 +19,9 @@ package struct SettingSources: Sendable {
     /// The parameter as PostgreSQL reports it, if PostgreSQL is running and recognizes the name.
     package var runningParameter: ParameterReading?
 
-    package init(dynamic: JSONObject, file: JSONObject, environment: JSONObject, runningParameter: ParameterReading? = nil) {
+    package init(
+        dynamic: JSONObject, file: JSONObject, environment: JSONObject, runningParameter: ParameterReading? = nil
+    ) {
         self.dynamic = dynamic
         self.file = LegacyConfigurationSyntax.convertedToCurrentSyntax(file)
         self.environment = environment
@@ -57,7 +59,9 @@ package struct SettingExplanation: Sendable, Hashable {
         return setting(name) == nil ? name : nil
     }
 
-    static func setting(_ name: String) -> Setting? { Schema.dynamicSettingsByPath[name] ?? Schema.localSettingsByPath[name] }
+    static func setting(_ name: String) -> Setting? {
+        Schema.dynamicSettingsByPath[name] ?? Schema.localSettingsByPath[name]
+    }
 
     /// Fails if the name is unknown.
     package init?(_ name: String, _ sources: SettingSources) {
@@ -75,7 +79,9 @@ package struct SettingExplanation: Sendable, Hashable {
     /// The known name that is most similar to a misspelt one.
     package static func mostSimilarKnownName(to name: String) -> String? {
         KnownSettingNames.mostSimilar(
-            to: name, among: Schema.parameterNames.union(Schema.dynamicSettingsByPath.keys).union(Schema.localSettingsByPath.keys))
+            to: name,
+            among: Schema.parameterNames.union(Schema.dynamicSettingsByPath.keys).union(Schema.localSettingsByPath.keys)
+        )
     }
 
     package var json: JSONObject {
@@ -129,7 +135,8 @@ extension SettingExplanation {
         var candidates: [(String, JSON?, Bool)] = []
         let variables = setting.environmentVariables.map { "PATRONI_\($0)" }.first ?? Self.environmentOriginLabel
         candidates.append((variables, sources.environment.value(name), isLocal))
-        candidates.append((Self.localFileOriginLabel, sources.file.value(name), isLocal && faults.localFileRejectionMessage == nil))
+        candidates.append(
+            (Self.localFileOriginLabel, sources.file.value(name), isLocal && faults.localFileRejectionMessage == nil))
         if faults.localFileRejectionMessage != nil {
             candidates.append((Self.previousFileOriginLabel, sources.appliedLocalConfiguration?.value(name), isLocal))
         }
@@ -140,11 +147,16 @@ extension SettingExplanation {
             candidates.append((Self.agentOriginLabel, faults.correctedValue, true))
         }
         candidates.append(
-            (Self.dynamicOriginLabel, sources.dynamic.value(name), mayBeShared && faults.dynamicValueRejectionMessage == nil))
+            (
+                Self.dynamicOriginLabel, sources.dynamic.value(name),
+                mayBeShared && faults.dynamicValueRejectionMessage == nil
+            ))
         candidates.append((Self.defaultOriginLabel, setting.defaultValue, true))
         self.name = name
         layers = Self.layersWithPrecedence(
-            candidates.map { origin, value, canApply in (origin, value.map { Self.redactedText(of: $0, forSetting: name) }, canApply) })
+            candidates.map { origin, value, canApply in
+                (origin, value.map { Self.redactedText(of: $0, forSetting: name) }, canApply)
+            })
         value = layers.first { $0.precedence == .effective }?.value
         changeRequirement = Self.changeDescription(for: setting.changeAppliedAt, isShared: isShared && !isLocal)
         notes = (isLocal ? [faults.localFileRejectionMessage] : []).compactMap(\.self)
@@ -198,7 +210,9 @@ extension SettingExplanation {
         if running?.isKnownToServer == false { return nil }
         let isControlled = AgentControlledParameter.isControlled(parameter)
         let isOnCommandLine = running?.source == "command line"
-        func entry(_ name: String) -> String? { running?.configurationFileEntries.last { $0.file.hasSuffix(name) }?.value }
+        func entry(_ name: String) -> String? {
+            running?.configurationFileEntries.last { $0.file.hasSuffix(name) }?.value
+        }
         let system = entry("/postgresql.auto.conf")
         // Entries that come from neither the agent's files nor ALTER SYSTEM are maintained by the administrator.
         let others = (running?.configurationFileEntries ?? []).filter { other in
@@ -224,8 +238,14 @@ extension SettingExplanation {
         let written = isOnCommandLine ? running?.value : entry("/postgresql.conf")
         var layers: [(String, String?, Bool)] = [
             ("ALTER SYSTEM", system, !isOnCommandLine),
-            (Self.localFileOriginLabel, own.map { Self.redactedText(of: $0, forSetting: parameter) }, !isControlled && isTaken),
-            (Self.dynamicOriginLabel, shared.map { Self.redactedText(of: $0, forSetting: parameter) }, !isDerivedByAgent && isTaken),
+            (
+                Self.localFileOriginLabel, own.map { Self.redactedText(of: $0, forSetting: parameter) },
+                !isControlled && isTaken
+            ),
+            (
+                Self.dynamicOriginLabel, shared.map { Self.redactedText(of: $0, forSetting: parameter) },
+                !isDerivedByAgent && isTaken
+            ),
             (Self.agentOriginLabel, byAgent ? written : nil, true),
         ]
         layers += others.reversed().map { ($0.file, $0.value, true) }
@@ -233,9 +253,12 @@ extension SettingExplanation {
         name = running?.name ?? parameter
         self.layers = Self.layersWithPrecedence(
             layers.map { origin, value, canApply in (origin, value.map(Redaction.redactText), canApply) })
-        value = running.map { Redaction.redactText($0.value) } ?? self.layers.first { $0.precedence == .effective }?.value
+        value =
+            running.map { Redaction.redactText($0.value) } ?? self.layers.first { $0.precedence == .effective }?.value
         changeRequirement = Self.changeDescription(forContext: running?.context)
-        notes = [outcome.reason].compactMap(\.self) + Self.parameterNotes(isControlled: isControlled && !isDerivedByAgent, running: running)
+        notes =
+            [outcome.reason].compactMap(\.self)
+            + Self.parameterNotes(isControlled: isControlled && !isDerivedByAgent, running: running)
     }
 
     static func configuredValue(_ parameter: String, in tree: JSONObject) -> JSON? {

@@ -45,7 +45,8 @@ extension AgentConfiguration {
         }
         problems += Schema.problems(in: tree, settings: Schema.localSettings)
         if let dcs = tree.value("bootstrap.dcs")?.object {
-            problems += Schema.problems(in: dcs, settings: Schema.dynamicSettings.withoutRangeLimits, prefix: "bootstrap.dcs.")
+            problems += Schema.problems(
+                in: dcs, settings: Schema.dynamicSettings.withoutRangeLimits, prefix: "bootstrap.dcs.")
         }
         if tree["bootstrap"]?.isFalsy == false, tree["bootstrap"]?.object == nil {
             problems.append("bootstrap: expected names with values")
@@ -124,7 +125,7 @@ extension RestAPISettings {
 extension APIClientSettings {
     /// Reads the TLS and login settings for calling REST APIs. The agent passes `isInsecure: true`, because it does not
     /// verify other members' certificates (CFG-083). `patronictl` passes its configured value. If a client certificate
-    /// is configured, the server certificate is always verified, but the host name check still depends on `isInsecure`
+    /// is configured, the server certificate is always verified, but the host name check still depends on `relaxesCertificateChecks`
     /// (CFG-085).
     init(_ reader: SettingsReader, relaxesCertificateChecks: Bool) {
         self.init()
@@ -142,7 +143,9 @@ extension BootstrapSettings {
     /// is enabled by default (CFG-025). With Citus, every member is allowed to bootstrap its group.
     init(ofGroup settings: BootstrapSettings?) {
         self = settings ?? BootstrapSettings()
-        if initialDynamicConfiguration["synchronous_mode"] == nil { initialDynamicConfiguration["synchronous_mode"] = "quorum" }
+        if initialDynamicConfiguration["synchronous_mode"] == nil {
+            initialDynamicConfiguration["synchronous_mode"] = "quorum"
+        }
     }
 
     init(_ reader: SettingsReader, _ section: JSONObject) {
@@ -150,9 +153,12 @@ extension BootstrapSettings {
         initialDynamicConfiguration = reader.mapping("bootstrap.dcs")
         initdbOptions = reader.commandLineOptions("bootstrap.initdb")
         hbaLines = reader.lines("bootstrap.pg_hba") ?? []
-        postBootstrapCommand = reader.nonEmptyText("bootstrap.post_bootstrap") ?? reader.nonEmptyText("bootstrap.post_init")
+        postBootstrapCommand =
+            reader.nonEmptyText("bootstrap.post_bootstrap") ?? reader.nonEmptyText("bootstrap.post_init")
         let known = Set(Schema.bootstrapSettings.compactMap { $0.pathComponents.last })
-        for (name, value) in section.pairs where !known.contains(name) && value.object != nil { customMethodSections[name] = value }
+        for (name, value) in section.pairs where !known.contains(name) && value.object != nil {
+            customMethodSections[name] = value
+        }
         method = reader.nonEmptyText("bootstrap.method") ?? method
     }
 }

@@ -19,7 +19,9 @@ package struct BinDirectoryOverride: Sendable, Hashable {
         self.replacementDirectory = replacementDirectory
     }
 
-    package static func filePath(forDataDirectory dataDirectory: FilePath) -> FilePath { dataDirectory.appendingSuffix(".bin_dir") }
+    package static func filePath(forDataDirectory dataDirectory: FilePath) -> FilePath {
+        dataDirectory.appendingSuffix(".bin_dir")
+    }
 
     /// Returns nil if there is no readable override file. This call blocks.
     package static func read(forDataDirectory dataDirectory: FilePath) -> BinDirectoryOverride? {
@@ -40,7 +42,8 @@ package struct BinDirectoryOverride: Sendable, Hashable {
         let last = read(forDataDirectory: dataDirectory)
         let configured = last?.replacementDirectory == current ? last?.configuredDirectory ?? current : current
         try AtomicFile.write(
-            filePath(forDataDirectory: dataDirectory), BinDirectoryOverride(configuredDirectory: configured, replacementDirectory: directory).fileContents,
+            filePath(forDataDirectory: dataDirectory),
+            BinDirectoryOverride(configuredDirectory: configured, replacementDirectory: directory).fileContents,
             mode: 0o644)
     }
 

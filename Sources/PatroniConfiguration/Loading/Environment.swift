@@ -16,7 +16,9 @@ struct EnvironmentReader {
     /// content. It is needed because DCS credentials in the environment apply only if their DCS section exists,
     /// possibly in the file.
     init(_ environment: [String: String], beside file: JSONObject = [:]) {
-        variables = environment.filter { !$0.value.isEmpty && !KubernetesServiceVariable.matches(name: $0.key, value: $0.value) }
+        variables = environment.filter {
+            !$0.value.isEmpty && !KubernetesServiceVariable.matches(name: $0.key, value: $0.value)
+        }
         readDeclaredSettings()
         readUndeclaredVariables()
         for section in Self.sectionsWithCredentials { readDCSCredentials(section, beside: file) }
@@ -34,7 +36,8 @@ struct EnvironmentReader {
     static func isAgentVariable(_ name: String) -> Bool {
         guard name.hasPrefix(prefix) else { return false }
         let variable = String(name.dropFirst(prefix.count))
-        return variable == "CONFIGURATION" || declaredVariableNames.contains(variable) || splitIntoSectionAndKey(variable) != nil
+        return variable == "CONFIGURATION" || declaredVariableNames.contains(variable)
+            || splitIntoSectionAndKey(variable) != nil
             || sectionsWithCredentials.contains {
                 ["\($0)_username", "\($0)_password"].contains { $0.uppercased() == variable }
             }
@@ -190,7 +193,9 @@ struct EnvironmentReader {
     }()
 
     /// Splits `CONSUL_HOST` into the section `consul` and the key `host`. Returns nil if the name has no known form.
-    private static func splitIntoSectionAndKey(_ variable: String) -> (section: String, suffix: String, conversion: VariableValueType)? {
+    private static func splitIntoSectionAndKey(_ variable: String) -> (
+        section: String, suffix: String, conversion: VariableValueType
+    )? {
         let parts = variable.split(separator: "_", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
         guard parts.count == 2, !parts[0].isEmpty else { return nil }
         let conversion =
@@ -205,7 +210,8 @@ struct EnvironmentReader {
     private mutating func readUndeclaredVariables() {
         for name in variables.keys.sorted() where name.hasPrefix(Self.prefix) {
             let variable = String(name.dropFirst(Self.prefix.count))
-            guard !Self.declaredVariableNames.contains(variable), let (section, suffix, conversion) = Self.splitIntoSectionAndKey(variable),
+            guard !Self.declaredVariableNames.contains(variable),
+                let (section, suffix, conversion) = Self.splitIntoSectionAndKey(variable),
                 section != "citus", let text = variables[name]
             else { continue }
             let value: JSON?

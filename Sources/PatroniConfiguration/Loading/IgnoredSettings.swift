@@ -20,7 +20,8 @@ package enum IgnoredSettings {
             }
             // A misspelled dynamic setting such as `loop_wiat` also gets a suggestion.
             let top = unknownName.path.contains(".") ? [] : Schema.dynamicSettings.compactMap(\.pathComponents.first)
-            return unknownSettingWarning(unknownName, or: KnownSettingNames.mostSimilar(to: unknownName.path, among: top))
+            return unknownSettingWarning(
+                unknownName, or: KnownSettingNames.mostSimilar(to: unknownName.path, among: top))
         }
         let unknown = unknownNames + misspelledParameterWarnings(in: tree)
         return multipleDCSWarnings(in: tree) + unknown + unsupportedWarnings(Schema.unsupportedPaths, in: tree)
@@ -30,7 +31,8 @@ package enum IgnoredSettings {
 
     /// Returns warnings about the dynamic configuration.
     package static func warnings(inDynamic values: JSONObject) -> [String] {
-        let unknownNames = Schema.dynamicNames.unknownNames(in: values, methods: referencedMethodNames(in: values)).map {
+        let unknownNames = Schema.dynamicNames.unknownNames(in: values, methods: referencedMethodNames(in: values)).map
+        {
             unknownName in
             if Schema.localOnlyPostgresKeys.contains(where: { unknownName.path == "postgresql.\($0)" }) {
                 return
@@ -38,7 +40,8 @@ package enum IgnoredSettings {
             }
             return unknownSettingWarning(unknownName, or: nil)
         }
-        return unknownNames + misspelledParameterWarnings(in: values) + unsupportedWarnings(Schema.unsupportedPaths, in: values)
+        return unknownNames + misspelledParameterWarnings(in: values)
+            + unsupportedWarnings(Schema.unsupportedPaths, in: values)
     }
 
     /// Warns about PostgreSQL parameter names that look like typos. An unknown name is reported only if it resembles a
@@ -54,7 +57,8 @@ package enum IgnoredSettings {
         }
     }
 
-    private static func unknownSettingWarning(_ unknownName: KnownSettingNames.UnknownName, or other: String?) -> String {
+    private static func unknownSettingWarning(_ unknownName: KnownSettingNames.UnknownName, or other: String?) -> String
+    {
         let meant = (unknownName.mostSimilarValidName ?? other).map { "; is \($0) meant?" } ?? ""
         return "\(unknownName.path): there is no such setting, it is ignored\(meant)"
     }

@@ -117,7 +117,8 @@ package struct LayeredConfiguration: Sendable {
     /// date. If the DCS loses the dynamic configuration, the leader restores it from this file (CFG-287, CFG-288).
     package var unsavedDynamicCopy: DynamicConfigurationCopy? {
         if dynamicText == savedDynamicCopyText { return nil }
-        return DynamicConfigurationCopy(path: local.postgres.dataDirectory.appending(Self.dynamicCopyFileName), text: dynamicText)
+        return DynamicConfigurationCopy(
+            path: local.postgres.dataDirectory.appending(Self.dynamicCopyFileName), text: dynamicText)
     }
 
     package mutating func recordSavedDynamicCopy(_ copy: DynamicConfigurationCopy) {
@@ -125,7 +126,9 @@ package struct LayeredConfiguration: Sendable {
     }
     /// Records that writing patroni.dynamic.json failed. The file's contents are then treated as unknown, because a
     /// write that timed out might still complete.
-    package mutating func recordDynamicCopyWriteFailure(at now: Moment) { (savedDynamicCopyText, dynamicCopyWriteFailedAt) = (nil, now) }
+    package mutating func recordDynamicCopyWriteFailure(at now: Moment) {
+        (savedDynamicCopyText, dynamicCopyWriteFailedAt) = (nil, now)
+    }
     /// Records that patroni.dynamic.json has to be written again, because the data directory was re-created.
     package mutating func invalidateSavedDynamicCopy() { savedDynamicCopyText = nil }
 

@@ -24,7 +24,8 @@ enum PasteArtifacts {
         case .object(let table):
             return table.pairs.flatMap { key, value -> [String] in
                 let place = path.isEmpty ? key : "\(path).\(key)"
-                return [warning(about: key, subject: "\(place): the name")].compactMap(\.self) + warnings(in: value, at: place)
+                return [warning(about: key, subject: "\(place): the name")].compactMap(\.self)
+                    + warnings(in: value, at: place)
             }
         case .array(let items):
             return items.enumerated().flatMap { warnings(in: $0.element, at: "\(path).\($0.offset)") }

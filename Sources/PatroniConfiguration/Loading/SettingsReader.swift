@@ -17,7 +17,9 @@ struct SettingsReader {
 
     /// Returns the configured value, or the default.
     func value(_ path: String) -> JSON? {
-        guard let setting = declarationsByPath[path] else { preconditionFailure("\(path) is not declared in the schema") }
+        guard let setting = declarationsByPath[path] else {
+            preconditionFailure("\(path) is not declared in the schema")
+        }
         if case .found(let value) = tree.lookUp(setting.pathComponents) { return value }
         return setting.defaultValue
     }
@@ -26,7 +28,7 @@ struct SettingsReader {
         value(path).flatMap { $0.isScalar ? $0.pythonText : nil }
     }
 
-    /// Like ``redactText(_:)``, but an empty string is treated as missing.
+    /// Like ``writeString(_:)``, but an empty string is treated as missing.
     func nonEmptyText(_ path: String) -> String? {
         text(path).flatMap { $0.isEmpty ? nil : $0 }
     }
@@ -57,7 +59,9 @@ struct SettingsReader {
     func list(_ path: String) -> [String]? { value(path).flatMap(Setting.stringList) }
     func lines(_ path: String) -> [String]? { value(path)?.array?.map(\.pythonText) }
     func mapping(_ path: String) -> JSONObject { value(path)?.object ?? JSONObject() }
-    func commandLineOptions(_ path: String) -> [CommandLineToolOption] { value(path).flatMap(CommandLineToolOption.read) ?? [] }
+    func commandLineOptions(_ path: String) -> [CommandLineToolOption] {
+        value(path).flatMap(CommandLineToolOption.read) ?? []
+    }
 
     func stringPairs(in path: String) -> [(name: String, value: String)] {
         mapping(path).pairs.map { ($0.key, $0.value.pythonText) }

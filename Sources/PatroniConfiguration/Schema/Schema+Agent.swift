@@ -46,7 +46,8 @@ extension Schema {
             "log.dateformat", .text, env: "LOG_DATEFORMAT", "LOG_DATEFMT",
             help: "The time in a line, in strftime's format."),
         Setting(
-            "log.static_fields", .mapping, env: "LOG_STATIC_FIELDS", help: "Fields added to every line of the json type."),
+            "log.static_fields", .mapping, env: "LOG_STATIC_FIELDS",
+            help: "Fields added to every line of the json type."),
         Setting(
             "log.max_queue_size", .integer(.min ... .max), default: 1000, env: "LOG_MAX_QUEUE_SIZE",
             help: "How many lines may wait to be written; 0 or less: no limit."),
@@ -149,7 +150,8 @@ extension Schema {
     static let patronictlSettings: [Setting] = [
         Setting("ctl.authentication.username", .text, env: "CTL_USERNAME", help: "Default: the REST API's user."),
         Setting("ctl.authentication.password", .text, env: "CTL_PASSWORD", help: "Default: the REST API's password."),
-        Setting("ctl.insecure", .boolean, default: false, env: "CTL_INSECURE", help: "Don't check servers' certificates."),
+        Setting(
+            "ctl.insecure", .boolean, default: false, env: "CTL_INSECURE", help: "Don't check servers' certificates."),
         Setting("ctl.cacert", .text, env: "CTL_CACERT", help: "Who may sign servers' certificates (PEM)."),
         Setting("ctl.certfile", .text, env: "CTL_CERTFILE", help: "Our certificate as a client (PEM)."),
         Setting("ctl.keyfile", .text, env: "CTL_KEYFILE", help: "Its key (PEM)."),

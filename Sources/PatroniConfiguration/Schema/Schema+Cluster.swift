@@ -41,7 +41,8 @@ extension Schema {
             Setting(
                 "consul.service_check_tls_server_name", .text, env: "CONSUL_SERVICE_CHECK_TLS_SERVER_NAME",
                 help: "The name in the REST API's certificate."),
-        ] + etcdSettings(section: "etcd", variablePrefix: "ETCD") + etcdSettings(section: "etcd3", variablePrefix: "ETCD3") + [
+        ] + etcdSettings(section: "etcd", variablePrefix: "ETCD")
+        + etcdSettings(section: "etcd3", variablePrefix: "ETCD3") + [
             Setting(
                 "zookeeper.hosts", .list, .agentRestart, env: "ZOOKEEPER_HOSTS",
                 help: "ZooKeeper's servers; behind the last one the path below which everything is."),
@@ -52,7 +53,8 @@ extension Schema {
             Setting(
                 "exhibitor.poll_interval", .integer(1...Int64.max, unit: "s"), default: 300, .agentRestart,
                 help: "How often it is asked for ZooKeeper's servers."),
-        ] + zooKeeperSettings(section: "zookeeper", variablePrefix: "ZOOKEEPER") + zooKeeperSettings(section: "exhibitor", variablePrefix: "EXHIBITOR")
+        ] + zooKeeperSettings(section: "zookeeper", variablePrefix: "ZOOKEEPER")
+        + zooKeeperSettings(section: "exhibitor", variablePrefix: "EXHIBITOR")
 
     /// `zookeeper` and `exhibitor` share these settings: only the source of the servers' addresses differs.
     private static func zooKeeperSettings(section: String, variablePrefix variables: String) -> [Setting] {
@@ -125,7 +127,9 @@ extension Schema {
         Setting(path, .integer(range, unit: "s"), default: .int(fallback), in: .dynamic, .nextCycle, help: help)
     }
 
-    private static func dynamicSetting(_ path: String, _ kind: Setting.SettingValueType, _ fallback: JSON? = nil, _ help: String)
+    private static func dynamicSetting(
+        _ path: String, _ kind: Setting.SettingValueType, _ fallback: JSON? = nil, _ help: String
+    )
         -> Setting
     {
         Setting(path, kind, default: fallback, in: .dynamic, .nextCycle, help: help)
@@ -136,7 +140,8 @@ extension Schema {
     static let dynamicClusterSettings: [Setting] = [
         dynamicSecondsSetting("ttl", 20...Int64.max, 30, "How long the leader key lives without renewal."),
         dynamicSecondsSetting("loop_wait", 1...Int64.max, 10, "The longest pause between two turns."),
-        dynamicSecondsSetting("retry_timeout", 3...Int64.max, 10, "How long the store or PostgreSQL may take to answer."),
+        dynamicSecondsSetting(
+            "retry_timeout", 3...Int64.max, 10, "How long the store or PostgreSQL may take to answer."),
         dynamicSetting(
             "maximum_lag_on_failover", .integer(0...Int64.max, unit: "B"), 1_048_576,
             "A member further behind does not take over, in bytes."),
@@ -148,8 +153,10 @@ extension Schema {
             "check_timeline", .boolean, false,
             "A member on an older or unknown timeline is no candidate for a switchover either; on its own one on an older timeline never takes over."
         ),
-        dynamicSecondsSetting("primary_start_timeout", nonNegativeSecondsRange, 300, "How long a primary may take to start."),
-        dynamicSecondsSetting("primary_stop_timeout", nonNegativeSecondsRange, 0, "How long a stop may take in synchronous mode."),
+        dynamicSecondsSetting(
+            "primary_start_timeout", nonNegativeSecondsRange, 300, "How long a primary may take to start."),
+        dynamicSecondsSetting(
+            "primary_stop_timeout", nonNegativeSecondsRange, 0, "How long a stop may take in synchronous mode."),
         dynamicSetting(
             "synchronous_mode", .choice(["off", "on", "quorum", "false", "true", "no", "yes", "0", "1"]), false,
             "Whether commits wait for standbys: off, on or quorum."),
@@ -163,16 +170,20 @@ extension Schema {
             "sealed_failover_silence", .integer(2...Int64(Int32.max), unit: "s"), nil,
             "How long the primary has to be silent for that; default: 2 where commits wait for standbys, 5 where they don't."
         ),
-        dynamicSetting("failsafe_mode", .boolean, false, "The primary stays when the store is gone but all members agree."),
+        dynamicSetting(
+            "failsafe_mode", .boolean, false, "The primary stays when the store is gone but all members agree."),
         dynamicSecondsSetting(
             "primary_race_backoff", nonNegativeSecondsRange, 0,
             "How long a standby that still receives WAL waits before it races for the leader key."),
         dynamicSetting("pause", .boolean, false, "Maintenance mode."),
         dynamicSetting("standby_cluster", .mapping, nil, "Where a standby cluster replicates from."),
-        dynamicSetting("standby_cluster.host", .text, nil, "The remote primary, or several hosts with commas between them."),
+        dynamicSetting(
+            "standby_cluster.host", .text, nil, "The remote primary, or several hosts with commas between them."),
         dynamicSetting("standby_cluster.port", .anything, nil, "Its port; as many as hosts, or one for all."),
-        dynamicSetting("standby_cluster.primary_slot_name", .text, nil, "The slot on the remote primary; none: no slot."),
-        dynamicSetting("standby_cluster.create_replica_methods", .list, nil, "How members are filled; default: basebackup."),
+        dynamicSetting(
+            "standby_cluster.primary_slot_name", .text, nil, "The slot on the remote primary; none: no slot."),
+        dynamicSetting(
+            "standby_cluster.create_replica_methods", .list, nil, "How members are filled; default: basebackup."),
         dynamicSetting("standby_cluster.restore_command", .text, nil, "Fetches segments of the remote's archive."),
         dynamicSetting("standby_cluster.archive_cleanup_command", .text, nil, "Tidies up what was fetched."),
         dynamicSetting(
@@ -180,7 +191,8 @@ extension Schema {
             "How long the standby leader waits before it replays."),
         dynamicSetting("slots", .mapping, nil, "Permanent replication slots."),
         dynamicSetting("ignore_slots", .anything, nil, "Slots that are left alone."),
-        dynamicSecondsSetting("member_slots_ttl", nonNegativeSecondsRange, 1800, "How long slots of absent members are kept."),
+        dynamicSecondsSetting(
+            "member_slots_ttl", nonNegativeSecondsRange, 1800, "How long slots of absent members are kept."),
     ]
 
     static let dynamicPostgresSettings: [Setting] =

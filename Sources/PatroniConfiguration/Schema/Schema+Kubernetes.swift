@@ -21,7 +21,8 @@ extension Schema {
         kubernetesSetting("role_label", default: "role", help: "The label that holds a pod's role."),
         kubernetesSetting("leader_label_value", default: "primary", help: "What the leader's role label says."),
         kubernetesSetting("follower_label_value", default: "replica", help: "What a replica's role label says."),
-        kubernetesSetting("standby_leader_label_value", default: "primary", help: "What a standby leader's role label says."),
+        kubernetesSetting(
+            "standby_leader_label_value", default: "primary", help: "What a standby leader's role label says."),
         kubernetesSetting(
             "tmp_role_label", help: "A second role label, for changing the values of the first without a gap."),
         kubernetesSetting("bootstrap_labels", .mapping, help: "Labels of a pod whose data directory is being made."),

@@ -18,7 +18,9 @@ extension Schema {
         "connect_address", "proxy_address", "listen", "config_dir", "data_dir", "pgpass", "authentication",
     ]
 
-    static let postgresSettings: [Setting] = postgresAddressAndPathSettings + postgresAuthenticationSettings + postgresLocalOrDynamicSettings + postgresBinaryAndCallbackSettings
+    static let postgresSettings: [Setting] =
+        postgresAddressAndPathSettings + postgresAuthenticationSettings + postgresLocalOrDynamicSettings
+        + postgresBinaryAndCallbackSettings
 
     private static let postgresAddressAndPathSettings: [Setting] = [
         Setting(
@@ -77,10 +79,13 @@ extension Schema {
         Setting("postgresql.parameters", .mapping, in: .localOrDynamic, help: "PostgreSQL's parameters."),
         Setting("postgresql.pg_hba", .lines, in: .localOrDynamic, help: "Lines of pg_hba.conf."),
         Setting("postgresql.pg_ident", .lines, in: .localOrDynamic, help: "Lines of pg_ident.conf."),
-        Setting("postgresql.custom_conf", .text, in: .localOrDynamic, help: "A file included in place of postgresql.base.conf."),
+        Setting(
+            "postgresql.custom_conf", .text, in: .localOrDynamic,
+            help: "A file included in place of postgresql.base.conf."),
         Setting("postgresql.recovery_conf", .mapping, in: .localOrDynamic, help: "More recovery settings."),
         Setting(
-            "postgresql.use_unix_socket", .boolean, default: false, in: .localOrDynamic, help: "Connect through the Unix socket."),
+            "postgresql.use_unix_socket", .boolean, default: false, in: .localOrDynamic,
+            help: "Connect through the Unix socket."),
         Setting(
             "postgresql.use_unix_socket_repl", .boolean, default: false, in: .localOrDynamic,
             help: "Connect through the Unix socket as the replication user too."),
@@ -99,10 +104,14 @@ extension Schema {
         Setting(
             "postgresql.create_replica_methods", .list, default: ["basebackup"], in: .localOrDynamic,
             help: "Ways to make a replica, tried in order."),
-        Setting("postgresql.create_replica_method", .list, in: .localOrDynamic, help: "Old name of create_replica_methods."),
+        Setting(
+            "postgresql.create_replica_method", .list, in: .localOrDynamic, help: "Old name of create_replica_methods."),
         Setting("postgresql.basebackup", .commandLineOptions, in: .localOrDynamic, help: "Options of pg_basebackup."),
-        Setting("postgresql.pre_promote", .text, in: .localOrDynamic, help: "Command run before a promotion; it may refuse."),
-        Setting("postgresql.before_stop", .text, in: .localOrDynamic, help: "Command run before PostgreSQL is stopped."),
+        Setting(
+            "postgresql.pre_promote", .text, in: .localOrDynamic, help: "Command run before a promotion; it may refuse."
+        ),
+        Setting(
+            "postgresql.before_stop", .text, in: .localOrDynamic, help: "Command run before PostgreSQL is stopped."),
         Setting("postgresql.krbsrvname", .text, in: .localOrDynamic, help: "Kerberos service name of PostgreSQL."),
         Setting(
             "postgresql.lost_wal.size", .integer(0...Int64.max, unit: "B"), default: 1_073_741_824, in: .localOrDynamic,

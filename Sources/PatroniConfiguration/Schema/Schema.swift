@@ -5,7 +5,9 @@ import PatroniSupport
 /// The declarations of all settings.
 package enum Schema {
     /// The settings of the local configuration file and the environment.
-    package static let localSettings: [Setting] = agentSettings + restAPISettings + patronictlSettings + postgresSettings + bootstrapSettings + dcsSettings + kubernetesSettings
+    package static let localSettings: [Setting] =
+        agentSettings + restAPISettings + patronictlSettings + postgresSettings + bootstrapSettings + dcsSettings
+        + kubernetesSettings
     /// The settings of the dynamic configuration.
     package static let dynamicSettings: [Setting] = dynamicClusterSettings + dynamicPostgresSettings
 

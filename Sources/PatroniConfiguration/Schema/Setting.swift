@@ -110,7 +110,8 @@ extension Setting {
     package func validationError(for value: JSON) -> String? {
         switch valueType {
         case .text: return value.isScalar ? nil : "expected one text"
-        case .boolean: return Tags.parseBoolean(value) == nil ? "expected true or false (also on/off, yes/no, 1/0)" : nil
+        case .boolean:
+            return Tags.parseBoolean(value) == nil ? "expected true or false (also on/off, yes/no, 1/0)" : nil
         case .integer(let range, let unit):
             guard let number = SettingNumberParser.integer(value, unit: unit), range.contains(number) else {
                 return "expected a whole number\(Self.rangeDescription(for: range))"

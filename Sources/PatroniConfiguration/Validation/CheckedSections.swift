@@ -1,5 +1,5 @@
 // The settings that `patroni --validate-config` checks or requires, as in Patroni 4.1.5 (CFG-298). The check for a
-// value follows from its kind in the schema, except for those in `SpecialChecks`.
+// value follows from its kind in the schema, except for those in `ValueChecksByPath`.
 
 /// A mapping in the configuration file. Keys that are not listed are not checked (CFG-299).
 struct SectionValidationRules: Sendable {

@@ -55,19 +55,25 @@ enum ValueCheck: Sendable {
         case .integer(let range, let isText, let unit):
             if !isText, value.int == nil { return Self.failures(if: true, message: "is not an integer", value: value) }
             let number = SettingNumberParser.integer(value, unit: unit)
-            return Self.failures(if: number.map(range.contains) != true, message: Self.validationFailureMessage("Wrong value"), value: value)
+            return Self.failures(
+                if: number.map(range.contains) != true, message: Self.validationFailureMessage("Wrong value"),
+                value: value)
         case .oneOfWords(let words, let inAnyCase):
             let text = inAnyCase ? value.string?.lowercased() : value.string
             let isKnown = words.contains { (inAnyCase ? $0.lowercased() : $0) == text }
             return Self.failures(if: !isKnown, message: Self.validationFailureMessage("Wrong value"), value: value)
         case .list(let check):
-            guard let items = value.array else { return Self.failures(if: true, message: "is not a list", value: value) }
+            guard let items = value.array else {
+                return Self.failures(if: true, message: "is not a list", value: value)
+            }
             if items.isEmpty { return Self.failures(if: true, message: "is an empty list", value: value) }
             return items.enumerated().flatMap { index, item in
                 check.evaluate(item).map { ([String(index)] + $0.path, item, $0.doubt) }
             }
         case .mappingWithRequiredKeys(let fields):
-            guard let table = value.object else { return Self.failures(if: true, message: "is not a dictionary", value: value) }
+            guard let table = value.object else {
+                return Self.failures(if: true, message: "is not a dictionary", value: value)
+            }
             return fields.flatMap { name, check -> [LocatedOutcome] in
                 guard let field = table[name] else { return [([name], value, .invalid("is not defined."))] }
                 return check.evaluate(field).map { ([name] + $0.path, $0.value, $0.doubt) }
@@ -80,8 +86,12 @@ enum ValueCheck: Sendable {
         case .customRule(let problem):
             return problem(value).map { [([], value, .invalid(Self.validationFailureMessage($0)))] } ?? []
         case .hostCheck(let request):
-            guard let text = value.string else { return Self.failures(if: true, message: "is not a string", value: value) }
-            let doubt = request(text).map(Outcome.needsHostCheck) ?? .invalid(Self.validationFailureMessage("contains a wrong value"))
+            guard let text = value.string else {
+                return Self.failures(if: true, message: "is not a string", value: value)
+            }
+            let doubt =
+                request(text).map(Outcome.needsHostCheck)
+                ?? .invalid(Self.validationFailureMessage("contains a wrong value"))
             return [([], value, doubt)]
         }
     }

@@ -47,12 +47,15 @@ struct YAMLComposer {
         switch event.kind {
         case .alias(let name): return try resolveAlias(name, event)
         case .scalar(let text, let isPlain):
-            result = Node(value: try parseScalar(text, isPlain: isPlain, event), nestedValueCount: 1 + text.utf8.count / 64)
+            result = Node(
+                value: try parseScalar(text, isPlain: isPlain, event), nestedValueCount: 1 + text.utf8.count / 64)
         case .sequenceStart: result = try parseSequence(event, depth: depth)
         case .mappingStart: result = try parseMapping(event, depth: depth)
         default: throw error(event, "expected a value")
         }
-        if result.nestedValueCount > YAML.maximumValueCount { throw error(event, "more than \(YAML.maximumValueCount) values") }
+        if result.nestedValueCount > YAML.maximumValueCount {
+            throw error(event, "more than \(YAML.maximumValueCount) values")
+        }
         if let anchor = event.anchor {
             anchorTable.anchorsOfUnfinishedCollections.remove(anchor)
             anchorTable.anchors[anchor] = result
@@ -61,7 +64,9 @@ struct YAMLComposer {
     }
 
     private func resolveAlias(_ name: String, _ event: YAMLEvent) throws(YAMLError) -> Node {
-        if anchorTable.anchorsOfUnfinishedCollections.contains(name) { throw error(event, "alias '\(name)' stands inside what it means") }
+        if anchorTable.anchorsOfUnfinishedCollections.contains(name) {
+            throw error(event, "alias '\(name)' stands inside what it means")
+        }
         guard let node = anchorTable.anchors[name] else { throw error(event, "found undefined alias '\(name)'") }
         return node
     }

@@ -223,7 +223,8 @@ private struct YAMLWriter {
                     start = end + 1
                 }
             }
-            if 0 < end, end < text.count - 1, scalar == " " || start >= end, column + (end - start) > Self.maximumLineWidth, splits
+            if 0 < end, end < text.count - 1, scalar == " " || start >= end,
+                column + (end - start) > Self.maximumLineWidth, splits
             {
                 if start < end { write(plain(start..<end)) }
                 write("\\")

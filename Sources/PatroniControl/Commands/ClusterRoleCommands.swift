@@ -32,8 +32,11 @@ struct DemoteClusterCommand: ControlCommand {
         guard StandbyClusterSource(section) != nil else {
             throw .failed("At least --host, --port or --restore-command should be specified")
         }
-        try await StandbyClusterConversion(newStandbyClusterSection: section, scope: try session.resolveScope(clusterName), skipsConfirmation: force.isForced)
-            .run(session)
+        try await StandbyClusterConversion(
+            newStandbyClusterSection: section, scope: try session.resolveScope(clusterName),
+            skipsConfirmation: force.isForced
+        )
+        .run(session)
     }
 
     private func nonEmptyJSONString(_ value: String?) -> JSON? { value.flatMap { $0.isEmpty ? nil : .string($0) } }
@@ -48,8 +51,11 @@ struct PromoteClusterCommand: ControlCommand {
     @OptionGroup var force: ForceOption
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        try await StandbyClusterConversion(newStandbyClusterSection: nil, scope: try session.resolveScope(clusterName), skipsConfirmation: force.isForced)
-            .run(session)
+        try await StandbyClusterConversion(
+            newStandbyClusterSection: nil, scope: try session.resolveScope(clusterName),
+            skipsConfirmation: force.isForced
+        )
+        .run(session)
     }
 }
 
@@ -67,12 +73,17 @@ private struct StandbyClusterConversion {
 
     func run(_ session: ControlSession) async throws(ControlError) {
         let view = try await session.readCluster(scope: scope, group: nil)
-        guard let leader = view.leaderName else { throw .failed("Cluster has no leader, \(promoteOrDemoteWordStem)ion is not possible") }
+        guard let leader = view.leaderName else {
+            throw .failed("Cluster has no leader, \(promoteOrDemoteWordStem)ion is not possible")
+        }
         if view.cluster.leaderMember?.role == targetRole { throw .failed("Cluster is already in the required state") }
         session.terminal.printLine("Current cluster topology")
         session.showMembers(view)
         let question = "Are you sure you want to \(promoteOrDemoteWordStem)e \(scope) cluster?"
-        if !skipsConfirmation { try await session.terminal.requireConfirmation(question, else: "Aborted cluster \(promoteOrDemoteWordStem)ion") }
+        if !skipsConfirmation {
+            try await session.terminal.requireConfirmation(
+                question, else: "Aborted cluster \(promoteOrDemoteWordStem)ion")
+        }
         try await sendRequest(view, session)
         session.showMembers(try await waitForCompletion(leader, session))
     }
@@ -85,7 +96,8 @@ private struct StandbyClusterConversion {
         let answer: HTTPClientResponse
         do throws(HTTPFailure) {
             answer = try await session.send(
-                .patch, "config", to: member, body: ["standby_cluster": newStandbyClusterSection.map(JSON.object) ?? .null])
+                .patch, "config", to: member,
+                body: ["standby_cluster": newStandbyClusterSection.map(JSON.object) ?? .null])
         } catch { throw .failed(failed + "\(error)") }
         if answer.status != 200 {
             throw .failed(failed + "/config PATCH status code=\(answer.status), (\(answer.text))")
@@ -100,8 +112,11 @@ private struct StandbyClusterConversion {
             let view = try await session.readCluster(scope: scope, group: nil)
             let leader = view.cluster.isLeaderLockFree ? nil : view.cluster.leaderMember
             let old = view.cluster.member(oldLeader)
-            if leader?.role == targetRole, leader?.state == .running, newStandbyClusterSection == nil || old?.state == .running {
-                session.terminal.printLine("\(LocalTime.timestamp(session.now)) cluster is successfully \(promoteOrDemoteWordStem)ed")
+            if leader?.role == targetRole, leader?.state == .running,
+                newStandbyClusterSection == nil || old?.state == .running
+            {
+                session.terminal.printLine(
+                    "\(LocalTime.timestamp(session.now)) cluster is successfully \(promoteOrDemoteWordStem)ed")
                 return view
             }
             var parts = [

@@ -30,7 +30,8 @@ struct ExplainCommand: ControlCommand {
     var format = OutputFormat.pretty
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let view = try await session.readCluster(scope: try session.resolveScope(clusterName), group: session.resolveCitusGroup(group))
+        let view = try await session.readCluster(
+            scope: try session.resolveScope(clusterName), group: session.resolveCitusGroup(group))
         var members = view.membersWithAPILeaderFirst
         if let member {
             members = members.filter { $0.name.text == member }
@@ -89,7 +90,8 @@ extension SettingExplanation {
                 case .overridden: "shadowed"
                 case .ignored: "ignored here"
                 }
-            return "  \(layer.value.withoutControlCharacters.padded(min(40, width)))  \(layer.origin.withoutControlCharacters) (\(words))"
+            return
+                "  \(layer.value.withoutControlCharacters.padded(min(40, width)))  \(layer.origin.withoutControlCharacters) (\(words))"
         }
         return (["\(name) = \(value ?? "not set") on \(member)"] + lines + [changeRequirement] + notes).map {
             $0 + "\n"

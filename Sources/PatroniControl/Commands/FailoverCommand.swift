@@ -21,7 +21,8 @@ struct FailoverCommand: ControlCommand {
     func execute(_ session: ControlSession) async throws(ControlError) {
         let scope = try session.resolveScope(clusterName)
         try await LeaderChange(
-            kind: .failover, scope: scope, group: group.number, leader: nil, candidate: candidate, scheduledTimeText: nil,
+            kind: .failover, scope: scope, group: group.number, leader: nil, candidate: candidate,
+            scheduledTimeText: nil,
             isForced: force.isForced
         ).run(session)
     }
@@ -189,7 +190,8 @@ private struct LeaderChange {
             return
         }
         session.logger.warning("Failing over to DCS")
-        session.terminal.printLine("\(timestamp(session)) Could not \(kind.rawValue) using Patroni api, falling back to DCS")
+        session.terminal.printLine(
+            "\(timestamp(session)) Could not \(kind.rawValue) using Patroni api, falling back to DCS")
         let request = FailoverRequest(
             leader: leader.map { MemberName($0) },
             candidate: candidate.flatMap { $0.isEmpty ? nil : MemberName($0) }, scheduledAt: schedule)

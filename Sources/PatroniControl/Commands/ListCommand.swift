@@ -42,7 +42,8 @@ struct TopologyCommand: ControlCommand {
 
     func execute(_ session: ControlSession) async throws(ControlError) {
         try await MemberListing(
-            clusterNames: clusterNames, group: group.number, layout: .topology, refreshIntervalSeconds: watch.refreshIntervalSeconds
+            clusterNames: clusterNames, group: group.number, layout: .topology,
+            refreshIntervalSeconds: watch.refreshIntervalSeconds
         ).show(session)
     }
 }

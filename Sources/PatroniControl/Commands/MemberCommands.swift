@@ -11,11 +11,14 @@ import PatroniSupport
 extension ControlSession {
     /// Prints one line about a response, and returns whether the request succeeded.
     @discardableResult
-    func printResult(_ answer: HTTPClientResponse, ofAction action: String, on member: Member, isSilentOnSuccess: Bool = false)
+    func printResult(
+        _ answer: HTTPClientResponse, ofAction action: String, on member: Member, isSilentOnSuccess: Bool = false
+    )
         -> Bool
     {
         if answer.status >= 400 {
-            terminal.printLine("Failed: \(action) for member \(member.name), status code=\(answer.status), (\(answer.text))")
+            terminal.printLine(
+                "Failed: \(action) for member \(member.name), status code=\(answer.status), (\(answer.text))")
             return false
         }
         if !isSilentOnSuccess { terminal.printLine("Success: \(action) for member \(member.name)") }

@@ -33,8 +33,9 @@ struct ResumeCommand: ControlCommand {
     @OptionGroup var force: ForceOption
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        try await MaintenanceModeChange(isPause: false, waitsUntilAppliedByAllMembers: wait, isForced: force.isForced).run(
-            try session.resolveScope(clusterName), session.resolveCitusGroup(group), session)
+        try await MaintenanceModeChange(isPause: false, waitsUntilAppliedByAllMembers: wait, isForced: force.isForced)
+            .run(
+                try session.resolveScope(clusterName), session.resolveCitusGroup(group), session)
     }
 }
 
@@ -106,7 +107,8 @@ private struct MaintenanceModeChange {
 
     /// Waits until all members have applied the change. Members that no longer update their key are not reported as
     /// failures (CTL-133).
-    private func waitUntilAppliedByAllMembers(_ old: ClusterView, _ session: ControlSession) async throws(ControlError) {
+    private func waitUntilAppliedByAllMembers(_ old: ClusterView, _ session: ControlSession) async throws(ControlError)
+    {
         session.terminal.printLine("'\(commandName)' request sent, waiting until it is recognized by all nodes")
         let before = old.cluster.members.filter { $0.apiURL != nil }
         let loopWait = old.settings.loopWait

@@ -18,7 +18,8 @@ struct HistoryCommand: ControlCommand {
     var format = OutputFormat.pretty
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let view = try await session.readCluster(scope: try session.resolveScope(clusterName), group: session.resolveCitusGroup(group))
+        let view = try await session.readCluster(
+            scope: try session.resolveScope(clusterName), group: session.resolveCitusGroup(group))
         let table = OutputTable(
             columns: ["TL", "LSN", "Reason", "Timestamp", "New Leader"],
             rows: (view.cluster.history?.rows ?? []).map { row in
@@ -29,7 +30,8 @@ struct HistoryCommand: ControlCommand {
             })
         session.terminal.write(
             format == .pretty
-                ? table.prettyText(rightAligned: ["TL", "LSN"]) : table.machineReadableText(format, omittingEmpty: false))
+                ? table.prettyText(rightAligned: ["TL", "LSN"])
+                : table.machineReadableText(format, omittingEmpty: false))
     }
 }
 
@@ -67,7 +69,8 @@ struct ShowConfigCommand: ControlCommand {
     @OptionGroup var group: GroupOption
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let view = try await session.readCluster(scope: try session.resolveScope(clusterName), group: session.resolveCitusGroup(group))
+        let view = try await session.readCluster(
+            scope: try session.resolveScope(clusterName), group: session.resolveCitusGroup(group))
         guard let stored = view.cluster.configuration else { return }
         session.terminal.printLine(YAML.text(.object(stored.values)))
     }

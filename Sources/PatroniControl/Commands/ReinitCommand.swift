@@ -27,7 +27,9 @@ struct ReinitCommand: ControlCommand {
         var selection = MemberSelection("reinitialize", role: .replica, skipsPrompts: force.isForced)
         selection.roleText = "replica"
         let members = try await selection.pick(memberNames, from: view, session)
-        if !force.isForced, let leader = view.cluster.leaderMember, let cost = await session.baseBackupEstimate(from: leader) {
+        if !force.isForced, let leader = view.cluster.leaderMember,
+            let cost = await session.baseBackupEstimate(from: leader)
+        {
             session.terminal.printLine("A new copy carries \(cost).")
         }
         try await selection.confirm(members, session)
@@ -124,7 +126,8 @@ private struct ReinitProgress {
 extension ControlSession {
     /// Returns the size and duration of a base backup, or nil if the leader does not report its data size.
     fileprivate func baseBackupEstimate(from leader: Member) async -> String? {
-        WriteReport(json: await fetchJSON("writes", from: leader, within: .seconds(3)))?.baseBackupSize.map(ReinitAdvice.sizeAndDurationText)
+        WriteReport(json: await fetchJSON("writes", from: leader, within: .seconds(3)))?.baseBackupSize.map(
+            ReinitAdvice.sizeAndDurationText)
     }
 
     /// Returns the member's last failed job, or nil if it reports none. Patroni never reports one.

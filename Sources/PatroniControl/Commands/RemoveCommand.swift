@@ -29,6 +29,7 @@ struct RemoveCommand: ControlCommand {
             if typed != leader.text { throw .failed("You did not specify the current leader of the cluster") }
         }
         try session.requireSuccessfulDCSWrite(
-            await (try session.dcsClient(scope: clusterName, group: group.number)).deleteCluster(by: session.deadline(.seconds(30))))
+            await (try session.dcsClient(scope: clusterName, group: group.number)).deleteCluster(
+                by: session.deadline(.seconds(30))))
     }
 }

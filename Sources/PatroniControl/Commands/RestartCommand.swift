@@ -39,7 +39,8 @@ struct RestartCommand: ControlCommand {
         var answer = scheduled
         if answer == nil, !force.isForced {
             answer = try await session.terminal.prompt(
-                "When should the restart take place (e.g. \(LocalTime.exampleScheduleText(after: session.now))) ", default: "now")
+                "When should the restart take place (e.g. \(LocalTime.exampleScheduleText(after: session.now))) ",
+                default: "now")
         }
         let schedule = try LocalTime.parseSchedule(answer, now: session.now)
         if pending, schedule == nil { members = members.filter(\.pendingRestart) }

@@ -125,7 +125,8 @@ struct WhyReport: Sendable {
         if isAboutOneMember {
             for answer in responses where answer.responseBody != nil {
                 let stories = [
-                    answer.lastTransition, answer.lastLeaderChange == answer.lastTransition ? nil : answer.lastLeaderChange,
+                    answer.lastTransition,
+                    answer.lastLeaderChange == answer.lastTransition ? nil : answer.lastLeaderChange,
                 ]
                 let texts = stories.compactMap { $0?.text(zone: zone) }
                 parts += texts.isEmpty ? ["Nothing has changed at \(answer.member) that it knows of.\n"] : texts

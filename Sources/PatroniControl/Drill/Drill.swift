@@ -55,7 +55,8 @@ struct Drill {
             "\(LocalTime.timestamp(session.now)) \(leader?.text ?? "no member") leads, writes go on")
         return DrillReport(
             scope: address.scope, kind: kind, began: wall, forecast: forecast, newLeader: leader,
-            downtime: Self.longestGapBetweenWrites(writer.acknowledgedRows.map(\.acknowledgedAt), since: began), acknowledgedRows: 0, lostRows: 0,
+            downtime: Self.longestGapBetweenWrites(writer.acknowledgedRows.map(\.acknowledgedAt), since: began),
+            acknowledgedRows: 0, lostRows: 0,
             formerLeaderRejoinDuration: await waitForRejoin(former.name, since: began))
     }
 
@@ -76,7 +77,8 @@ struct Drill {
 
     private func waitForSuccessor(of former: MemberName, by end: Moment) async -> MemberName? {
         while time.now < end {
-            if let view = try? await session.readCluster(scope: address.scope, group: address.group), let leader = view.leaderName,
+            if let view = try? await session.readCluster(scope: address.scope, group: address.group),
+                let leader = view.leaderName,
                 leader != former
             {
                 return leader
@@ -89,7 +91,8 @@ struct Drill {
     private func waitForRejoin(_ former: MemberName, since began: Moment) async -> Duration? {
         let end = time.now + .seconds(120)
         while time.now < end {
-            if let member = try? await session.readCluster(scope: address.scope, group: address.group).cluster.member(former),
+            if let member = try? await session.readCluster(scope: address.scope, group: address.group).cluster.member(
+                former),
                 member.isRunning,
                 member.replicationState == "streaming"
             {

@@ -54,7 +54,8 @@ struct DrillCommand: ControlCommand {
         let scope = try session.resolveScope(clusterName)
         let schedule = try LocalTime.parseSchedule(hour, now: session.now)
         if let schedule, schedule.time < session.now { throw .failed("\(schedule.displayText) is over") }
-        let login = try await session.databaseCredentials(user: username, database: dbname, promptsForPassword: password)
+        let login = try await session.databaseCredentials(
+            user: username, database: dbname, promptsForPassword: password)
         let (forecast, _) = try await forecastDrill(scope, session)
         for line in forecast.lines { session.terminal.printError(line) }
         let when = schedule.map { " at \($0.displayText)" } ?? " now"

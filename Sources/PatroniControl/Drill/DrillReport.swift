@@ -47,7 +47,8 @@ struct DrillReport: Sendable {
     }
 
     var markdownLines: [String] {
-        let foreseen = (forecast.possibleNextLeaders + forecast.leadersIfTheyHadMoreWAL).map(\.text).joined(separator: " or ")
+        let foreseen = (forecast.possibleNextLeaders + forecast.leadersIfTheyHadMoreWAL).map(\.text).joined(
+            separator: " or ")
         let former = forecast.formerLeader?.text ?? "the old leader"
         return [
             "# \(kind.title) drill of \(scope), \(LocalTime.timestamp(began))", "",
@@ -68,7 +69,8 @@ struct DrillReport: Sendable {
             "former_leader": forecast.formerLeader.map { .string($0.text) } ?? .null,
             "leader": newLeader.map { .string($0.text) } ?? .null, "seconds_without_writes": seconds(downtime),
             "rows_acknowledged": .int(Int64(acknowledgedRows)), "rows_lost": .int(Int64(lostRows)),
-            "seconds_until_former_leader_follows": seconds(formerLeaderRejoinDuration), "forecast": .object(forecast.json),
+            "seconds_until_former_leader_follows": seconds(formerLeaderRejoinDuration),
+            "forecast": .object(forecast.json),
             "surprises": .array(resultsWorseThanForecast.map(JSON.string)),
         ]
     }

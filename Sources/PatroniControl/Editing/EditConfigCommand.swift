@@ -89,8 +89,8 @@ struct EditConfigCommand: ControlCommand {
         }
     }
 
-    /// Returns the new values after validating them as the members would. In the editor, the operator can correct
-    /// errors without losing any text.
+    /// Returns the edited dynamic configuration after validating it as the members would. In the editor, the operator
+    /// can correct errors without losing any text.
     private func editUntilValid(
         _ values: JSONObject, originalText before: String, scope: String, _ session: ControlSession
     ) async throws(ControlError) -> (values: JSONObject, text: String) {
@@ -121,14 +121,18 @@ struct EditConfigCommand: ControlCommand {
         let isPatch = replace == nil && apply != "-" && !(pairs.isEmpty && postgresPairs.isEmpty && apply == nil)
         var (values, stored) = (values, stored)
         for _ in 0..<5 {
-            let written = try trial?.addingRollbackRecord(to: values, previous: stored.values, now: session.now) ?? values
-            let outcome = await (try session.dcsClient(scope: scope, group: session.resolveCitusGroup(group))).writeConfiguration(
-                written, ifVersion: stored.version, by: session.deadline())
+            let written =
+                try trial?.addingRollbackRecord(to: values, previous: stored.values, now: session.now) ?? values
+            let outcome = await (try session.dcsClient(scope: scope, group: session.resolveCitusGroup(group)))
+                .writeConfiguration(
+                    written, ifVersion: stored.version, by: session.deadline())
             guard outcome == .conflict else {
                 try session.requireSuccessfulDCSWrite(outcome)
                 return written
             }
-            guard isPatch, let fresh = try await session.readCluster(scope: scope, group: session.resolveCitusGroup(group)).cluster.configuration
+            guard isPatch,
+                let fresh = try await session.readCluster(scope: scope, group: session.resolveCitusGroup(group)).cluster
+                    .configuration
             else { break }
             stored = fresh
             values = try await applyChanges(to: fresh.values, originalText: "", scope: scope, session).values
@@ -143,8 +147,12 @@ struct EditConfigCommand: ControlCommand {
         let all = pairs + postgresPairs.map { "postgresql.parameters." + $0.drop { $0 == " " } }
         if usesEditor { return try await editUntilParsed(before, scope: scope, session) }
         var values = values
-        if let replace { values = try ConfigurationEdit.merge(Self.readFileOrStandardInput(replace), source: replace, into: [:]) }
-        if let apply { values = try ConfigurationEdit.merge(Self.readFileOrStandardInput(apply), source: apply, into: values) }
+        if let replace {
+            values = try ConfigurationEdit.merge(Self.readFileOrStandardInput(replace), source: replace, into: [:])
+        }
+        if let apply {
+            values = try ConfigurationEdit.merge(Self.readFileOrStandardInput(apply), source: apply, into: values)
+        }
         values = try ConfigurationEdit.apply(all, to: values)
         return (values, YAML.text(.object(values)))
     }
@@ -172,14 +180,17 @@ struct EditConfigCommand: ControlCommand {
                 }
                 session.terminal.printError("The edited configuration does not hold names with values")
             } catch { session.terminal.printError(error.message ?? "The edited text can't be read") }
-            if (try? await session.terminal.confirm("Edit again?")) != true { throw Self.saveDraftAndMakeAbortError(text, scope: scope) }
+            if (try? await session.terminal.confirm("Edit again?")) != true {
+                throw Self.saveDraftAndMakeAbortError(text, scope: scope)
+            }
         }
     }
 
     /// Saves the text to a file and returns an error that names the file.
     private static func saveDraftAndMakeAbortError(_ text: String, scope: String) -> ControlError {
         let file = try? ScratchFile(
-            name: draftFilePrefix(scope: scope), suffix: ".yaml", contents: text, ProcessEnvironment.readForChildProcesses())
+            name: draftFilePrefix(scope: scope), suffix: ".yaml", contents: text,
+            ProcessEnvironment.readForChildProcesses())
         let place = file.map { ". The text is kept in \($0.path): patronictl edit-config --replace \($0.path)" }
         return .failed("Nothing was changed" + (place ?? ""))
     }
@@ -205,7 +216,8 @@ struct EditConfigCommand: ControlCommand {
             throw .failed(
                 "There is no program \(editor): set the EDITOR environment variable to an editor's name or path")
         }
-        let file = try ScratchFile(name: Self.draftFilePrefix(scope: scope), suffix: ".yaml", contents: before, environment)
+        let file = try ScratchFile(
+            name: Self.draftFilePrefix(scope: scope), suffix: ".yaml", contents: before, environment)
         defer { file.remove() }
         let code = try await InteractiveProgram.run(program, words.dropFirst() + [file.path.string], environment)
         if code != 0 { throw .failed("Editor exited with return code \(code)") }

@@ -39,7 +39,9 @@ struct UnifiedDiff {
             for place in newLineIndices[old[index]] ?? [] where newRange.contains(place) {
                 let count = (lengths[place - 1] ?? 0) + 1
                 next[place] = count
-                if count > best.count { best = MatchingLines(oldStart: index - count + 1, newStart: place - count + 1, count: count) }
+                if count > best.count {
+                    best = MatchingLines(oldStart: index - count + 1, newStart: place - count + 1, count: count)
+                }
             }
             lengths = next
         }
@@ -54,7 +56,8 @@ struct UnifiedDiff {
             if run.count == 0 { continue }
             found.append(run)
             open.append((oldRange.lowerBound..<run.oldStart, newRange.lowerBound..<run.newStart))
-            open.append((run.oldStart + run.count..<oldRange.upperBound, run.newStart + run.count..<newRange.upperBound))
+            open.append(
+                (run.oldStart + run.count..<oldRange.upperBound, run.newStart + run.count..<newRange.upperBound))
         }
         return found.sorted { ($0.oldStart, $0.newStart) < ($1.oldStart, $1.newStart) }
     }
@@ -73,7 +76,9 @@ struct UnifiedDiff {
                     result[result.count - 1].new = last.new.lowerBound..<run.newStart + run.count
                 } else {
                     result.append(
-                        DiffSegment(isEqual: true, old: run.oldStart..<run.oldStart + run.count, new: run.newStart..<run.newStart + run.count))
+                        DiffSegment(
+                            isEqual: true, old: run.oldStart..<run.oldStart + run.count,
+                            new: run.newStart..<run.newStart + run.count))
                 }
             }
             oldEnd = run.oldStart + run.count

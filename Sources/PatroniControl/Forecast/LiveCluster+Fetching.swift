@@ -9,7 +9,8 @@ import PatroniPorts
 extension ControlSession {
     func fetchLiveCluster(scope: String, group: Int?) async throws(ControlError) -> LiveCluster {
         let view = try await readCluster(scope: scope, group: group)
-        let reports = await view.cluster.members.queryAll { await self.fetchStatusReport(of: $0) }.compactMapValues(\.self)
+        let reports = await view.cluster.members.queryAll { await self.fetchStatusReport(of: $0) }.compactMapValues(
+            \.self)
         return try liveCluster(view.cluster, reports, scope, group)
     }
 

@@ -29,11 +29,15 @@ struct FailureBudgetOptions: ParsableArguments {
         }
     }
 
-    private var allowedDowntimeSeconds: Int64? { allowDowntime.flatMap { SettingNumberParser.integer(.string($0), unit: "s") } }
+    private var allowedDowntimeSeconds: Int64? {
+        allowDowntime.flatMap { SettingNumberParser.integer(.string($0), unit: "s") }
+    }
     private var allowedLossBytes: Int64? { allowLoss.flatMap { SettingNumberParser.integer(.string($0), unit: "B") } }
 
     var budget: FailureBudget {
-        FailureBudget(maximumDowntime: allowedDowntimeSeconds.map { .seconds($0) }, maximumDataLoss: allowedLossBytes.map { ByteCount($0) })
+        FailureBudget(
+            maximumDowntime: allowedDowntimeSeconds.map { .seconds($0) },
+            maximumDataLoss: allowedLossBytes.map { ByteCount($0) })
     }
 }
 

@@ -26,7 +26,8 @@ struct WhatIfCommand: ControlCommand {
 
     func execute(_ session: ControlSession) async throws(ControlError) {
         guard let words = WhatIfArguments(event) else { throw .invalidUsage("there is no such event") }
-        let live = try await session.fetchLiveCluster(scope: try session.resolveScope(words.scope), group: session.resolveCitusGroup(group))
+        let live = try await session.fetchLiveCluster(
+            scope: try session.resolveScope(words.scope), group: session.resolveCitusGroup(group))
         switch words.query {
         case .event(let event):
             try requireNamedMemberExists(for: event, in: live.cluster)
@@ -48,7 +49,9 @@ struct WhatIfCommand: ControlCommand {
         }
     }
 
-    private func previewConfigurationFile(_ file: String, on live: LiveCluster) throws(ControlError) -> ConfigurationChangePreview {
+    private func previewConfigurationFile(_ file: String, on live: LiveCluster) throws(ControlError)
+        -> ConfigurationChangePreview
+    {
         let old = live.cluster.configuration?.values ?? [:]
         let new = try ConfigurationEdit.merge(EditConfigCommand.readFileOrStandardInput(file), source: file, into: old)
         let problems = DynamicSettings.newErrors(in: new, replacing: old)
@@ -72,7 +75,8 @@ struct WhatIfResult: Sendable {
         unreachableMembers = live.unreachableMembers
         let other = unreachableMembers.isEmpty ? forecast : live.assumingAllReachable.forecast(event)
         let isSame =
-            other.possibleNextLeaders == forecast.possibleNextLeaders && other.writes == forecast.writes && other.loss == forecast.loss
+            other.possibleNextLeaders == forecast.possibleNextLeaders && other.writes == forecast.writes
+            && other.loss == forecast.loss
         forecastIfAllReachable = isSame ? nil : other
     }
 

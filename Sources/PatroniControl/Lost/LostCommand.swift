@@ -30,7 +30,8 @@ struct LostListCommand: ControlCommand {
     var format = OutputFormat.pretty
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let view = try await session.readCluster(scope: try session.resolveScope(clusterName), group: session.resolveCitusGroup(group))
+        let view = try await session.readCluster(
+            scope: try session.resolveScope(clusterName), group: session.resolveCitusGroup(group))
         let (report, _) = await session.fetchLostTransactionReport(view, of: view.members(.any))
         session.terminal.write(report.text(format, zone: LocalTimeZone.offset))
         if report.responseCount == 0 { throw .failed("no member could be asked") }
@@ -53,7 +54,8 @@ struct LostShowCommand: ControlCommand {
     var format = OutputFormat.pretty
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let view = try await session.readCluster(scope: try session.resolveScope(clusterName), group: session.resolveCitusGroup(group))
+        let view = try await session.readCluster(
+            scope: try session.resolveScope(clusterName), group: session.resolveCitusGroup(group))
         let members = view.members(.any).filter { member == nil || $0.name.text == member }
         if members.isEmpty {
             throw .failed(member.map { "\($0) is not a member of cluster" } ?? "the cluster has no members")
@@ -133,7 +135,8 @@ extension ControlSession {
                 }
                 report.add(.divergedWAL(tails))
                 sources.append(
-                    MemberWithDivergedWAL(member: member, divergedWAL: tails, supportsStreaming: page?["streams"] == true))
+                    MemberWithDivergedWAL(
+                        member: member, divergedWAL: tails, supportsStreaming: page?["streams"] == true))
             } catch { report.add(.error("\(member.name) can't be asked: \(error)")) }
         }
         return (report, sources)

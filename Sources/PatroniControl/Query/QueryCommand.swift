@@ -39,7 +39,8 @@ struct QueryCommand: ControlCommand {
     func execute(_ session: ControlSession) async throws(ControlError) {
         if role != nil, member != nil { throw .failed("--role and --member are mutually exclusive options") }
         let statements = try await readSQLStatements()
-        var login = try await session.databaseCredentials(user: username, database: dbname, promptsForPassword: password)
+        var login = try await session.databaseCredentials(
+            user: username, database: dbname, promptsForPassword: password)
         login["fallback_application_name"] = "Patroni ctl"
         login["connect_timeout"] = "5"
         // Results are decoded as UTF-8.

@@ -6,7 +6,9 @@ import PatroniSupport
 extension SQLResult {
     /// The rows as JSON values. Booleans, numbers and JSON columns keep their types, and all other values are strings.
     var jsonRows: [[JSON]] {
-        rows.map { row in zip(row.values, columnTypeOIDs).map { text, type in text.map { Self.json($0, type: type) } ?? .null } }
+        rows.map { row in
+            zip(row.values, columnTypeOIDs).map { text, type in text.map { Self.json($0, type: type) } ?? .null }
+        }
     }
 
     /// The OIDs of built-in types are the same in all PostgreSQL versions.

@@ -22,7 +22,8 @@ final class ControlSession: Sendable {
     private let cachedMemberClient = Mutex<MemberClient?>(nil)
 
     init(
-        terminal: any Terminal, configuration: PatronictlConfiguration, time: any TimeSource = SystemTime(), logger: Logger
+        terminal: any Terminal, configuration: PatronictlConfiguration, time: any TimeSource = SystemTime(),
+        logger: Logger
     ) {
         self.terminal = terminal
         self.configuration = configuration
@@ -50,7 +51,8 @@ final class ControlSession: Sendable {
         if let dcs = dcsClients.withLock({ $0[place] }) { return dcs }
         do throws(DCSError) {
             let dcs = try DCSFactory.make(
-                configuration: configuration.configurationForDCSClient(scope: scope, group: place.group), isControl: true,
+                configuration: configuration.configurationForDCSClient(scope: scope, group: place.group),
+                isControl: true,
                 time: time, logger: logger)
             dcsClients.withLock { $0[place] = dcs }
             return dcs
@@ -62,7 +64,8 @@ final class ControlSession: Sendable {
     private func groupReader(_ scope: String) throws(DCSError) -> any CitusGroupReader {
         if let dcs = citusGroupReadersByScope.withLock({ $0[scope] }) { return dcs }
         let dcs = try DCSFactory.makeCitusGroupReader(
-            configuration: configuration.configurationForDCSClient(scope: scope, group: nil), time: time, logger: logger)
+            configuration: configuration.configurationForDCSClient(scope: scope, group: nil), time: time, logger: logger
+        )
         citusGroupReadersByScope.withLock { $0[scope] = dcs }
         return dcs
     }

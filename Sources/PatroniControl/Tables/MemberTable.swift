@@ -28,7 +28,8 @@ struct MemberTable {
         var table = OutputTable(columns: Self.columns + extra, rows: [])
         if view.isCitus { table.columns.insert("Group", at: 1) }
         for (group, page) in pages {
-            let members = layout == .topology ? ReplicationTree.indentedRows(page.rows) : page.rows.map { ($0.name.text, $0) }
+            let members =
+                layout == .topology ? ReplicationTree.indentedRows(page.rows) : page.rows.map { ($0.name.text, $0) }
             for (name, row) in members {
                 var values = cells(memberName: name, row: row, showsPorts: hasPorts)
                 for column in extra { values.append(self.extraCell(column: column, row: row)) }

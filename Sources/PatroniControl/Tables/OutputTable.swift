@@ -35,7 +35,7 @@ struct OutputTable {
         }
     }
 
-    /// Returns the table in human-readable form. `right` names the right-aligned columns.
+    /// Returns the table in human-readable form. The columns that are named in `rightAligned` are aligned to the right.
     func prettyText(title: String = "", rightAligned: Set<String>) -> String {
         TextTable(
             title: title, columns: columns.map { ($0, rightAligned.contains($0) ? .right : .left) },

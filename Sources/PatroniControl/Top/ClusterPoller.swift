@@ -49,7 +49,8 @@ struct ClusterPoller {
         if fetchesWhy { lastWhyFetch = (session.time.now, facts.cluster.leaderName, facts.cluster.timeline) }
         let (session, known, leader) = (session, facts.responses, facts.cluster.leaderName)
         let all = await members.queryAll {
-            await Self.query($0, fetchesWhy: fetchesWhy, isLeader: $0.name == leader, previousResponse: known[$0.name], session)
+            await Self.query(
+                $0, fetchesWhy: fetchesWhy, isLeader: $0.name == leader, previousResponse: known[$0.name], session)
         }
         facts.responses = all.mapValues(\.answer)
         whyResponses.merge(all.compactMapValues(\.account)) { $1 }
@@ -92,7 +93,8 @@ struct ClusterPoller {
     }
 
     private static func query(
-        _ member: Member, fetchesWhy: Bool, isLeader: Bool, previousResponse known: MemberResponse?, _ session: ControlSession
+        _ member: Member, fetchesWhy: Bool, isLeader: Bool, previousResponse known: MemberResponse?,
+        _ session: ControlSession
     ) async -> (answer: MemberResponse, account: WhyReport.Response?) {
         var answer = MemberResponse(
             status: .unreachable(""), whyResponse: known?.whyResponse, clockAhead: known?.clockAhead ?? .zero)

@@ -21,7 +21,9 @@ struct MemberColumn {
     }
 
     /// Returns the columns that fit into `room`, with their widths. The least important columns are dropped first.
-    static func columns(fittingWidth room: Int, members: [Assessment.Member], assessment cluster: Assessment) -> [MemberColumn] {
+    static func columns(fittingWidth room: Int, members: [Assessment.Member], assessment cluster: Assessment)
+        -> [MemberColumn]
+    {
         var columns = Kind.allCases.compactMap { kind -> MemberColumn? in
             var column = MemberColumn(kind: kind, width: 0)
             let widest = members.map { column.cellText(for: $0, in: cluster).displayWidth }.reduce(0, max)
@@ -34,7 +36,9 @@ struct MemberColumn {
         func needed() -> Int { columns.reduce(-2) { $0 + $1.width + 2 } }
         for kind in [Kind.fencingMechanisms, .timeline, .role, .lag] where needed() > room {
             // Try truncating the last column before dropping it.
-            if kind == .fencingMechanisms, columns.last?.kind == kind, needed() - room <= columns[columns.count - 1].width - 12 {
+            if kind == .fencingMechanisms, columns.last?.kind == kind,
+                needed() - room <= columns[columns.count - 1].width - 12
+            {
                 columns[columns.count - 1].width -= needed() - room
                 continue
             }

@@ -19,7 +19,9 @@ struct StyledLine: Sendable, Hashable, ExpressibleByStringLiteral {
 
     var spans: [StyledSpan]
 
-    init(_ text: String, _ style: TextStyle = .plain) { spans = [StyledSpan(text: text.withoutControlCharacters, style: style)] }
+    init(_ text: String, _ style: TextStyle = .plain) {
+        spans = [StyledSpan(text: text.withoutControlCharacters, style: style)]
+    }
     init(stringLiteral value: String) { self.init(value) }
 
     static func + (left: StyledLine, right: StyledLine) -> StyledLine {
@@ -98,7 +100,7 @@ extension String {
         return String(String.UnicodeScalarView(unicodeScalars.map { $0.isTerminalControl ? " " : $0 }))
     }
 
-    /// Like ``printable``, but keeps line feeds and tabs.
+    /// Like ``withoutControlCharacters``, but keeps line feeds and tabs.
     var withoutControlCharactersKeepingLines: String {
         String(
             String.UnicodeScalarView(unicodeScalars.map { $0.isTerminalControl && $0 != "\n" && $0 != "\t" ? " " : $0 })

@@ -46,7 +46,9 @@ extension Assessment {
     }
 
     private var scope: String { facts.scope }
-    private var membersWithReachableAPI: [Member] { members.filter { !$0.isUnreachable && $0.overviewRow?.apiURL != nil } }
+    private var membersWithReachableAPI: [Member] {
+        members.filter { !$0.isUnreachable && $0.overviewRow?.apiURL != nil }
+    }
 
     private var switchoverPrompt: TopPrompt? {
         guard let leader else { return nil }

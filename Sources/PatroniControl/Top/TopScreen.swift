@@ -26,11 +26,18 @@ struct TopScreen {
     var lines: [StyledLine] {
         var top = [clusterNameAndClockLine] + statusHeadlineLines
         let gap: [StyledLine] = [""]
-        guard let height else { return Self.joinedLines([top, gap, memberTableLines(maximumHeight: Int.max), noteLines, gap, bottomPanelLines(maximumHeight: Int.max)], truncatedTo: width) }
+        guard let height else {
+            return Self.joinedLines(
+                [
+                    top, gap, memberTableLines(maximumHeight: Int.max), noteLines, gap,
+                    bottomPanelLines(maximumHeight: Int.max),
+                ], truncatedTo: width)
+        }
         // On a very short screen, the header has priority.
         top = Array(top.prefix(max(2, height - 4)))
         var room = height - top.count - 1
-        let desired = model.bottomPanel == .events ? 0 : min(bottomPanelLines(maximumHeight: Int.max).count + 1, room * 2 / 3)
+        let desired =
+            model.bottomPanel == .events ? 0 : min(bottomPanelLines(maximumHeight: Int.max).count + 1, room * 2 / 3)
         var middle = memberTableLines(maximumHeight: max(2, room - desired - (room > 8 ? 1 : 0)))
         if room > 8 { middle = gap + middle }
         room -= middle.count

@@ -52,8 +52,10 @@ struct UpgradeCommand: ControlCommand {
     }
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        let view = try await session.readCluster(scope: try session.resolveScope(clusterName), group: session.resolveCitusGroup(group))
-        let monitor = UpgradeMonitor(dcs: try session.dcsClient(scope: view.scope, group: view.groupSelection.group), session: session)
+        let view = try await session.readCluster(
+            scope: try session.resolveScope(clusterName), group: session.resolveCitusGroup(group))
+        let monitor = UpgradeMonitor(
+            dcs: try session.dcsClient(scope: view.scope, group: view.groupSelection.group), session: session)
         let last = try await monitor.readUpgradePlan()
         if abort { return try await cancel(last, monitor, session) }
         if goesOn {
@@ -96,6 +98,7 @@ struct UpgradeCommand: ControlCommand {
             )
         }
         try await monitor.writeUpgradePlan(plan.advanced(to: .cancelled), replacing: plan)
-        session.terminal.printLine("The upgrade is cancelled. If the primary has stopped, it restarts with the old version")
+        session.terminal.printLine(
+            "The upgrade is cancelled. If the primary has stopped, it restarts with the old version")
     }
 }

@@ -53,7 +53,9 @@ struct UpgradeMonitor {
                     printed = (plan.statusMessage, session.time.now)
                 }
                 if cluster.leader != nil || !plan.hasReplacedOldDatabase { leaderSeen = session.time.now }
-                if session.time.now - leaderSeen > Self.noLeaderAfterCommitTimeout { throw .failed(Self.noLeaderMessage) }
+                if session.time.now - leaderSeen > Self.noLeaderAfterCommitTimeout {
+                    throw .failed(Self.noLeaderMessage)
+                }
                 downtime.observe(plan, at: session.time.now)
                 if downtime.isOngoing, !plan.blocksWrites, await acceptsWrites(cluster),
                     let text = downtime.finishAndDescribe(at: session.time.now)

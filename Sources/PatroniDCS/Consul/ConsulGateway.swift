@@ -77,7 +77,8 @@ actor ConsulGateway: DCSGateway {
             throw RequestFailure(Self.name, error)
         }
         let result = ConsulResponse(
-            status: response.status, body: response.body, consulIndex: response.header("X-Consul-Index").flatMap { Int64($0) }
+            status: response.status, body: response.body,
+            consulIndex: response.header("X-Consul-Index").flatMap { Int64($0) }
         )
         let message = "consul \(settings.endpoint): status \(response.status) \(result.bodyExcerpt)"
         switch response.status {

@@ -89,7 +89,8 @@ enum ConsulTransactionResult: Sendable {
         self =
             hasError("invalid session")
             ? .sessionLost
-            : hasError("already held") ? .lockedByOtherSession : hasError("lock delay") ? .blockedByLockDelay : .conditionFailed
+            : hasError("already held")
+                ? .lockedByOtherSession : hasError("lock delay") ? .blockedByLockDelay : .conditionFailed
     }
 }
 

@@ -152,14 +152,17 @@ final class ConsulServer: KeyServer {
                 condition = .versionEquals(found.stored.version)
             }
             guard let check = self.checkOperations(for: condition, onKey: write.conditionKey) else {
-                return .conditionFailed(try await readKey(write.conditionKey, isUrgent, deadline), wasRepeated: wasRepeated)
+                return .conditionFailed(
+                    try await readKey(write.conditionKey, isUrgent, deadline), wasRepeated: wasRepeated)
             }
-            let operations = check + write.operations.flatMap { self.consulOperations(for: $0, breakingLocks: takesLocks) }
+            let operations =
+                check + write.operations.flatMap { self.consulOperations(for: $0, breakingLocks: takesLocks) }
             let response = try await sendTransaction(operations, isUrgent: isUrgent, by: deadline)
             wasRepeated = wasRepeated || response.wasRepeated
             switch ConsulTransactionResult(response.value) {
             case .committed(let keys):
-                let written = try await keys + unlockSessionlessKeys(keys, writtenBy: write, isUrgent: isUrgent, by: deadline)
+                let written =
+                    try await keys + unlockSessionlessKeys(keys, writtenBy: write, isUrgent: isUrgent, by: deadline)
                 updateService(write)
                 // The response to a deletion contains no index.
                 var revision = written.compactMap(\.entry.stored.version.number).max()
@@ -174,7 +177,8 @@ final class ConsulServer: KeyServer {
             // The key might have changed since its value was compared, so compare it again.
             case .conditionFailed where write.condition.comparesValue && time.now < deadline: continue
             case .conditionFailed, .lockedByOtherSession, .blockedByLockDelay:
-                return .conditionFailed(try await readKey(write.conditionKey, isUrgent, deadline), wasRepeated: wasRepeated)
+                return .conditionFailed(
+                    try await readKey(write.conditionKey, isUrgent, deadline), wasRepeated: wasRepeated)
             }
         }
     }
@@ -191,15 +195,20 @@ final class ConsulServer: KeyServer {
         switch condition {
         case .always, .valueEquals: []
         case .keyAbsent: [.checkAbsent(fullPath(key))]
-        case .versionEquals(let version): version.number.flatMap { $0 > 0 ? [.checkVersion(of: fullPath(key), is: $0)] : nil }
+        case .versionEquals(let version):
+            version.number.flatMap { $0 > 0 ? [.checkVersion(of: fullPath(key), is: $0)] : nil }
         }
     }
 
-    private func consulOperations(for operation: KeyWrite.Operation, breakingLocks takesLocks: Bool) -> [ConsulOperation] {
+    private func consulOperations(for operation: KeyWrite.Operation, breakingLocks takesLocks: Bool)
+        -> [ConsulOperation]
+    {
         switch operation {
         case .put(let key, let value, nil): [.set(fullPath(key), to: value, at: time.now)]
         case .put(let key, let value, let session?):
-            (takesLocks ? [.delete(fullPath(key))] : []) + [.setAndLock(fullPath(key), to: value, session: session, at: time.now)]
+            (takesLocks ? [.delete(fullPath(key))] : []) + [
+                .setAndLock(fullPath(key), to: value, session: session, at: time.now)
+            ]
         case .delete(let key): [.delete(fullPath(key))]
         case .deleteAll: [.deleteAll(below: fullPath(""))]
         }
@@ -217,7 +226,8 @@ final class ConsulServer: KeyServer {
         }
         if operations.isEmpty { return [] }
         guard
-            case .committed(let keys) = ConsulTransactionResult(try await sendTransaction(operations, isUrgent: isUrgent, by: deadline).value)
+            case .committed(let keys) = ConsulTransactionResult(
+                try await sendTransaction(operations, isUrgent: isUrgent, by: deadline).value)
         else {
             throw DCSError(.unavailable, "consul: \(write.conditionKey) still hangs on a session that has ended")
         }

@@ -55,7 +55,8 @@ final class ConsulService: Sendable {
     /// time.
     func verifyRegistration() {
         let id: String? = state.withLock { state in
-            guard let entry = state.currentRegistration, entry.isRegistered, !state.isReconciling, !state.isClosed else { return nil }
+            guard let entry = state.currentRegistration, entry.isRegistered, !state.isReconciling, !state.isClosed
+            else { return nil }
             state.isReconciling = true
             return entry.id
         }
@@ -98,15 +99,19 @@ final class ConsulService: Sendable {
             let desired: ConsulServiceEntry? = state.withLock { state in
                 let published = state.memberKeyValue.map { Member(name: member, stored: $0) }
                 let desired = published.flatMap {
-                    ConsulServiceEntry($0, scope: scope, settings, validity: state.sessionTTL, known: state.currentRegistration)
+                    ConsulServiceEntry(
+                        $0, scope: scope, settings, validity: state.sessionTTL, known: state.currentRegistration)
                 }
-                if let desired, desired != state.currentRegistration, !(state.isClosed && failures > 0) { return desired }
+                if let desired, desired != state.currentRegistration, !(state.isClosed && failures > 0) {
+                    return desired
+                }
                 state.isReconciling = false
                 return nil
             }
             guard let desired else { return }
             do throws(DCSError) {
-                let response = try await gateway.call(desired.registerOrDeregisterRequest, isUrgent: false, by: time.now + .seconds(10))
+                let response = try await gateway.call(
+                    desired.registerOrDeregisterRequest, isUrgent: false, by: time.now + .seconds(10))
                 guard response.status == 200 || !desired.isRegistered else {
                     throw DCSError(.protocolViolation, "status \(response.status) \(response.bodyExcerpt)")
                 }

@@ -35,7 +35,8 @@ actor EmbeddedBackend: KeyBackend {
     var pollingTask: Task<Void, Never>?
 
     init(
-        path: FilePath, clusterPath: ClusterPath, sessionOwnerID: String, isControlClient: Bool, time: any TimeSource, logger: Logger
+        path: FilePath, clusterPath: ClusterPath, sessionOwnerID: String, isControlClient: Bool, time: any TimeSource,
+        logger: Logger
     ) {
         self.path = path
         self.clusterPath = clusterPath
@@ -90,7 +91,8 @@ actor EmbeddedBackend: KeyBackend {
     nonisolated func deleteAll(by deadline: Moment) async -> WriteOutcome {
         await performWrite(deadline) { me, db throws(SQLiteError) in
             try db.execute(
-                "DELETE FROM keys WHERE path >= ? AND path < ?", .text(me.clusterPath.prefix), .text(me.clusterPath.rangeEnd))
+                "DELETE FROM keys WHERE path >= ? AND path < ?", .text(me.clusterPath.prefix),
+                .text(me.clusterPath.rangeEnd))
             return .written(nil)
         }
     }
@@ -115,7 +117,9 @@ actor EmbeddedBackend: KeyBackend {
             if let holder, holder.value != name, !holder.value.isEmpty { return .lostTo(MemberName(holder.value)) }
             if claim == .renewal, holder?.value.isEmpty != false { return .lostTo(nil) }
             let session = try me.ensureSession(db, isForced: true)
-            if holder?.session != String(session) { _ = try me.writeKey(ClusterKey.leader, value: name, session: session, in: db) }
+            if holder?.session != String(session) {
+                _ = try me.writeKey(ClusterKey.leader, value: name, session: session, in: db)
+            }
             return .held(for: me.session.grantedTTL)
         }
     }
@@ -179,7 +183,8 @@ actor EmbeddedBackend: KeyBackend {
         do throws(DCSError) { return .success(try work(self)) } catch { return .failure(error) }
     }
 
-    private typealias TransactionBody<Value> = @Sendable (isolated EmbeddedBackend, SQLiteConnection) throws(SQLiteError) -> Value
+    private typealias TransactionBody<Value> =
+        @Sendable (isolated EmbeddedBackend, SQLiteConnection) throws(SQLiteError) -> Value
 
     /// Runs `work` in one transaction on the dedicated thread.
     private nonisolated func runTransaction<Value: Sendable>(

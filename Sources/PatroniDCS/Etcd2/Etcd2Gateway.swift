@@ -102,7 +102,9 @@ actor Etcd2Gateway: EtcdClient {
         let fields = call.fields.map { "\($0.name)=\($0.value.urlEscaped())" }.joined(separator: "&")
         var request = HTTPRequest(
             call.method, "\(host)/v2/\(call.path)", headers: [("User-Agent", DCSFactory.userAgent)])
-        if let login = settings.credentials { request.addBasicAuthentication(username: login.username, password: login.password) }
+        if let login = settings.credentials {
+            request.addBasicAuthentication(username: login.username, password: login.password)
+        }
         if call.method == .put {
             request.headers.append(("Content-Type", "application/x-www-form-urlencoded"))
             request.body = Array(fields.utf8)

@@ -34,7 +34,8 @@ final class Etcd2Server: KeyServer {
         var createdSessionCount = 0
 
         mutating func begin(_ ttl: Duration) -> String {
-            self = Session(id: "session \(createdSessionCount + 1)", ttl: ttl, createdSessionCount: createdSessionCount + 1)
+            self = Session(
+                id: "session \(createdSessionCount + 1)", ttl: ttl, createdSessionCount: createdSessionCount + 1)
             return "session \(createdSessionCount)"
         }
     }
@@ -157,11 +158,13 @@ final class Etcd2Server: KeyServer {
         for operation in isDeletion ? others + decisive : decisive + others {
             if case .put(_, _, let desired?) = operation, desired != session.id { return .sessionLost }
             let condition = isConditional(operation) ? condition : []
-            let response = try await gateway.call(makeRequest(for: operation, conditionParameters: condition), isUrgent: isUrgent, by: deadline)
+            let response = try await gateway.call(
+                makeRequest(for: operation, conditionParameters: condition), isUrgent: isUrgent, by: deadline)
             if response.errorCode != nil {
                 // A missing key counts as deleted, unless the deletion has a condition.
                 if condition.isEmpty, response.isKeyNotFound { continue }
-                return .conditionFailed(try await readKey(write.conditionKey, isUrgent, deadline), wasRepeated: response.wasRepeated)
+                return .conditionFailed(
+                    try await readKey(write.conditionKey, isUrgent, deadline), wasRepeated: response.wasRepeated)
             }
             recordInSession(operation)
             hasChanged = true
@@ -194,7 +197,9 @@ final class Etcd2Server: KeyServer {
         }
     }
 
-    private func makeRequest(for operation: KeyWrite.Operation, conditionParameters condition: [(name: String, value: String)]) -> Etcd2Request {
+    private func makeRequest(
+        for operation: KeyWrite.Operation, conditionParameters condition: [(name: String, value: String)]
+    ) -> Etcd2Request {
         switch operation {
         case .put(let key, let value, let session):
             let ttl = session == nil ? [] : [("ttl", String(self.session.ttl.wholeSeconds))]

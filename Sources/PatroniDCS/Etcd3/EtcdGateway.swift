@@ -95,7 +95,8 @@ actor EtcdGateway: EtcdClient {
     ) async throws(DCSError) -> HTTPStream {
         do throws(RequestFailure) {
             try await verifyMembership(at: hosts.host(atOffset: offset), by: deadline)
-            let request = try await makeAuthenticatedRequest(to: hosts.host(atOffset: offset), path: path, body: body, by: deadline)
+            let request = try await makeAuthenticatedRequest(
+                to: hosts.host(atOffset: offset), path: path, body: body, by: deadline)
             do throws(HTTPFailure) { return try await http.stream(request, headBy: deadline) } catch {
                 throw RequestFailure(Self.name, error)
             }
@@ -128,17 +129,23 @@ actor EtcdGateway: EtcdClient {
         to host: String, path: String, body: JSONObject, by deadline: Moment
     ) async throws(RequestFailure) -> Result<JSON, EtcdAPIError> {
         try await verifyMembership(at: host, by: deadline)
-        let result = try await post(try await makeAuthenticatedRequest(to: host, path: path, body: body, by: deadline), host, by: deadline)
+        let result = try await post(
+            try await makeAuthenticatedRequest(to: host, path: path, body: body, by: deadline), host, by: deadline)
         guard case .success(let json) = result, let header = EtcdHeader(json["header"] ?? json["result"]?["header"])
         else { return result }
-        if let headerWithHighestTerm, headerWithHighestTerm.clusterID == header.clusterID, header.raftTerm < headerWithHighestTerm.raftTerm {
+        if let headerWithHighestTerm, headerWithHighestTerm.clusterID == header.clusterID,
+            header.raftTerm < headerWithHighestTerm.raftTerm
+        {
             hasSeenOldTerm = true
             throw .outcomeUnknown(
                 DCSError(
                     .unavailable,
-                    "etcd3 \(host): its raft term \(header.raftTerm) is older than \(headerWithHighestTerm.raftTerm), it is cut off"))
+                    "etcd3 \(host): its raft term \(header.raftTerm) is older than \(headerWithHighestTerm.raftTerm), it is cut off"
+                ))
         }
-        if let headerWithHighestTerm, headerWithHighestTerm.clusterID != header.clusterID || headerWithHighestTerm.raftTerm != header.raftTerm {
+        if let headerWithHighestTerm,
+            headerWithHighestTerm.clusterID != header.clusterID || headerWithHighestTerm.raftTerm != header.raftTerm
+        {
             leaderChangeCount += 1
         }
         (headerWithHighestTerm, hasSeenOldTerm) = (header, false)
@@ -158,10 +165,14 @@ actor EtcdGateway: EtcdClient {
             let removal = DCSError(.denied, "\(EtcdMembership.removalMessage). \(EtcdMembership.removalHint)")
             if membership.isRemoved { throw .permanentlyRejected(removal) }
             var list = JSON.null
-            for (path, body) in [("kv/range", EtcdMembership.linearizableReadRequestBody), ("cluster/member/list", [:])] {
+            for (path, body) in [
+                ("kv/range", EtcdMembership.linearizableReadRequestBody), ("cluster/member/list", [:]),
+            ] {
                 let result: Result<JSON, EtcdAPIError>
                 do throws(RequestFailure) {
-                    result = try await post(try await makeAuthenticatedRequest(to: host, path: path, body: body, by: deadline), host, by: deadline)
+                    result = try await post(
+                        try await makeAuthenticatedRequest(to: host, path: path, body: body, by: deadline), host,
+                        by: deadline)
                 } catch {
                     // Report the failure as not applied, because the caller's own request has not been sent yet.
                     if case .outcomeUnknown(let failure, _) = error { throw .notApplied(failure) }
@@ -181,7 +192,9 @@ actor EtcdGateway: EtcdClient {
     func handleAllServersFailed() {
         isMembershipVerified = false
         hosts.scheduleRediscovery()
-        if hasSeenOldTerm { (headerWithHighestTerm, hasSeenOldTerm, leaderChangeCount) = (nil, false, leaderChangeCount + 1) }
+        if hasSeenOldTerm {
+            (headerWithHighestTerm, hasSeenOldTerm, leaderChangeCount) = (nil, false, leaderChangeCount + 1)
+        }
     }
 
     /// Builds a request with the API prefix and the token, both of which are obtained on first use.
@@ -268,7 +281,9 @@ actor EtcdGateway: EtcdClient {
     ) async throws(RequestFailure) -> String {
         let body: JSONObject = ["name": .string(credentials.username), "password": .string(credentials.password)]
         // Omit the old token, because etcd would reject it before checking the password.
-        switch try await post(makeRequest(to: host, path: "auth/authenticate", body: body, token: nil), host, by: deadline) {
+        switch try await post(
+            makeRequest(to: host, path: "auth/authenticate", body: body, token: nil), host, by: deadline)
+        {
         case .success(let json): return json["token"]?.string ?? ""
         case .failure(let refusal) where refusal.isAuthenticationDisabled: return ""
         case .failure(let refusal): throw .permanentlyRejected(makeDCSError(from: refusal, host: host))
@@ -306,7 +321,8 @@ extension EtcdAPIError {
         case EtcdCode.unknown where message.contains("not a primary lessor"): return .notApplied(failure)
         case EtcdCode.failedPrecondition where !isAuthenticationDisabled: return .notApplied(failure)
         case EtcdCode.resourceExhausted where message.contains("too many requests"): return .notApplied(failure)
-        case EtcdCode.unavailable, EtcdCode.deadlineExceeded, EtcdCode.unknown, 1, 10, 13: return .outcomeUnknown(failure)
+        case EtcdCode.unavailable, EtcdCode.deadlineExceeded, EtcdCode.unknown, 1, 10, 13:
+            return .outcomeUnknown(failure)
         default: return nil
         }
     }

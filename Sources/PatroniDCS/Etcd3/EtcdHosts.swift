@@ -12,7 +12,7 @@ struct EtcdHosts: Sendable {
     /// The addresses to try, in this order.
     private(set) var urls: [String]
     private(set) var currentURL: String
-    /// The number of times that ``current`` has changed. Watch streams reconnect when it changes.
+    /// The number of times that ``currentURL`` has changed. Watch streams reconnect when it changes.
     private(set) var serverSwitchCount = 0
     private let initialServerIndex: Int
     /// The DNS discovery, if the configuration specifies a domain.

@@ -29,7 +29,8 @@ struct EtcdServer: KeyServer {
         guard let id = json["ID"]?.int64FromNumberOrString else {
             throw DCSError(.protocolViolation, "etcd3: the answer to a lease request has no ID")
         }
-        return SessionGrant(id: String(id), validity: .seconds(json["TTL"]?.int64FromNumberOrString ?? Int64(seconds)), revision: nil)
+        return SessionGrant(
+            id: String(id), validity: .seconds(json["TTL"]?.int64FromNumberOrString ?? Int64(seconds)), revision: nil)
     }
 
     func renewSession(
@@ -79,7 +80,8 @@ struct EtcdServer: KeyServer {
                 isPut ? "kv/put" : "kv/deleterange", requestBody(for: only), isUrgent: isUrgent, by: deadline)
             if response.isLeaseLost { return .sessionLost }
             let revision = EtcdHeader(response.json["header"])?.revision ?? 0
-            return .applied(revision: revision, hasChanged: isPut || response.json["deleted"]?.int64FromNumberOrString ?? 0 > 0)
+            return .applied(
+                revision: revision, hasChanged: isPut || response.json["deleted"]?.int64FromNumberOrString ?? 0 > 0)
         }
         let key = path.absolute(write.conditionKey)
         let request = EtcdRequest.transaction(

@@ -27,7 +27,8 @@ enum Kubeconfig {
                 .denied, "kubernetes: \(file) has no context '\(desired)' and no current one: set kubernetes.context")
         }
         guard let cluster = entry(named: context["cluster"]?.string ?? "", ofKind: "cluster", in: tree),
-            let url = cluster["server"]?.string, let user = entry(named: context["user"]?.string ?? "", ofKind: "user", in: tree)
+            let url = cluster["server"]?.string,
+            let user = entry(named: context["user"]?.string ?? "", ofKind: "user", in: tree)
         else { throw DCSError(.denied, "kubernetes: the context of \(file) names no cluster or no user") }
         var access = KubernetesConnectionSettings(server: try apiServer(url: url, cluster: cluster, fileName: file))
         access.namespace = context["namespace"]?.string
@@ -100,7 +101,9 @@ enum Kubeconfig {
             throw DCSError(.denied, "kubernetes: \(file): the server '\(text)' is no URL")
         }
         let scheme = String(url[..<mark.lowerBound])
-        guard let address = Endpoint.splitHostAndPort(String(url[mark.upperBound...]), defaultPort: scheme == "https" ? 443 : 80)
+        guard
+            let address = Endpoint.splitHostAndPort(
+                String(url[mark.upperBound...]), defaultPort: scheme == "https" ? 443 : 80)
         else { throw DCSError(.denied, "kubernetes: \(file): the server '\(text)' is no URL") }
         return KubernetesServer(
             url: KubernetesServer.url(scheme, name, String(address.port)), addressOverride: address.host)

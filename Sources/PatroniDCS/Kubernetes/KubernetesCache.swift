@@ -83,7 +83,9 @@ struct KubernetesCache: Sendable {
                 // Skip an object that was evicted after the list was requested. ``evict(_:)`` records no deletion
                 // version to compare with.
                 if !isUntouched, objects[name] == nil, deletionVersions[name] == nil { continue }
-                if applyResponse(object, changeCountAtRequest: changeCountAtRequest), isUntouched { hasMissedChange = true }
+                if applyResponse(object, changeCountAtRequest: changeCountAtRequest), isUntouched {
+                    hasMissedChange = true
+                }
             } else if isUntouched {
                 evict(name)
                 hasMissedChange = true

@@ -24,7 +24,8 @@ extension KubernetesDCS {
     func renewLeader(reporting status: ClusterStatus?, by deadline: Moment) async -> LeaderLockResponse {
         guard let status else { return await claimLeaderLock(.renewal, by: deadline) }
         let outcome = await claimLeaderLock(
-            .renewal, reporting: KubernetesAnnotations.status(status.fillingMissingFields(from: cachedStatus)), by: deadline)
+            .renewal, reporting: KubernetesAnnotations.status(status.fillingMissingFields(from: cachedStatus)),
+            by: deadline)
         lastWrittenStatusVersion = nil
         return outcome
     }
@@ -34,7 +35,8 @@ extension KubernetesDCS {
     func takeOver(
         _ sync: SyncState, ifVersion version: KeyVersion, by deadline: Moment
     ) async -> LeaderLockResponse {
-        await claimLeaderLock(.takeoverFromAnyHolder, after: writeSync(sync, ifVersion: version, by: deadline), by: deadline)
+        await claimLeaderLock(
+            .takeoverFromAnyHolder, after: writeSync(sync, ifVersion: version, by: deadline), by: deadline)
     }
 
     func takeOver(
@@ -67,7 +69,8 @@ extension KubernetesDCS {
         // If this member has just renewed the previous lock object, it is the leader. The Lease might not exist yet, so
         // acquire it as in a leader race instead of renewing it.
         let outcome = await claimLockObject(
-            names.mainLock, names.legacyLock != nil && claim == .renewal ? .acquisitionIfFree : claim, with: report, by: deadline)
+            names.mainLock, names.legacyLock != nil && claim == .renewal ? .acquisitionIfFree : claim, with: report,
+            by: deadline)
         if outcome.isHeld { updateEndpointSlicesIfNeeded() } else { forgetLastEndpointSliceWrite() }
         return outcome
     }
@@ -166,11 +169,17 @@ extension KubernetesDCS {
     }
 
     func writeStatus(_ status: ClusterStatus, by deadline: Moment) async -> WriteOutcome {
-        if status.fillingMissingFields(from: cachedStatus) == cachedStatus, let version = lastWrittenStatusVersion ?? cachedLockObject?.version {
+        if status.fillingMissingFields(from: cachedStatus) == cachedStatus,
+            let version = lastWrittenStatusVersion ?? cachedLockObject?.version
+        {
             return .written(version)
         }
         let outcome = await annotateLeaderObjects(KubernetesAnnotations.status(status), by: deadline)
-        if case .written(let version) = outcome { lastWrittenStatusVersion = version } else { lastWrittenStatusVersion = nil }
+        if case .written(let version) = outcome {
+            lastWrittenStatusVersion = version
+        } else {
+            lastWrittenStatusVersion = nil
+        }
         return outcome
     }
 
@@ -181,7 +190,9 @@ extension KubernetesDCS {
 
     func writeFailsafe(_ members: [MemberName: String], by deadline: Moment) async -> WriteOutcome {
         let value = FailsafeMap.json(members)
-        if let cachedLockObject, let text = cachedLockObject.annotations["failsafe"], (try? JSON.parse(text)) == .object(value) {
+        if let cachedLockObject, let text = cachedLockObject.annotations["failsafe"],
+            (try? JSON.parse(text)) == .object(value)
+        {
             return .written(cachedLockObject.version)
         }
         return await annotateLeaderObjects([KubernetesMetadataEntry("failsafe", value.text())], by: deadline)

@@ -102,7 +102,8 @@ extension KubernetesDCS {
     /// routing clients to it. A pod that has changed since it was cached is left alone, because its agent is alive.
     private func removeLeaderLabelFromOtherPods() {
         let stale = caches[.pods]?.objects.values.filter {
-            $0.name != member.text && names.belongsToCitusGroup($0) && !podLabels.staleLeaderLabels(in: $0.labels).isEmpty
+            $0.name != member.text && names.belongsToCitusGroup($0)
+                && !podLabels.staleLeaderLabels(in: $0.labels).isEmpty
         }
         guard let stale, !stale.isEmpty, !isRemovingStaleLabels else { return }
         isRemovingStaleLabels = true

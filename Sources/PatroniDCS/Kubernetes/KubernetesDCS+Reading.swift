@@ -50,7 +50,9 @@ extension KubernetesDCS {
 
     func readFromServer(_ resources: [KubernetesResource], by deadline: Moment) async throws(DCSError) {
         let tasks = resources.map { resource in
-            Task { await Result.of { () async throws(DCSError) in try await self.listIntoCache(resource, by: deadline) } }
+            Task {
+                await Result.of { () async throws(DCSError) in try await self.listIntoCache(resource, by: deadline) }
+            }
         }
         for task in tasks { try await task.value.get() }
     }
@@ -67,7 +69,9 @@ extension KubernetesDCS {
         }
         let hadNews = caches[resource, default: KubernetesCache()].replace(with: list, changeCountAtRequest: since)
         processCacheChanges()
-        if let knownVersion, list.version.precedes(knownVersion) { return reloadCachesAfterEtcdRestore(except: resource) }
+        if let knownVersion, list.version.precedes(knownVersion) {
+            return reloadCachesAfterEtcdRestore(except: resource)
+        }
         guard let stream, let now = watches[resource], now.streamNumber == stream.streamNumber else { return }
         // The list request shows that the API server is reachable again, so restart a watch that is still waiting to
         // reconnect.

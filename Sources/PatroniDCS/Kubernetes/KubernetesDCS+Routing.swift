@@ -28,7 +28,7 @@ struct LeaderEndpointSlice: Sendable {
         init(of address: String) { self = address.contains(":") ? .ipv6 : .ipv4 }
     }
 
-    /// Returns the request body. The address family is included only if `isNew` is true, because it is immutable.
+    /// Returns the request body. The address family is included only if `isTableCreatedByLostTransaction` is true, because it is immutable.
     func body(isNew: Bool) -> JSONObject {
         var labels = JSONObject(names.labels.map { ($0.name, .string($0.value)) })
         labels["kubernetes.io/service-name"] = .string(names.clientServiceName)
@@ -109,7 +109,9 @@ extension KubernetesDCS {
         let attempt = endpointSliceWriteGeneration
         endpointSliceUpdateTask = Task {
             let isDone = await self.pointEndpointSlices(at: addresses, isRecheck: isRecheck, by: deadline)
-            if attempt == endpointSliceWriteGeneration { await clearFormerLockEndpoints(keeping: addresses, by: deadline) }
+            if attempt == endpointSliceWriteGeneration {
+                await clearFormerLockEndpoints(keeping: addresses, by: deadline)
+            }
             guard attempt == endpointSliceWriteGeneration else { return }
             if isDone { lastEndpointSliceWrite = (addresses, time.now) }
             endpointSliceUpdateTask = nil
@@ -132,7 +134,8 @@ extension KubernetesDCS {
         _ = await pointEndpointSlices(at: [], by: min(deadline, time.now + .seconds(2)))
     }
 
-    private func pointEndpointSlices(at addresses: [String], isRecheck: Bool = false, by deadline: Moment) async -> Bool {
+    private func pointEndpointSlices(at addresses: [String], isRecheck: Bool = false, by deadline: Moment) async -> Bool
+    {
         var isDone = true
         for family in LeaderEndpointSlice.Family.allCases {
             let own = addresses.filter { LeaderEndpointSlice.Family(of: $0) == family }
@@ -152,7 +155,8 @@ extension KubernetesDCS {
     private func repair(_ slice: LeaderEndpointSlice, by deadline: Moment) async throws(DCSError) {
         let name = names.sliceName(slice.family.rawValue)
         let call = KubernetesRequest(
-            path: KubernetesResource.endpointslices.path(namespace, name), errorStatusesHandledByCaller: [.notFound, .forbidden])
+            path: KubernetesResource.endpointslices.path(namespace, name),
+            errorStatusesHandledByCaller: [.notFound, .forbidden])
         let stored = try await gateway.call(call, by: deadline)
         // Without permission to read the slice, it is patched blindly. A patch that changes nothing is not stored.
         if stored.errorStatus == .forbidden { return try await write(slice, by: deadline) }

@@ -37,7 +37,8 @@ extension KubernetesDCS {
         var call = KubernetesRequest(
             method: isNew ? .post : .patch, path: resource.path(namespace, isNew ? nil : write.objectID.name),
             body: body(isNew ? write : truncatingHistory(write), if: condition),
-            errorStatusesHandledByCaller: isNew ? [.conflict] : [.conflict, .notFound], retriesForbidden: write.retriesForbidden)
+            errorStatusesHandledByCaller: isNew ? [.conflict] : [.conflict, .notFound],
+            retriesForbidden: write.retriesForbidden)
         if let manager = write.fieldManager { call.query.add("fieldManager", manager) }
         let since = caches[resource]?.changeCount ?? 0
         let response = try await gateway.call(call, by: deadline)

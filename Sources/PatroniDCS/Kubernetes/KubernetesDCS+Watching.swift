@@ -117,7 +117,8 @@ extension KubernetesDCS {
         do throws(DCSError) {
             if needsList { try await listIntoCache(resource, by: deadline) }
             guard isCurrentWatch(of: resource, streamNumber: number) else { return nil }
-            try await consumeWatch(resource, number, from: caches[resource]?.watchResumeVersion ?? KeyVersion(0), by: deadline)
+            try await consumeWatch(
+                resource, number, from: caches[resource]?.watchResumeVersion ?? KeyVersion(0), by: deadline)
             // A watch that the server ends immediately counts as a failure.
             failures = time.now - began < .seconds(1) ? failures + 1 : 0
         } catch {

@@ -69,7 +69,9 @@ extension KubernetesDCS {
         return await writeSyncObjectAnnotations([annotation], ifVersion: version, by: deadline)
     }
 
-    private func writeSyncObjectAnnotations(_ list: [KubernetesMetadataEntry], ifVersion version: KeyVersion?, by deadline: Moment) async
+    private func writeSyncObjectAnnotations(
+        _ list: [KubernetesMetadataEntry], ifVersion version: KeyVersion?, by deadline: Moment
+    ) async
         -> WriteOutcome
     {
         var annotations = list
@@ -79,7 +81,8 @@ extension KubernetesDCS {
             annotations.append(KubernetesMetadataEntry("confirmed", time.wallTime.iso8601()))
         }
         return await write(
-            names.syncObjectName, annotations, if: version.map(WriteCondition.versionEquals) ?? .keyAbsent, by: deadline)
+            names.syncObjectName, annotations, if: version.map(WriteCondition.versionEquals) ?? .keyAbsent, by: deadline
+        )
     }
 
     func writeHistory(_ history: TimelineHistory, over last: TimelineHistory?, by deadline: Moment) async
@@ -111,12 +114,14 @@ extension KubernetesDCS {
 
     func writeInitialize(_ identifier: SystemIdentifier, by deadline: Moment) async -> WriteOutcome {
         await write(
-            names.configurationObjectName, [KubernetesMetadataEntry("initialize", identifier.text)], if: .always, by: deadline)
+            names.configurationObjectName, [KubernetesMetadataEntry("initialize", identifier.text)], if: .always,
+            by: deadline)
     }
 
     func cancelInitialize(by deadline: Moment) async -> WriteOutcome {
         let write = KubernetesWrite(
-            objectID: names.dataObject(names.configurationObjectName), annotations: [KubernetesMetadataEntry("initialize", nil)])
+            objectID: names.dataObject(names.configurationObjectName),
+            annotations: [KubernetesMetadataEntry("initialize", nil)])
         do throws(DCSError) {
             switch try await send(write, if: .always, by: deadline) {
             case .written(let object): return .written(object.version)
@@ -173,7 +178,9 @@ extension KubernetesDCS {
         let exposed = names.endpointsWithoutTraffic.filter { place in
             cached(place).map { $0.annotations[Self.deletionProtectionAnnotation.name] == nil } ?? false
         }
-        guard !isControlClient, !exposed.isEmpty, nextDeletionProtectionAttempt.map({ time.now >= $0 }) ?? true else { return }
+        guard !isControlClient, !exposed.isEmpty, nextDeletionProtectionAttempt.map({ time.now >= $0 }) ?? true else {
+            return
+        }
         nextDeletionProtectionAttempt = time.now + timings.ttl
         let deadline = time.now + timings.retryTimeout
         Task {
@@ -196,7 +203,8 @@ extension KubernetesDCS {
             namespace: namespace, name: names.configurationObjectName, labels: names.labelsJSON)
         let call = KubernetesRequest(
             method: .post, path: KubernetesResource.services.path(namespace),
-            body: ["metadata": metadata.json, "spec": ["clusterIP": "None"]], errorStatusesHandledByCaller: [.conflict, .forbidden])
+            body: ["metadata": metadata.json, "spec": ["clusterIP": "None"]],
+            errorStatusesHandledByCaller: [.conflict, .forbidden])
         do throws(DCSError) {
             _ = try await gateway.call(call, by: deadline)
             hasConfigurationService = true

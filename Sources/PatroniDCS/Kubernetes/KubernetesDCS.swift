@@ -40,8 +40,8 @@ actor KubernetesDCS: DCSClient {
     /// written since this member became the leader.
     var lastEndpointSliceWrite: (addresses: [String], at: Moment)?
     var endpointSliceUpdateTask: Task<Void, Never>?
-    /// The number of calls to ``invalidateRoute()``. It identifies EndpointSlice writes that started before the latest
-    /// call, whose results are discarded.
+    /// The number of calls to ``forgetLastEndpointSliceWrite()``. It identifies EndpointSlice writes that started
+    /// before the latest call, whose results are discarded.
     var endpointSliceWriteGeneration = 0
     /// The keys as of the last change notification. It is nil until all caches are populated.
     var lastReportedKeys: [String: StoredKey]?
@@ -104,7 +104,9 @@ actor KubernetesDCS: DCSClient {
 
     /// The resources that an HA cycle reads.
     var watchedResources: [KubernetesResource] {
-        let resources: [KubernetesResource?] = [.pods, names.dataObjectResource, names.lockResource, names.legacyLock?.resource]
+        let resources: [KubernetesResource?] = [
+            .pods, names.dataObjectResource, names.lockResource, names.legacyLock?.resource,
+        ]
         return resources.compactMap { $0 }.unique
     }
 
@@ -116,12 +118,14 @@ actor KubernetesDCS: DCSClient {
     /// The holder of the leader lock, with the TTL measured on the local clock. During a migration to a Lease there are
     /// two lock objects, and the holder of either one counts.
     var lockHolder: String? {
-        observedLeader.holder(at: time.now, ttl: timings.ttl) ?? observedLegacyLockLeader.holder(at: time.now, ttl: timings.ttl)
+        observedLeader.holder(at: time.now, ttl: timings.ttl)
+            ?? observedLegacyLockLeader.holder(at: time.now, ttl: timings.ttl)
     }
 
     /// The latest time at which any observed lock expires.
     private var latestLockExpiry: Moment? {
-        [observedLeader.expiry(ttl: timings.ttl), observedLegacyLockLeader.expiry(ttl: timings.ttl)].compactMap { $0 }.max()
+        [observedLeader.expiry(ttl: timings.ttl), observedLegacyLockLeader.expiry(ttl: timings.ttl)].compactMap { $0 }
+            .max()
     }
 
     /// Caches an object that the server has just reported.
@@ -132,8 +136,13 @@ actor KubernetesDCS: DCSClient {
 
     /// Stores the response to a read or write that was sent when the cache's `changeCount` was `since`.
     func applyResponse(_ object: KubernetesObject, as resource: KubernetesResource, changeCountAtRequest: Int) {
-        let isRollback = caches[resource]?.indicatesEtcdRestore(object, changeCountAtRequest: changeCountAtRequest) == true
-        if caches[resource, default: KubernetesCache()].applyResponse(object, changeCountAtRequest: changeCountAtRequest) { processCacheChanges() }
+        let isRollback =
+            caches[resource]?.indicatesEtcdRestore(object, changeCountAtRequest: changeCountAtRequest) == true
+        if caches[resource, default: KubernetesCache()].applyResponse(
+            object, changeCountAtRequest: changeCountAtRequest)
+        {
+            processCacheChanges()
+        }
         if isRollback { reloadCachesAfterEtcdRestore() }
     }
 
@@ -144,7 +153,9 @@ actor KubernetesDCS: DCSClient {
         } else if caches[names.lockResource]?.isPopulated == true {
             observedLeader = ObservedLeader()
         }
-        if let cachedLegacyLockObject { observedLegacyLockLeader.observe(cachedLegacyLockObject.annotations, at: time.now) }
+        if let cachedLegacyLockObject {
+            observedLegacyLockLeader.observe(cachedLegacyLockObject.annotations, at: time.now)
+        }
         podLiveness.observe(caches[.pods]?.objects.values.map { $0 } ?? [], at: time.now)
         scheduleExpiryAlarm()
         reportChanges()

@@ -43,7 +43,8 @@ actor KubernetesGateway: DCSGateway {
     private var isClosed = false
 
     init(
-        access: KubernetesConnectionSettings, bypasses: Bool, retriableStatuses: Set<Int>, serverSelectionSeed: Int, time: any TimeSource,
+        access: KubernetesConnectionSettings, bypasses: Bool, retriableStatuses: Set<Int>, serverSelectionSeed: Int,
+        time: any TimeSource,
         logger: Logger
     ) throws(DCSError) {
         self.access = access
@@ -76,7 +77,9 @@ actor KubernetesGateway: DCSGateway {
             if response.isSuccess || response.errorStatus.map(call.errorStatusesHandledByCaller.contains) == true {
                 return response
             }
-            guard response.errorStatus == .unauthorized, mayRenewToken else { throw .permanentlyRejected(response.failure) }
+            guard response.errorStatus == .unauthorized, mayRenewToken else {
+                throw .permanentlyRejected(response.failure)
+            }
             (token, mayRenewToken) = (nil, false)
             throw .notApplied(response.failure)
         }
@@ -176,7 +179,8 @@ actor KubernetesGateway: DCSGateway {
         // Accept a certificate for the IP address only with `bypass_api_service`, where the address is the API server's
         // published identity. With `tls-server-name`, the certificate must match the name.
         return try HTTPTransport(
-            tls: access.tls, addressOverrides: [name: address], acceptsAddressCertificates: server != access.server, time: time
+            tls: access.tls, addressOverrides: [name: address], acceptsAddressCertificates: server != access.server,
+            time: time
         )
     }
 
@@ -229,7 +233,9 @@ actor KubernetesGateway: DCSGateway {
         }
         do throws(RequestFailure) {
             var response = try await sendOnce(listing(servers.resourceListingAPIServers), at: server, by: deadline)
-            if servers.resourceListingAPIServers == .endpointslices, [.notFound, .forbidden].contains(response.errorStatus) {
+            if servers.resourceListingAPIServers == .endpointslices,
+                [.notFound, .forbidden].contains(response.errorStatus)
+            {
                 // Older servers have no EndpointSlices, and older Roles grant access only to Endpoints.
                 response = try await sendOnce(listing(.endpoints), at: server, by: deadline)
                 if response.isSuccess { servers.fallBackToEndpoints() }
@@ -256,7 +262,8 @@ actor KubernetesGateway: DCSGateway {
 
     private func updateServers(_ addresses: [KubernetesServers.Address]) {
         let before = servers.current
-        servers.update(addresses, certificateName: access.expectedCertificateName, startingAt: serverSelectionSeed, at: time.now)
+        servers.update(
+            addresses, certificateName: access.expectedCertificateName, startingAt: serverSelectionSeed, at: time.now)
         if servers.current == before { return }
         logger.info("Selected new K8s API server endpoint \(servers.current.displayAddress)")
         dropConnections(to: before)

@@ -63,13 +63,16 @@ struct KubernetesNames: Sendable, Hashable {
     var lockResource: KubernetesResource { usesLease ? .leases : dataObjectResource }
 
     var lockName: String { Self.lockObjectName(base: baseName, resource: lockResource) }
-    /// Returns the ID of an object that holds data other than the leader lock, such as ``sync``.
-    func dataObject(_ name: String) -> KubernetesObjectID { KubernetesObjectID(resource: dataObjectResource, name: name) }
+    /// Returns the ID of an object that holds data other than the leader lock, such as ``syncObjectName``.
+    func dataObject(_ name: String) -> KubernetesObjectID {
+        KubernetesObjectID(resource: dataObjectResource, name: name)
+    }
     /// The previous leader lock object (a ConfigMap or Endpoints), which members hold in addition to the Lease during a
     /// migration to a Lease.
     var legacyLock: KubernetesObjectID? {
         guard usesLease, let legacyLockResource else { return nil }
-        return KubernetesObjectID(resource: legacyLockResource, name: Self.lockObjectName(base: baseName, resource: legacyLockResource))
+        return KubernetesObjectID(
+            resource: legacyLockResource, name: Self.lockObjectName(base: baseName, resource: legacyLockResource))
     }
     /// The leader lock object that every member uses.
     var mainLock: KubernetesObjectID { KubernetesObjectID(resource: lockResource, name: lockName) }

@@ -56,7 +56,8 @@ package struct KubernetesPermission: Sendable, Hashable {
         }
         if names.dataObjectResource == .endpoints {
             rights += self.permissions(
-                ["create"], .services, namespace, .onlyForFeature("making the Service \(names.configurationObjectName)"))
+                ["create"], .services, namespace, .onlyForFeature("making the Service \(names.configurationObjectName)")
+            )
         }
         if settings.bypassesAPIService {
             let need = Necessity.onlyForFeature("bypass_api_service, which is switched off")
@@ -71,26 +72,32 @@ package struct KubernetesPermission: Sendable, Hashable {
     ) -> [KubernetesPermission] {
         verbs.map {
             KubernetesPermission(
-                apiGroup: resource.apiGroup, resource: resource.rawValue, verb: $0, namespace: namespace, objectName: name,
+                apiGroup: resource.apiGroup, resource: resource.rawValue, verb: $0, namespace: namespace,
+                objectName: name,
                 necessity: need)
         }
     }
 
     /// Returns YAML with a Role and a RoleBinding for `account` in each namespace.
-    package static func manifest(granting rights: [KubernetesPermission], to account: KubernetesServiceAccount) -> String {
+    package static func manifest(granting rights: [KubernetesPermission], to account: KubernetesServiceAccount)
+        -> String
+    {
         rights.map(\.namespace).unique.map { namespace in
             let here = rights.filter { $0.namespace == namespace }
             return roleAndBindingYAML(granting: here, in: namespace, to: account)
         }.joined(separator: "---\n")
     }
 
-    private static func roleAndBindingYAML(granting rights: [KubernetesPermission], in namespace: String, to account: KubernetesServiceAccount)
+    private static func roleAndBindingYAML(
+        granting rights: [KubernetesPermission], in namespace: String, to account: KubernetesServiceAccount
+    )
         -> String
     {
         var rules: [(of: KubernetesPermission, verbs: [String])] = []
         for right in rights {
             let index = rules.firstIndex {
-                $0.of.apiGroup == right.apiGroup && $0.of.resource == right.resource && $0.of.objectName == right.objectName
+                $0.of.apiGroup == right.apiGroup && $0.of.resource == right.resource
+                    && $0.of.objectName == right.objectName
             }
             if let index { rules[index].verbs.append(right.verb) } else { rules.append((right, [right.verb])) }
         }

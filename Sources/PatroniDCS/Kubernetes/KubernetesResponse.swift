@@ -44,7 +44,8 @@ extension KubernetesResponse {
         self.init(status: response.status, json: json ?? .null)
         if isSuccess {
             if json != nil { return }
-            throw .outcomeUnknown(DCSError(.protocolViolation, "kubernetes \(server.displayAddress): the answer is no JSON"))
+            throw .outcomeUnknown(
+                DCSError(.protocolViolation, "kubernetes \(server.displayAddress): the answer is no JSON"))
         }
         let text = json?["message"]?.string ?? response.text
         reason = String(text.prefix(300).split(separator: "\n").first ?? "status \(status)")

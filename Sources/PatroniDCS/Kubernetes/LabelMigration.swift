@@ -54,7 +54,8 @@ package struct LabelMigration: Sendable {
             switch step {
             case .switchToTemporaryLabel:
                 guard let value = service.selector[roleLabel], let role = role(of: value) else { return nil }
-                return SelectorChange(service: service.name, removedLabel: roleLabel, addedLabel: temporaryLabel, addedLabelValue: role)
+                return SelectorChange(
+                    service: service.name, removedLabel: roleLabel, addedLabel: temporaryLabel, addedLabelValue: role)
             case .switchToRoleLabel:
                 guard let value = service.selector[temporaryLabel], let role = role(of: value) else { return nil }
                 return SelectorChange(

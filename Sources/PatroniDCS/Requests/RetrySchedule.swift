@@ -50,7 +50,8 @@ struct RetrySchedule<Server: Sendable>: Sendable {
             // Wait at most half of the remaining time, even if a busy server requests a longer delay. The other half is
             // reserved for more attempts, because the leader's lease might expire at the deadline.
             return .waitBeforeNextRound(
-                .backoff(after: failedRounds, isUrgent: isUrgent), atLeast: min(serverRequestedDelay, (deadline - now) / 2))
+                .backoff(after: failedRounds, isUrgent: isUrgent),
+                atLeast: min(serverRequestedDelay, (deadline - now) / 2))
         }
         if now >= deadline || isCancelled { return .giveUp(mostInformativeFailure) }
         guard let server = remainingServers?.popFirst() else {

@@ -59,7 +59,8 @@ final class ZooKeeperChannel: Sendable {
     func close() { closeAndFailPendingRequests(with: .connectionBroken("\(server): closed")) }
 
     var malformedResponseError: RequestFailure {
-        .outcomeUnknown(DCSError(.protocolViolation, "zookeeper \(server): its answer makes no sense: is it ZooKeeper?"))
+        .outcomeUnknown(
+            DCSError(.protocolViolation, "zookeeper \(server): its answer makes no sense: is it ZooKeeper?"))
     }
 
     /// Sends all messages and waits for one response to each.

@@ -52,7 +52,8 @@ final class ZooKeeperConnection: Sendable {
             var response = ZooKeeperWireReader(message)
             _ = try response.readInt32()
             let validity = Duration.milliseconds(Int64(try response.readInt32()))
-            granted = ZooKeeperSession(number: try response.readInt64(), password: try response.readBytes(), grantedTTL: validity)
+            granted = ZooKeeperSession(
+                number: try response.readInt64(), password: try response.readBytes(), grantedTTL: validity)
         } catch { throw line.malformedResponseError }
         if granted.grantedTTL <= .zero {
             line.close()

@@ -10,7 +10,7 @@ import PatroniPorts
 import PatroniSupport
 
 /// The ZooKeeper client. All requests share the one connection that holds the session. The server is therefore chosen
-/// by ``open(by:)`` from `serverIndex`, and not by the retry loop as for other DCS types.
+/// by ``connectWithSession(by:)`` from `serverIndex`, and not by the retry loop as for other DCS types.
 actor ZooKeeperGateway: DCSGateway {
     static let name = "zookeeper"
     static let attemptsPerServer = [2]
@@ -118,7 +118,11 @@ actor ZooKeeperGateway: DCSGateway {
     }
 
     func close() async {
-        if mustKeepSessionOnExit { connection?.close() } else { await connection?.closeSession(by: time.now + .seconds(1)) }
+        if mustKeepSessionOnExit {
+            connection?.close()
+        } else {
+            await connection?.closeSession(by: time.now + .seconds(1))
+        }
         connection = nil
     }
 

@@ -37,7 +37,9 @@ struct ZooKeeperWireReader: Sendable {
         return length < 0 ? [] : Array(try consume(byteCount: Int(length)))
     }
 
-    mutating func readString() throws(ZooKeeperDecodingError) -> String { String(decoding: try readBytes(), as: UTF8.self) }
+    mutating func readString() throws(ZooKeeperDecodingError) -> String {
+        String(decoding: try readBytes(), as: UTF8.self)
+    }
 
     mutating func readStringList() throws(ZooKeeperDecodingError) -> [String] {
         var all: [String] = []

@@ -106,7 +106,8 @@ extension ZooKeeperRequest {
 
     /// Returns the error of a transaction. The response has one result per change. If one change failed, all results
     /// are errors, and those of the other changes only indicate that they were not applied.
-    private static func transactionErrorCode(in body: inout ZooKeeperWireReader) throws(ZooKeeperDecodingError) -> Int32 {
+    private static func transactionErrorCode(in body: inout ZooKeeperWireReader) throws(ZooKeeperDecodingError) -> Int32
+    {
         while true {
             let (kind, isLast) = (try body.readInt32(), try body.readBool())
             _ = try body.readInt32()
@@ -133,7 +134,8 @@ extension ZooKeeperChange {
         switch self {
         case .create(let path, let value, let isEphemeral):
             Self.writeCreateOperation(to: &writer, path: path, value: value, acl: grants, flags: isEphemeral ? 1 : 0)
-        case .createSequential(let path): Self.writeCreateOperation(to: &writer, path: path, value: "", acl: grants, flags: 2)
+        case .createSequential(let path):
+            Self.writeCreateOperation(to: &writer, path: path, value: "", acl: grants, flags: 2)
         case .set(let path, let value, let version):
             writer.writeString(path)
             writer.writeString(value)

@@ -20,7 +20,9 @@ extension ZooKeeperServer {
                 ? try await readSubtree(clusterNodePath, isUrgent, deadline)
                 : try await readNodes(for: write, isUrgent, deadline)
             let found = seen.nodes[path(write.conditionKey)].flatMap(ExistingKey.init)
-            guard write.condition.holds(for: found?.stored) else { return .conditionFailed(found, wasRepeated: wasRepeated) }
+            guard write.condition.holds(for: found?.stored) else {
+                return .conditionFailed(found, wasRepeated: wasRepeated)
+            }
             let changes = transactionChanges(for: write, given: seen)
             if changes.isEmpty { return .applied(revision: seen.revision, hasChanged: false) }
             if seen.nodes[clusterNodePath] == nil {
@@ -50,7 +52,8 @@ extension ZooKeeperServer {
         let paths = directories + keys
         let responses = try await send(
             directories.map { .getMetadata($0) } + keys.map { .getValue($0) }, isUrgent: isUrgent, by: deadline)
-        return ZooKeeperNodeSnapshot(revision: responses[0].revision, nodes: Self.existingNodesByPath(paths: paths, responses: responses))
+        return ZooKeeperNodeSnapshot(
+            revision: responses[0].revision, nodes: Self.existingNodesByPath(paths: paths, responses: responses))
     }
 
     private func readSubtree(_ top: String, _ isUrgent: Bool, _ deadline: Moment) async throws(DCSError)
@@ -67,7 +70,9 @@ extension ZooKeeperServer {
         return seen
     }
 
-    private static func existingNodesByPath(paths: [String], responses: [ZooKeeperResponse]) -> [String: ZooKeeperResponse] {
+    private static func existingNodesByPath(paths: [String], responses: [ZooKeeperResponse]) -> [String:
+        ZooKeeperResponse]
+    {
         Dictionary(zip(paths, responses).filter { $1.nodeMetadata != nil }, uniquingKeysWith: { $1 })
     }
 
@@ -119,7 +124,8 @@ extension ZooKeeperServer {
                     changes.append(create)
                     continue
                 }
-                if ExistingKey(node)?.stored.session == session, !MemberKeyChange.requiresRecreation(key: key, oldValue: node.value, newValue: value)
+                if ExistingKey(node)?.stored.session == session,
+                    !MemberKeyChange.requiresRecreation(key: key, oldValue: node.value, newValue: value)
                 {
                     changes.append(.set(path(key), value, version: version(node)))
                 } else {
@@ -146,7 +152,8 @@ extension ZooKeeperServer {
     private func preconditions(_ write: KeyWrite, _ seen: ZooKeeperNodeSnapshot) -> [ZooKeeperChange] {
         guard let state = seen.nodes[path(write.conditionKey)]?.nodeMetadata else { return [] }
         let check = ZooKeeperChange.checkVersion(path(write.conditionKey), version: state.version)
-        guard state.ephemeralOwner != 0, let creations = seen.nodes[clusterNodePath]?.nodeMetadata?.childCreationCount else {
+        guard state.ephemeralOwner != 0, let creations = seen.nodes[clusterNodePath]?.nodeMetadata?.childCreationCount
+        else {
             return [check]
         }
         let markerPrefix = "\(clusterNodePath)/turn-"

@@ -48,7 +48,9 @@ final class ZooKeeperServer: KeyServer {
         // transaction goes through a quorum, and the responding server has caught up with it. The check uses the
         // cluster directory, because access to other nodes might be denied.
         let first: ZooKeeperRequest =
-            isNewest ? .transaction([.checkVersion(clusterNodePath, version: ZooKeeperChange.anyVersion)]) : .getMetadata(clusterNodePath)
+            isNewest
+            ? .transaction([.checkVersion(clusterNodePath, version: ZooKeeperChange.anyVersion)])
+            : .getMetadata(clusterNodePath)
         return try await read(first, watch: false) { requests throws(DCSError) in
             try await send(requests, isUrgent: isUrgent, by: deadline)
         }

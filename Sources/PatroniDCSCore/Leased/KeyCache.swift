@@ -30,7 +30,9 @@ package struct KeyCache: Sendable {
     package var lacksOwnWrites: Bool { (revision ?? 0) < minimumUsableRevision }
 
     /// Records that this client wrote a key at `revision`.
-    package mutating func recordWrite(_ revision: Int64) { minimumUsableRevision = max(minimumUsableRevision, revision) }
+    package mutating func recordWrite(_ revision: Int64) {
+        minimumUsableRevision = max(minimumUsableRevision, revision)
+    }
 
     /// Replaces the keys with the result of a read and returns the changes. If `isNewest` is true, the result comes
     /// from a quorum and is accepted even if the cache has a higher revision, which means that the DCS cluster was
@@ -45,7 +47,9 @@ package struct KeyCache: Sendable {
     }
 
     /// Records that a server queried at `moment` had no changes that are missing from the cache.
-    package mutating func markConfirmedComplete(at moment: Moment) { confirmedCompleteAt = max(confirmedCompleteAt ?? moment, moment) }
+    package mutating func markConfirmedComplete(at moment: Moment) {
+        confirmedCompleteAt = max(confirmedCompleteAt ?? moment, moment)
+    }
 
     /// Records that no key of this cluster changed up to `revision`. The revisions in between affected other keys.
     package mutating func advance(to revision: Int64) {
@@ -55,7 +59,9 @@ package struct KeyCache: Sendable {
 
     /// Records that a new watch continues exactly where the previous one stopped. No event is missing, but the cache is
     /// not fresh until a DCS server confirms it.
-    package mutating func recordWatchResumed() { if revision != nil { confirmedCompleteAt = confirmedCompleteAt ?? Moment(nanoseconds: 0) } }
+    package mutating func recordWatchResumed() {
+        if revision != nil { confirmedCompleteAt = confirmedCompleteAt ?? Moment(nanoseconds: 0) }
+    }
 
     /// Marks the cache as unconfirmed because the stream has ended or might have ended.
     package mutating func markUnconfirmed() { confirmedCompleteAt = nil }

@@ -1,4 +1,4 @@
-// The interface to a DCS with sessions, revisions and transactions. `LeasedKeys` decides which request to send and
+// The interface to a DCS with sessions, revisions and transactions. `SessionKeyBackend` decides which request to send and
 // when.
 
 import PatroniClusterModel

@@ -1,4 +1,4 @@
-// The operations that a path-based DCS must provide. `PathDCS` builds a `DCSClient` on top of them.
+// The operations that a path-based DCS must provide. `PathBasedDCSClient` builds a `DCSClient` on top of them.
 
 import PatroniClusterModel
 import PatroniPorts

@@ -6,7 +6,9 @@ import PatroniSupport
 
 extension Assessment {
     /// Returns the member's data or WAL directory if its volume is full.
-    func directoryOnFullVolume(of name: MemberName) -> String? { facts.responses[name]?.whyResponse?["full_volume"]?.string }
+    func directoryOnFullVolume(of name: MemberName) -> String? {
+        facts.responses[name]?.whyResponse?["full_volume"]?.string
+    }
 
     /// The member's `recovery_min_apply_delay`; nil if replay is not delayed.
     func applyDelay(of name: MemberName) -> String? { facts.responses[name]?.whyResponse?["apply_delay"]?.string }
@@ -35,6 +37,7 @@ extension Assessment {
             ? "The source has a damaged data page, and its server log names the file. Repair the page, or switch over to a healthy replica. Do not reinitialize any other replica."
             : "Fix the error. The agent retries automatically."
         return Problem(
-            shortLabel: "clone fails", message: "\(name) could not be cloned: \(reason).", advice: advice, isSevere: true)
+            shortLabel: "clone fails", message: "\(name) could not be cloned: \(reason).", advice: advice,
+            isSevere: true)
     }
 }

@@ -192,7 +192,9 @@ package struct Assessment: Sendable {
                 shortLabel: brief, message: "\(name) does not stream.",
                 advice: "Wait some seconds; then read the server's log on \(name).")
         }
-        if let (why, cure) = reinitAdvice(for: name, in: reason.mostSpecificMessage, needsReinit: reason.specificMessageRequiresReinit) {
+        if let (why, cure) = reinitAdvice(
+            for: name, in: reason.mostSpecificMessage, needsReinit: reason.specificMessageRequiresReinit)
+        {
             return Problem(shortLabel: "needs a new copy", message: "\(name) does not stream: \(why).", advice: cure)
         }
         let isLogin = reason.text.firstRange(of: "password authentication failed") != nil
@@ -229,7 +231,9 @@ package struct Assessment: Sendable {
             if let reason = postgresFailureReason(of: name) { return startFailureProblem(of: name, reason: reason) }
             return Problem(shortLabel: row.state, message: "\(name) is \(row.state).", advice: "Wait some seconds.")
         case .stopped, .crashed, .startFailed, .restartFailed, .stopFailed, .initdbFailed, .customBootstrapFailed:
-            if let reason = postgresFailureReason(of: name) { return startFailureProblem(of: name, reason: reason, state: row.state) }
+            if let reason = postgresFailureReason(of: name) {
+                return startFailureProblem(of: name, reason: reason, state: row.state)
+            }
             return Problem(
                 shortLabel: row.state, message: "PostgreSQL on \(name) \(Self.statePhrase(row.state)).",
                 advice: row.state == "stopped"

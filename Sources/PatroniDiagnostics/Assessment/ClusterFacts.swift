@@ -64,7 +64,9 @@ package struct MemberResponse: Sendable {
     /// How far the member's clock is ahead of the local clock.
     package var clockAhead: Duration
 
-    package init(status: Status, whyResponse: JSON? = nil, writeReport: WriteReport? = nil, clockAhead: Duration = .zero) {
+    package init(
+        status: Status, whyResponse: JSON? = nil, writeReport: WriteReport? = nil, clockAhead: Duration = .zero
+    ) {
         self.status = status
         self.whyResponse = whyResponse
         self.writeReport = writeReport

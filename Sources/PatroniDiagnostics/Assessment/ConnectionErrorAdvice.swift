@@ -4,7 +4,9 @@ import PatroniClusterModel
 
 enum ConnectionErrorAdvice {
     /// Returns advice for an error that affects all clients, or nil if the message is not recognized.
-    static func forErrorAffectingClients(_ message: String, cause: WriteReport.RefusalCause, on member: MemberName, restartHint: String)
+    static func forErrorAffectingClients(
+        _ message: String, cause: WriteReport.RefusalCause, on member: MemberName, restartHint: String
+    )
         -> String?
     {
         func has(_ part: String) -> Bool { message.contains(part) }

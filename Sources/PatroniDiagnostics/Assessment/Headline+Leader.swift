@@ -137,15 +137,19 @@ extension Assessment {
 
     /// Builds the headline for a rejected client connection from PostgreSQL's error message, without libpq's address
     /// prefix, and adds advice.
-    private func refusedConnectionHeadline(on leader: MemberName, message: String, cause: WriteReport.RefusalCause) -> Headline {
+    private func refusedConnectionHeadline(on leader: MemberName, message: String, cause: WriteReport.RefusalCause)
+        -> Headline
+    {
         let words = message.firstRange(of: "FATAL:").map { message[$0.upperBound...] } ?? message[...]
         let why = words.drop { $0 == " " }
-        let lacksSpace = cause == .diskFull || message.contains("No space left") || directoryOnFullVolume(of: leader) != nil
+        let lacksSpace =
+            cause == .diskFull || message.contains("No space left") || directoryOnFullVolume(of: leader) != nil
         let todo =
             lacksSpace
             ? "Make room on \(leader), but delete nothing in the data directory.\(switchoverHint)"
             : ConnectionErrorAdvice.forErrorAffectingClients(
-                message, cause: cause, on: leader, restartHint: actionHint(hotkey: "r", command: "restart \(facts.scope) \(leader)"))
+                message, cause: cause, on: leader,
+                restartHint: actionHint(hotkey: "r", command: "restart \(facts.scope) \(leader)"))
                 ?? "Fix the error. The server log on \(leader) has the details.\(switchoverHint)"
         return Headline(.bad, "New clients can't write. PostgreSQL on \(leader) refuses them: \(why).", todo)
     }
@@ -165,7 +169,8 @@ extension Assessment {
     private var lacksSynchronousStandby: Bool {
         settings.isSynchronous
             && !members.contains { member in
-                !member.isUnreachable && (member.overviewRow?.role == .syncStandby || member.overviewRow?.role == .quorumStandby)
+                !member.isUnreachable
+                    && (member.overviewRow?.role == .syncStandby || member.overviewRow?.role == .quorumStandby)
             }
     }
 

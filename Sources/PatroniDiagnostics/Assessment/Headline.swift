@@ -17,7 +17,10 @@ package struct Headline: Sendable, Hashable {
     /// appended.
     package var adviceNeedsLeaseCountdown: Bool
 
-    init(_ level: Level, _ message: String, _ advice: String, details: [String] = [], adviceNeedsLeaseCountdown: Bool = false) {
+    init(
+        _ level: Level, _ message: String, _ advice: String, details: [String] = [],
+        adviceNeedsLeaseCountdown: Bool = false
+    ) {
         self.level = level
         self.message = message
         self.advice = advice
@@ -73,7 +76,9 @@ extension Assessment {
             },
             HeadlineRule("store-is-gone") { assessment in assessment.isDCSDown ? assessment.dcsDownHeadline : nil },
             HeadlineRule("major-upgrade-stalled") { assessment in
-                guard let plan = assessment.facts.cluster.upgrade, plan.step == .activateNewDatabase, plan.problem != nil else {
+                guard let plan = assessment.facts.cluster.upgrade, plan.step == .activateNewDatabase,
+                    plan.problem != nil
+                else {
                     return nil
                 }
                 return Headline(
@@ -122,7 +127,8 @@ extension Assessment {
     }
 
     var candidateNames: String {
-        failoverCandidates.count > 4 ? "One of \(failoverCandidates.count) replicas" : failoverCandidates.map(\.name.text).joinedAsList("or")
+        failoverCandidates.count > 4
+            ? "One of \(failoverCandidates.count) replicas" : failoverCandidates.map(\.name.text).joinedAsList("or")
     }
 
     private var dcsErrorDetails: [String] { facts.dcsError.map { [$0] } ?? [] }
@@ -225,7 +231,9 @@ extension Assessment {
         }
         let able = reachableMembers.filter { member in
             member.problem?.isSevere != true && facts.cluster.member(member.name)?.isEligibleForPromotion != false
-                && !against.contains { $0.name == member.name && !Self.transientPromotionObstacleCodes.contains($0.word) }
+                && !against.contains {
+                    $0.name == member.name && !Self.transientPromotionObstacleCodes.contains($0.word)
+                }
         }
         if able.isEmpty {
             let items = against.isEmpty ? members.map(ineligibilityReason) : against.map(describePromotionObstacle)
@@ -242,7 +250,8 @@ extension Assessment {
     /// Describes why a member cannot be promoted. If PostgreSQL cannot start, its error message is used, because the
     /// promotion obstacle only states that it is not running.
     private func describePromotionObstacle(_ obstacle: (name: MemberName, word: String, text: String)) -> String {
-        guard ["not_running", "starting", "busy"].contains(obstacle.word), postgresFailureReason(of: obstacle.name) != nil,
+        guard ["not_running", "starting", "busy"].contains(obstacle.word),
+            postgresFailureReason(of: obstacle.name) != nil,
             let trouble = members.first(where: { $0.name == obstacle.name })?.problem
         else { return obstacle.text }
         return trouble.message

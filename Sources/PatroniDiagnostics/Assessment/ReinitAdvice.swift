@@ -17,7 +17,8 @@ extension ReinitAdvice {
 extension Assessment {
     /// The size and duration of a base backup, or nil if the leader has not reported its data size.
     package var reinitSizeAndDurationText: String? {
-        Self.leader(in: facts).flatMap { facts.responses[$0]?.writeReport?.baseBackupSize }.map(ReinitAdvice.sizeAndDurationText)
+        Self.leader(in: facts).flatMap { facts.responses[$0]?.writeReport?.baseBackupSize }.map(
+            ReinitAdvice.sizeAndDurationText)
     }
 
     /// Returns the cause from an agent's message, together with advice to reinitialize the member and the cost of doing

@@ -43,17 +43,19 @@ package struct WriteReport: Sendable, Hashable {
     }
 
     package var outcome: Outcome
-    /// Applies only if the outcome is ``Outcome/refused(_:)``.
+    /// Applies only if the outcome is ``Outcome/connectionRefused(_:)``.
     package var refusalCause = RefusalCause.serverError
     /// The time of the probe, on the member's clock.
     package var at: WallTime
-    /// The value of `synchronous_standby_names`, or empty if it was not read. `commitLevel` holds `synchronous_commit`.
+    /// The value of `synchronous_standby_names`, or empty if it was not read. `synchronousCommit` holds
+    /// `synchronous_commit`.
     package var synchronousStandbyNames: String
     package var synchronousCommit: String
     /// The size of a base backup of this server, or nil if it has not been measured yet.
     package var baseBackupSize: ByteCount?
 
-    package init(_ outcome: Outcome, at: WallTime, synchronousStandbyNames: String = "", synchronousCommit: String = "") {
+    package init(_ outcome: Outcome, at: WallTime, synchronousStandbyNames: String = "", synchronousCommit: String = "")
+    {
         self.outcome = outcome
         self.at = at
         self.synchronousStandbyNames = synchronousStandbyNames

@@ -118,7 +118,9 @@ extension Decision {
     package var reason: Reason? {
         switch self {
         case .fetch: nil
-        case .act(_, let reason), .endCycle(let reason, _), .exitAgent(let reason), .exitLeavingPostgresUntouched(let reason): reason
+        case .act(_, let reason), .endCycle(let reason, _), .exitAgent(let reason),
+            .exitLeavingPostgresUntouched(let reason):
+            reason
         }
     }
 }
@@ -131,7 +133,9 @@ extension Cluster: HasDefaults { package static var defaultValue: Cluster { Clus
 extension Member: HasDefaults { package static var defaultValue: Member { Member(name: "") } }
 extension SyncState: HasDefaults { package static var defaultValue: SyncState { .none } }
 extension ClusterStatus: HasDefaults { package static var defaultValue: ClusterStatus { ClusterStatus() } }
-extension SealedFailoverView: HasDefaults { package static var defaultValue: SealedFailoverView { SealedFailoverView() } }
+extension SealedFailoverView: HasDefaults {
+    package static var defaultValue: SealedFailoverView { SealedFailoverView() }
+}
 extension PeerResponse: HasDefaults {
     package static var defaultValue: PeerResponse { PeerResponse(isInRecovery: true, position: nil, timeline: nil) }
 }

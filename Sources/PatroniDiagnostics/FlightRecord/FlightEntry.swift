@@ -37,7 +37,8 @@ package struct FlightEntry: Sendable, Hashable, Codable {
         case transactionsLost(String)
 
         private enum CodingKeys: String, CodingKey {
-            case agentStarted = "started", cycle = "turn", jobRequested = "requested", jobEnded = "ended", shutdown = "letGo", promotion, noLeader = "nobodyLeads",
+            case agentStarted = "started", cycle = "turn", jobRequested = "requested", jobEnded = "ended", shutdown =
+                "letGo", promotion, noLeader = "nobodyLeads",
                 fenced, primarySuspended = "held", primaryResumed = "released", transactionsLost = "lost"
         }
         private enum AgentStartedCodingKeys: String, CodingKey { case version }
@@ -97,7 +98,9 @@ extension FlightEntry {
             throw RecordDecodingError("its checksum is wrong: it was damaged or changed")
         }
         let json: JSON
-        do throws(JSONError) { json = try JSON.parse(text + "}") } catch { throw RecordDecodingError(error.description) }
+        do throws(JSONError) { json = try JSON.parse(text + "}") } catch {
+            throw RecordDecodingError(error.description)
+        }
         guard let format = json["format"]?.int, format <= Self.formatVersion else {
             throw RecordDecodingError("it was written by a newer version, in a format that this one does not know")
         }

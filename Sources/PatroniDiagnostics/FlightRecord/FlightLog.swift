@@ -83,7 +83,9 @@ package struct FlightLog: Sendable {
     /// Returns true, and records the time, if it is time to query the other members for why they cannot be promoted.
     /// This is needed when the HA cycle reached its decision without querying them.
     package mutating func beginPeerQueryIfDue(_ report: ElectionReport, at now: Moment) -> Bool {
-        if let lastPeerQuery, lastPeerQuery.fingerprint == report.obstacleCodesByMember, now - lastPeerQuery.at < Self.peerQueryInterval {
+        if let lastPeerQuery, lastPeerQuery.fingerprint == report.obstacleCodesByMember,
+            now - lastPeerQuery.at < Self.peerQueryInterval
+        {
             return false
         }
         lastPeerQuery = (report.obstacleCodesByMember, now)

@@ -3,7 +3,7 @@
 import PatroniHA
 import PatroniSupport
 
-/// Every step that a ``Shutdown`` requested, and the result of each.
+/// Every step that a ``ShutdownSequence`` requested, and the result of each.
 package struct ShutdownRecord: Sendable, Hashable, Codable {
     package var observation: Observation
     package var purpose: ShutdownSequence.Purpose
@@ -20,7 +20,9 @@ package struct ShutdownRecord: Sendable, Hashable, Codable {
 
         private enum CodingKeys: String, CodingKey { case step, event, began, took }
 
-        package init(_ step: ShutdownSequence.Step, _ event: ShutdownSequence.Event?, began: Moment, took: Duration = .zero) {
+        package init(
+            _ step: ShutdownSequence.Step, _ event: ShutdownSequence.Event?, began: Moment, took: Duration = .zero
+        ) {
             self.step = step
             self.event = event
             self.began = began
@@ -38,7 +40,7 @@ package struct ShutdownRecord: Sendable, Hashable, Codable {
         steps = []
     }
 
-    /// The ``Shutdown`` state machine as it was before the first recorded step.
+    /// The ``ShutdownSequence`` state machine as it was before the first recorded step.
     package var initialState: ShutdownSequence { ShutdownSequence(observation, purpose: purpose) }
 
     package mutating func append(_ step: Step) {

@@ -47,7 +47,9 @@ extension CycleRecord {
         case .fetch:
             guard let learned = step.result, let text = describe(learned) else { return nil }
             var line = TransitionReport.Line(at: at, text: text, took: step.took)
-            if case .peerStatuses(let peers) = learned { line.unreachableMembers = peers.filter { $0.response == nil }.map(\.name) }
+            if case .peerStatuses(let peers) = learned {
+                line.unreachableMembers = peers.filter { $0.response == nil }.map(\.name)
+            }
             return line
         case .act(let action, let reason):
             guard let learned = step.result else { return nil }
@@ -63,7 +65,8 @@ extension CycleRecord {
                 at: at, text: text, took: took, rule: step.verdict.ruleName, ruleExplanation: because)
         case .endCycle(let reason, _), .exitAgent(let reason), .exitLeavingPostgresUntouched(let reason):
             return TransitionReport.Line(
-                at: at, text: reason.logLine(for: observation.me), rule: step.verdict.ruleName, ruleExplanation: because)
+                at: at, text: reason.logLine(for: observation.me), rule: step.verdict.ruleName, ruleExplanation: because
+            )
         }
     }
 
@@ -78,7 +81,8 @@ extension CycleRecord {
         case .ownPrimaryLiveness(.seen(let sign, _)): "checked PostgreSQL again, last sign of life: \(sign.text)"
         case .upstreamSettingsChecked(.upToDate): nil
         case .upstreamSettingsChecked: "the recovery settings have to change"
-        case .leaderLockOutcome(.acquireLeaderLock, let outcome, _), .leaderLockOutcome(.reclaimLockAfterDCSRestore, let outcome, _):
+        case .leaderLockOutcome(.acquireLeaderLock, let outcome, _),
+            .leaderLockOutcome(.reclaimLockAfterDCSRestore, let outcome, _):
             "the leader key: \(outcome.text)"
         case .leaderLockOutcome(.takeOverInSealedFailover, let outcome, _): "/sync and the leader key: \(outcome.text)"
         case .leaderLockOutcome(_, let outcome, _): "renewing the leader key: \(outcome.text)"

@@ -23,7 +23,8 @@ extension TransitionReport {
             let steps = json["steps"]?.array
         else { return nil }
         self.init(
-            member: MemberName(name), stateBefore: Self.steadyState(json["before"]), stateAfter: Self.steadyState(json["after"]),
+            member: MemberName(name), stateBefore: Self.steadyState(json["before"]),
+            stateAfter: Self.steadyState(json["after"]),
             began: began, ended: json["ended"]?.wallTime ?? began, lines: steps.compactMap(Line.init(json:)),
             timeline: json["timeline"]?.int.flatMap(Timeline.init(number:)))
     }

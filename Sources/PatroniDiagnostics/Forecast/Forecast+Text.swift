@@ -33,10 +33,13 @@ extension Forecast {
 
     private var leadershipText: String {
         if possibleNextLeaders.isEmpty { return "Nobody would lead." }
-        if possibleNextLeaders == [formerLeader] { return "\(Self.joinedWithOr(possibleNextLeaders)) would go on leading." }
+        if possibleNextLeaders == [formerLeader] {
+            return "\(Self.joinedWithOr(possibleNextLeaders)) would go on leading."
+        }
         let choice = possibleNextLeaders.count > 1 ? ", whoever is first" : ""
         let ahead =
-            leadersIfTheyHadMoreWAL.isEmpty ? "" : "; or \(Self.joinedWithOr(leadersIfTheyHadMoreWAL)), having received more by then"
+            leadersIfTheyHadMoreWAL.isEmpty
+            ? "" : "; or \(Self.joinedWithOr(leadersIfTheyHadMoreWAL)), having received more by then"
         return "\(Self.joinedWithOr(possibleNextLeaders)) would lead\(choice)\(ahead)."
     }
 
@@ -83,11 +86,14 @@ extension Forecast {
         }
         switch loss {
         case .nothing: out["bytes_lost"] = ["now": 0, "at_most": 0]
-        case .unreplicatedWAL(let now, let limit): out["bytes_lost"] = ["now": .int(now.bytes), "at_most": .int(limit.bytes)]
+        case .unreplicatedWAL(let now, let limit):
+            out["bytes_lost"] = ["now": .int(now.bytes), "at_most": .int(limit.bytes)]
         }
         out["seconds_written_in_vain"] = lostWriteWindow?.json
         out["seconds_until_recovery"] = downtimeAfterDCSReturns?.json
-        if let remainingFailoverCandidates { out["could_still_replace_leader"] = .array(remainingFailoverCandidates.map { .string($0.text) }) }
+        if let remainingFailoverCandidates {
+            out["could_still_replace_leader"] = .array(remainingFailoverCandidates.map { .string($0.text) })
+        }
         out["remarks"] = .array(remarks.map(JSON.string))
         return out
     }
@@ -97,9 +103,13 @@ extension ClosedRange<Duration> {
     /// The range as text, such as `2 to 5 s` or `up to 16 s`. The bounds are rounded outwards.
     package var formatted: String {
         let most =
-            upperBound <= .seconds(10) ? Self.secondsWithOneDecimal(upperBound, roundingUp: true) : "\(Self.wholeSeconds(upperBound, roundingUp: true))"
+            upperBound <= .seconds(10)
+            ? Self.secondsWithOneDecimal(upperBound, roundingUp: true)
+            : "\(Self.wholeSeconds(upperBound, roundingUp: true))"
         let least =
-            upperBound <= .seconds(10) ? Self.secondsWithOneDecimal(lowerBound, roundingUp: false) : "\(Self.wholeSeconds(lowerBound, roundingUp: false))"
+            upperBound <= .seconds(10)
+            ? Self.secondsWithOneDecimal(lowerBound, roundingUp: false)
+            : "\(Self.wholeSeconds(lowerBound, roundingUp: false))"
         if ["0", "0.0"].contains(least) { return "up to \(most) s" }
         return least == most ? "\(most) s" : "\(least) to \(most) s"
     }

@@ -127,7 +127,10 @@ extension LiveCluster {
 
     private func promotionObstacle(for member: Member, _ rehearsal: WhatIfSimulation) -> PromotionObstacle {
         if reports[member.name] == nil { return .unreachable }
-        if let obstacle = PromotionEligibility(cluster, settings).promotionObstacle(for: member.name, tags: member.tags) { return obstacle }
+        if let obstacle = PromotionEligibility(cluster, settings).promotionObstacle(for: member.name, tags: member.tags)
+        {
+            return obstacle
+        }
         return rehearsal[member.name]?.promotionObstacle ?? .other("doesn't take over")
     }
 
@@ -158,7 +161,9 @@ extension LiveCluster {
         var forecast = Forecast(
             event, from: leader, possibleNextLeaders: leader.map { [$0] } ?? [], writes: writeImpact(without: name))
         let rest = without(name).with(settings)
-        forecast.remainingFailoverCandidates = leader.map { rest.forecastLeaderLoss(.hostFailure($0), .dead).possibleNextLeaders }
+        forecast.remainingFailoverCandidates = leader.map {
+            rest.forecastLeaderLoss(.hostFailure($0), .dead).possibleNextLeaders
+        }
         if leader == nil { forecast.remarks = ["nobody leads now; patronictl why tells why"] }
         return forecast
     }
@@ -190,7 +195,8 @@ extension LiveCluster {
                 replayed: position)
         }
         let status = SynchronousStatus(
-            standbyNames: "", synchronousCommitLevel: "on", endOfWAL: reports[leader]?.position ?? .zero, streams: streams)
+            standbyNames: "", synchronousCommitLevel: "on", endOfWAL: reports[leader]?.position ?? .zero,
+            streams: streams)
         return SynchronousReplication.selectStandbys(
             .init(me: leader, settings: settings, members: cluster.members, sync: cluster.sync, status: status))
     }
@@ -247,7 +253,9 @@ extension LiveCluster {
                 let former = leader
                 _ = rehearsal.run(
                     for: simulationHorizon,
-                    until: { $0.writablePrimary != nil && $0.writablePrimary != former || $0.requestRefusalReason != nil })
+                    until: {
+                        $0.writablePrimary != nil && $0.writablePrimary != former || $0.requestRefusalReason != nil
+                    })
                 refusal = refusal ?? rehearsal.requestRefusalReason
                 guard let stopped = rehearsal.writesStoppedAt, let winner = rehearsal.writablePrimary else { continue }
                 winners.insert(winner)

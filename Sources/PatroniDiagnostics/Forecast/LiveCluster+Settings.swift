@@ -12,7 +12,9 @@ extension LiveCluster {
         guard let leader else { return copy }
         if settings.isSynchronous || self.settings.isSynchronous { copy.cluster.sync = .none }
         copy.cluster.successors = .noSuccessors
-        if settings.takeoverListKey == .successors, cluster.leaderMember?.fencingMechanisms?.hasPrefix("fencer") != false {
+        if settings.takeoverListKey == .successors,
+            cluster.leaderMember?.fencingMechanisms?.hasPrefix("fencer") != false
+        {
             let names = cluster.members.filter {
                 $0.name != leader && $0.isEligibleForPromotion && reports[$0.name] != nil
             }.map(
@@ -26,7 +28,8 @@ extension LiveCluster {
         where cluster.members[index].fencingMechanisms != nil
             && (settings.isSynchronous || settings.allowsAsyncSealedFailover)
         {
-            copy.cluster.members[index].sealedFailoverStatus = cluster.members[index].sealedFailoverStatus ?? SealedFailoverStatus()
+            copy.cluster.members[index].sealedFailoverStatus =
+                cluster.members[index].sealedFailoverStatus ?? SealedFailoverStatus()
         }
         if !settings.isSynchronous { return copy }
         let standbys = copy.synchronousStandbys(of: leader)

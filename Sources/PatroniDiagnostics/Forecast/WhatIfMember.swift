@@ -104,6 +104,7 @@ extension MemberReport {
         case .starting: return .starting
         case .stopped, .withoutData: return .stopped
         }
-        return .running(RunningServer(recovery: recovery, timeline: timeline, version: WhatIfMember.assumedPostgresVersion))
+        return .running(
+            RunningServer(recovery: recovery, timeline: timeline, version: WhatIfMember.assumedPostgresVersion))
     }
 }

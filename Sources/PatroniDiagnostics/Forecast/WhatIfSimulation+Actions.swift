@@ -64,10 +64,12 @@ extension WhatIfSimulation {
         case .disconnectUpstream:
             members[index].disconnectUpstream()
             return .actionPerformed(action)
-        case .announceRole, .setRoleAfterBootstrap, .recordTimelineHistory, .resumeReplay: return .actionPerformed(action)
+        case .announceRole, .setRoleAfterBootstrap, .recordTimelineHistory, .resumeReplay:
+            return .actionPerformed(action)
         case .releaseLeaderLock: releaseLeaderLock(index)
         case .clearFailoverRequest: if reachesDCS { dcs.failover = nil }
-        case .createInitializeKey, .writeInitializeKey, .removeInitializeKey, .writeMissingDynamicConfiguration, .rewriteKeysAfterDCSRestore:
+        case .createInitializeKey, .writeInitializeKey, .removeInitializeKey, .writeMissingDynamicConfiguration,
+            .rewriteKeysAfterDCSRestore:
             break
         }
         return .dcsWriteOutcome(action, reachesDCS ? .written(nil) : .unknown(Self.outageError))
@@ -76,7 +78,8 @@ extension WhatIfSimulation {
     private mutating func performLockAction(_ action: Action, _ index: Int) -> CycleStepResult {
         let me = members[index].name
         guard let request = members[index].lease.beginLockRequest(at: now, me: me) else {
-            return .leaderLockOutcome(action, .lostTo(members[index].lease.failsafePromiseRecipient(at: now, me: me)), .none)
+            return .leaderLockOutcome(
+                action, .lostTo(members[index].lease.failsafePromiseRecipient(at: now, me: me)), .none)
         }
         let response = requestLeaderLock(action, index)
         let outcome = members[index].lease.record(response, for: request, ttl: settings.ttl)
@@ -160,7 +163,8 @@ extension WhatIfSimulation {
         let me = members[index].name
         let terms =
             members[index].synchronousInputsForPromotion
-            ?? Promotion.SynchronousReplicationInputs(me: me, settings: settings, sync: dcs.sync, supportsQuorumCommit: true)
+            ?? Promotion.SynchronousReplicationInputs(
+                me: me, settings: settings, sync: dcs.sync, supportsQuorumCommit: true)
         if members[index].synchronousInputsForPromotion == nil {
             dcs.sync = terms.syncValueToWrite
             dcs.sync.version = nextKeyVersion()
@@ -190,7 +194,8 @@ extension WhatIfSimulation {
         // Streaming replicas receive all WAL before the leader lock is released.
         if case .graceful = demotion {
             for other in members.indices where members[other].server.running?.isStreaming == true {
-                members[other].setServerRunning(asPrimary: false, at: position, on: members[other].server.running?.timeline)
+                members[other].setServerRunning(
+                    asPrimary: false, at: position, on: members[other].server.running?.timeline)
             }
         }
         switch demotion {

@@ -53,7 +53,7 @@ struct WhatIfSimulation {
         var reason: Reason
     }
 
-    /// Starts a simulation from the live cluster state. If `isAhead` is true, the member `first` has received slightly
+    /// Starts a simulation from the live cluster state. If `isAhead` is true, `fastestMember` has received slightly
     /// more WAL than the other replicas.
     init(_ live: LiveCluster, _ timing: Timing, fastestMember: MemberName? = nil, isAhead: Bool = false) {
         settings = live.settings
@@ -92,7 +92,8 @@ struct WhatIfSimulation {
     /// Sets up the leader's lease. With `quick` timing the leader is about to renew its lock, and with `slow` timing it
     /// has just renewed it.
     private mutating func initializeLease(_ live: LiveCluster) {
-        let left = timing == .quick ? max(live.minimumLeaderLockLifetime - settings.loopWait, .seconds(1)) : settings.ttl
+        let left =
+            timing == .quick ? max(live.minimumLeaderLockLifetime - settings.loopWait, .seconds(1)) : settings.ttl
         lockExpiry = now + left + timing.keyExpiryDelay
         let isSealing = live.cluster.sealedFailoverObstacleForReports(settings) == nil
         let unanswered = live.cluster.leaderMember?.sealedFailoverStatus?.unresponsiveMembers ?? []
@@ -214,10 +215,12 @@ struct WhatIfSimulation {
             job: player.job, lease: player.lease.currentLease, mayBootstrap: false)
         observation.watchdogProblem = player.watchdogProblem
         observation.failsafe = FailsafeView(
-            peersThatMustConsent: failsafeMap.peersThatMustConsent(for: player.name), promise: player.lease.failsafePromise,
+            peersThatMustConsent: failsafeMap.peersThatMustConsent(for: player.name),
+            promise: player.lease.failsafePromise,
             lastLeader: player.lastClusterWithLeader?.leader.map { .init(name: $0.name, at: startTime) })
         observation.sealing.unreachableLeader = player.leaderMonitor.unreachableLeader(at: now)
-        observation.sealing.haveAllStandbysHadTimeToDetectFailure = player.leaderMonitor.haveAllStandbysHadTimeToDetectFailure(at: now)
+        observation.sealing.haveAllStandbysHadTimeToDetectFailure = player.leaderMonitor
+            .haveAllStandbysHadTimeToDetectFailure(at: now)
         observation.sealing.maySeal = player.leaderMonitor.maySeal(on: takeoverList, at: now)
         observation.sealing.seal = player.seal
         observation.sealing.isSealed = player.seal != nil
@@ -227,7 +230,9 @@ struct WhatIfSimulation {
     static let outageError = DCSError(.unreachable, "it is away in this rehearsal")
 
     private mutating func runCycle(_ index: Int) {
-        if isDCSAvailable, members[index].isConnected, !dcs.isLeaderLockFree { members[index].lastClusterWithLeader = dcs }
+        if isDCSAvailable, members[index].isConnected, !dcs.isLeaderLockFree {
+            members[index].lastClusterWithLeader = dcs
+        }
         var cycle = DecisionCycle(observation(index), members[index].ruleState)
         var again: Duration?
         deciding: while true {
@@ -236,7 +241,9 @@ struct WhatIfSimulation {
             switch verdict.decision {
             case .fetch(let request): cycle.record(performQuery(request, index))
             case .act(let action, let reason):
-                if action == .clearFailoverRequest, reason != .failoverRequestFulfilled { requestRefusalReason = reason }
+                if action == .clearFailoverRequest, reason != .failoverRequestFulfilled {
+                    requestRefusalReason = reason
+                }
                 if case .startJob(let job) = action {
                     startedJobs.append(StartedJob(member: members[index].name, job: job, reason: reason))
                 }
@@ -270,7 +277,8 @@ struct WhatIfSimulation {
         for place in dcs.members.indices where dcs.members[place].name == player.name {
             if dcs.members[place].sealedFailoverStatus != nil {
                 dcs.members[place].sealedFailoverStatus = SealedFailoverStatus(
-                    unreachableLeader: player.leaderMonitor.unreachableLeader(at: now), sealedTakeoverListVersion: version)
+                    unreachableLeader: player.leaderMonitor.unreachableLeader(at: now),
+                    sealedTakeoverListVersion: version)
             }
             dcs.members[place].role = player.server.isPrimary ? .primary : .replica
             dcs.members[place].timeline = player.server.running?.timeline ?? dcs.members[place].timeline

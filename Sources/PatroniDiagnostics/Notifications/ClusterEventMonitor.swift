@@ -28,7 +28,9 @@ package struct ClusterEventMonitor: Sendable, Hashable {
 
     /// Returns the notifications for changes since the last check. Problems are not reported in maintenance mode,
     /// because an operator is already involved.
-    package mutating func check(_ cluster: Cluster, _ settings: ClusterSettings, at now: Moment) -> [OperatorNotification] {
+    package mutating func check(_ cluster: Cluster, _ settings: ClusterSettings, at now: Moment)
+        -> [OperatorNotification]
+    {
         guard let leading = cluster.leaderMember, !cluster.isLeaderLockFree,
             leading.role == .primary || leading.role == .standbyLeader
         else { return [] }
@@ -103,7 +105,8 @@ package struct ClusterEventMonitor: Sendable, Hashable {
         if isReplaceable {
             defer { redundancyProblem = nil }
             return redundancyProblem?.isReported == true
-                ? [OperatorNotification(.redundancyRestored, leader, "\(leader) could be replaced again if it failed")] : []
+                ? [OperatorNotification(.redundancyRestored, leader, "\(leader) could be replaced again if it failed")]
+                : []
         }
         let trouble = redundancyProblem ?? OngoingProblem(since: now)
         redundancyProblem = trouble

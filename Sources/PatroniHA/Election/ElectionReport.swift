@@ -78,14 +78,19 @@ extension Situation {
     /// member has.
     func inferredPromotionObstacle(for member: Member, responses: [PeerStatus]?) -> PromotionObstacle? {
         guard let peer = responses?.first(where: { $0.name == member.name }) else {
-            return promotionObstacleFromMemberState(of: member) ?? promotionObstacleKnownWithoutQuery(for: member.name, tags: member.tags) ?? .notQueried
+            return promotionObstacleFromMemberState(of: member) ?? promotionObstacleKnownWithoutQuery(
+                for: member.name, tags: member.tags) ?? .notQueried
         }
         guard let response = peer.response else { return promotionObstacleFromMemberState(of: member) ?? .unreachable }
         let tags = cluster?.member(member.name)?.tags ?? response.tags
         if !response.isInRecovery, response.position != nil {
             return tags.isEligibleForPromotion ? .primaryWithoutLock : .taggedNoFailover
         }
-        if let obstacle = promotionObstacleKnownWithoutQuery(for: member.name, tags: tags) ?? promotionObstacle(for: peer) { return obstacle }
+        if let obstacle = promotionObstacleKnownWithoutQuery(for: member.name, tags: tags)
+            ?? promotionObstacle(for: peer)
+        {
+            return obstacle
+        }
         return obstacleFromBetterCandidate(for: peer, among: responses ?? [])
     }
 
@@ -102,14 +107,18 @@ extension Situation {
     /// Returns an obstacle that can be determined without querying the member.
     private func promotionObstacleKnownWithoutQuery(for name: MemberName, tags: Tags) -> PromotionObstacle? {
         if tags.isEligibleForPromotion, isPaused { return failoverRequest?.candidate == name ? nil : .maintenanceMode }
-        return promotionEligibility.promotionObstacle(for: name, tags: tags, requestedCandidate: RequestedFailoverRace.isRequestDue(self) ? failoverRequest?.candidate : nil)
+        return promotionEligibility.promotionObstacle(
+            for: name, tags: tags,
+            requestedCandidate: RequestedFailoverRace.isRequestDue(self) ? failoverRequest?.candidate : nil)
     }
 
     /// Returns an obstacle if another reachable member has a higher LSN, or the same LSN and a higher priority.
-    private func obstacleFromBetterCandidate(for peer: PeerStatus, among responses: [PeerStatus]) -> PromotionObstacle? {
+    private func obstacleFromBetterCandidate(for peer: PeerStatus, among responses: [PeerStatus]) -> PromotionObstacle?
+    {
         guard let position = peer.response?.position else { return .notRunning }
         var rivals = responses.compactMap { other in
-            other.name == peer.name ? nil : other.response.flatMap { response in competingCandidate(named: other.name, response: response) }
+            other.name == peer.name
+                ? nil : other.response.flatMap { response in competingCandidate(named: other.name, response: response) }
         }
         if isEligibleForPromotion, let runningServer {
             rivals.append((me, runningServer.position, observation.tags.failoverPriority))

@@ -9,7 +9,8 @@ enum LeaderRace {
         "leader-race", "No member holds the leader key, and PostgreSQL answers.",
         when: { $0.isLeaderLockFree && $0.runningServer != nil },
         [
-            lockOutcomeRules, eligibilityRules, RaceUnderFailsafe.rules, RestoredDCSRules.electionRules, RequestedFailoverRace.rules,
+            lockOutcomeRules, eligibilityRules, RaceUnderFailsafe.rules, RestoredDCSRules.electionRules,
+            RequestedFailoverRace.rules,
             [UnrecordedPeerTimelineCheck.rule], RaceComparison.rules,
         ].flatMap(\.self))
 
@@ -40,7 +41,8 @@ enum LeaderRace {
             return .endCycle(.becameStandbyLeaderByAcquiringLock, again: .zero)
         },
         Rule("won", "The key is ours: become what it says (HA-103).") { situation in
-            situation.facts.lockAcquisition == .held ? .act(.startJob(.promote), because: .promotedAfterAcquiringLock) : nil
+            situation.facts.lockAcquisition == .held
+                ? .act(.startJob(.promote), because: .promotedAfterAcquiringLock) : nil
         },
         Rule(
             "undecided-primary",
@@ -124,7 +126,8 @@ enum LeaderRace {
         Rule("older-primary", "Another member led a newer timeline: this primary is the past (HA-087).") { situation in
             guard situation.isPrimary, !situation.isPaused, let (own, _) = timelineMismatch(situation), own != nil
             else { return nil }
-            let reason: Reason = situation.isEligibleForPromotion ? .demotedNotHealthiest : .demotedBecauseTaggedNoFailover
+            let reason: Reason =
+                situation.isEligibleForPromotion ? .demotedNotHealthiest : .demotedBecauseTaggedNoFailover
             return .act(.startJob(.demote(.immediateWithoutLock)), because: reason)
         },
         Rule(
@@ -182,7 +185,8 @@ enum LeaderRace {
     /// do not match if this member's timeline is older or unknown, or has the recorded ID but was created by a
     /// different promotion.
     static func timelineMismatch(_ situation: Situation) -> (own: Timeline?, recorded: Timeline)? {
-        guard let recorded = situation.cluster?.timeline, !situation.settings.isStandbyCluster, !situation.isLeaderInSyncKey
+        guard let recorded = situation.cluster?.timeline, !situation.settings.isStandbyCluster,
+            !situation.isLeaderInSyncKey
         else { return nil }
         guard let own = situation.timeline else { return (nil, recorded) }
         return own < recorded || situation.hasConflictingTimeline ? (own, recorded) : nil

@@ -52,9 +52,11 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
     private enum CodingKeys: String, CodingKey {
         case unreachable, taggedNoFailover = "notAllowed", watchdogUnusable = "watchdog", notRunning, starting,
             withoutData, tooFarBehind, behindOtherMember = "behind", olderTimeline
-        case unknownTimeline, conflictingTimeline = "otherTimeline", notSynchronous, tooFewVotes, lowerPriority, maintenanceMode = "paused",
+        case unknownTimeline, conflictingTimeline = "otherTimeline", notSynchronous, tooFewVotes, lowerPriority,
+            maintenanceMode = "paused",
             otherCandidateRequested = "notChosen"
-        case otherMemberStillPrimary = "primaryElsewhere", primaryWithoutLock = "primaryWithoutKey", backingOffAfterFailedPromotion = "backingOff", raceBackoff = "settlingDown",
+        case otherMemberStillPrimary = "primaryElsewhere", primaryWithoutLock = "primaryWithoutKey",
+            backingOffAfterFailedPromotion = "backingOff", raceBackoff = "settlingDown",
             notInFailsafeMap, boundByFailsafePromise = "promised", lockOutcomeUnknown = "undecided"
         case lostRace, busyWithJob = "busy", notQueried = "notAsked", other
     }
@@ -156,7 +158,8 @@ extension Reason {
         case .yieldingToCandidate(let peer): .otherCandidateRequested(peer)
         case .notSynchronous: .notSynchronous
         case .tooFewVotes(let votes, let quorum): .tooFewVotes(votes, needed: quorum)
-        case .sameNamedAgentIsFailsafePrimary, .waitingForPrimaryInEmptyDCS, .waitingForOldLeaseAfterDCSRestore, .mightLackCommitsAfterDCSRestore,
+        case .sameNamedAgentIsFailsafePrimary, .waitingForPrimaryInEmptyDCS, .waitingForOldLeaseAfterDCSRestore,
+            .mightLackCommitsAfterDCSRestore,
             .lockHeldByOtherAgent:
             .other("is not eligible: \(logLine(for: situation.me))")
         case .lostRace: .lostRace

@@ -64,7 +64,9 @@ enum RaceComparison {
                     && (!usesQuorum(situation) || isQuorumVoter($0, situation))
             }
             return better.map {
-                .endCycle(.peerHasPriority($0.name, theirs: failoverPriority(of: $0, in: situation), ours: ours), again: .seconds(1))
+                .endCycle(
+                    .peerHasPriority($0.name, theirs: failoverPriority(of: $0, in: situation), ours: ours),
+                    again: .seconds(1))
             }
         },
     ]
@@ -94,7 +96,9 @@ enum RaceComparison {
             {
                 return false
             }
-            if RequestedFailoverRace.isRequestDue(situation), situation.failoverRequest?.leader == peer.name { return false }
+            if RequestedFailoverRace.isRequestDue(situation), situation.failoverRequest?.leader == peer.name {
+                return false
+            }
             // A member on an older timeline does not compete, regardless of its LSN, because its WAL is not part of the
             // cluster's history.
             if response.isInRecovery, let recorded = situation.cluster?.timeline, !situation.settings.isStandbyCluster,
@@ -158,7 +162,9 @@ enum RaceComparison {
     /// never acknowledged.
     private static func isPeerAhead(_ peer: PeerStatus, _ situation: Situation) -> Bool {
         guard let position = peer.response?.position else { return false }
-        if usesSynchronousReplication(situation), let theirs = peer.response?.timeline, let own = situation.timeline, theirs != own {
+        if usesSynchronousReplication(situation), let theirs = peer.response?.timeline, let own = situation.timeline,
+            theirs != own
+        {
             return theirs > own
         }
         return position > situation.ownLSN && !isSlightlyBehindWhileStreaming(situation, comparedTo: peer)
@@ -172,7 +178,8 @@ enum RaceComparison {
     /// replicas of a primary that keeps writing after its agent died.
     private static func isSlightlyBehindWhileStreaming(_ situation: Situation, comparedTo peer: PeerStatus) -> Bool {
         let isFed =
-            isReplicatingFromRemote(situation) || peer.response?.isReceivingWAL == true && !usesSynchronousReplication(situation)
+            isReplicatingFromRemote(situation)
+            || peer.response?.isReceivingWAL == true && !usesSynchronousReplication(situation)
         guard isFed, let position = peer.response?.position, situation.runningServer?.isStreaming == true,
             !situation.hasElapsed(lessThan: situation.settings.loopWait, since: situation.ruleState.leaderLockFreeSince)
         else { return false }

@@ -9,14 +9,16 @@ enum RaceUnderFailsafe {
             "not-in-failsafe-map",
             "A primary without the store would go on without asking this member, so not even a manual failover promotes it (HA-092)."
         ) { situation in
-            situation.promotionEligibility.isMissingFromFailsafeKey(situation.me) ? .endCycle(.notInFailsafeMap, again: .seconds(1)) : nil
+            situation.promotionEligibility.isMissingFromFailsafeKey(situation.me)
+                ? .endCycle(.notInFailsafeMap, again: .seconds(1)) : nil
         },
         Rule(
             "promised-to-this-name",
             "A member allows a primary of this name to continue, but this agent never asked: it might run on a clone."
         ) { situation in
             guard situation.ruleState.hasHeldLease != true,
-                situation.facts.peers?.contains(where: { $0.response?.failsafePromiseRecipient == situation.me }) == true
+                situation.facts.peers?.contains(where: { $0.response?.failsafePromiseRecipient == situation.me })
+                    == true
             else { return nil }
             return .endCycle(.sameNamedAgentIsFailsafePrimary, again: .seconds(1))
         },
@@ -25,7 +27,8 @@ enum RaceUnderFailsafe {
             "An agent that has just started may have given a promise to a primary that it can't see now; that ends within a ttl."
         ) { situation in
             guard situation.settings.isFailsafeModeEnabled, let started = situation.observation.failsafe.startedAt,
-                situation.hasElapsed(lessThan: situation.settings.ttl, since: started), let map = situation.cluster?.failsafe
+                situation.hasElapsed(lessThan: situation.settings.ttl, since: started),
+                let map = situation.cluster?.failsafe
             else { return nil }
             let left = situation.observation.failsafe.steppedDownMembers ?? []
             let others = map.keys.filter { $0 != situation.me && !left.contains($0) }.sorted()

@@ -17,7 +17,9 @@ package enum Decision: Sendable, Hashable, Codable {
     /// The agent must exit without joining the cluster, and must leave PostgreSQL untouched.
     case exitLeavingPostgresUntouched(Reason)
 
-    private enum CodingKeys: String, CodingKey { case fetch = "ask", act, endCycle = "settled", exitAgent = "halt", exitLeavingPostgresUntouched = "withdraw" }
+    private enum CodingKeys: String, CodingKey {
+        case fetch = "ask", act, endCycle = "settled", exitAgent = "halt", exitLeavingPostgresUntouched = "withdraw"
+    }
     private enum ActCodingKeys: String, CodingKey { case _0, because }
     private enum EndCycleCodingKeys: String, CodingKey { case _0, again }
 
@@ -39,7 +41,8 @@ package enum FactRequest: Sendable, Hashable, Codable {
     case ownPrimaryLiveness
 
     private enum CodingKeys: String, CodingKey {
-        case statusOfPeers, failsafeConsent = "failsafe", upstreamSettingsCheck = "upstream", leaderReachability = "whoHears", ownPrimaryLiveness = "liveness"
+        case statusOfPeers, failsafeConsent = "failsafe", upstreamSettingsCheck = "upstream", leaderReachability =
+            "whoHears", ownPrimaryLiveness = "liveness"
     }
     private enum FailsafeConsentCodingKeys: String, CodingKey { case _0, by }
 }
@@ -86,10 +89,13 @@ package enum Action: Sendable, Hashable, Codable {
 
     private enum CodingKeys: String, CodingKey {
         case renewLeaderLock = "renewLeaderKey", acquireLeaderLock = "acquireLeaderKey", releaseLeaderLock =
-            "releaseLeaderKey", clearFailoverRequest, createInitializeKey = "claimInitialize", writeInitializeKey = "writeInitialize"
-        case removeInitializeKey = "cancelInitialize", writeMissingDynamicConfiguration = "restoreConfiguration", recordTimelineHistory = "recordHistory", announceRole = "announce", setRoleAfterBootstrap =
+            "releaseLeaderKey", clearFailoverRequest, createInitializeKey = "claimInitialize", writeInitializeKey =
+            "writeInitialize"
+        case removeInitializeKey = "cancelInitialize", writeMissingDynamicConfiguration = "restoreConfiguration",
+            recordTimelineHistory = "recordHistory", announceRole = "announce", setRoleAfterBootstrap =
             "assume", resumeReplay, disconnectUpstream = "leaveUpstream", sealAgainstLeader = "seal"
-        case takeOverInSealedFailover = "takeOver", reclaimLockAfterDCSRestore = "reclaimLeaderKey", rewriteKeysAfterDCSRestore = "repairRestoredKeys", startJob = "begin", cancelJob
+        case takeOverInSealedFailover = "takeOver", reclaimLockAfterDCSRestore = "reclaimLeaderKey",
+            rewriteKeysAfterDCSRestore = "repairRestoredKeys", startJob = "begin", cancelJob
     }
 }
 

@@ -36,7 +36,8 @@ package enum Rules {
     ]
 
     /// Returns the verdict of the first matching rule among the tables that apply.
-    package static func firstMatchingVerdict(for situation: Situation, in tables: [RuleTable] = tables) -> RuleVerdict? {
+    package static func firstMatchingVerdict(for situation: Situation, in tables: [RuleTable] = tables) -> RuleVerdict?
+    {
         for index in tables.indices {
             if let verdict = tables[index].firstMatchingVerdict(for: situation) { return verdict }
         }
@@ -61,7 +62,9 @@ package enum CycleStepResult: Sendable, Hashable, Codable {
     case cancelledJobEnded(Action, JobOutcome)
 
     private enum CodingKeys: String, CodingKey {
-        case peerStatuses = "peers", membersReachingLeader = "hearing", upstreamSettingsChecked = "upstream", ownPrimaryLiveness = "liveness", failsafeResponses = "failsafe", leaderLockOutcome = "leaderKey", dcsWriteOutcome = "written",
+        case peerStatuses = "peers", membersReachingLeader = "hearing", upstreamSettingsChecked = "upstream",
+            ownPrimaryLiveness = "liveness", failsafeResponses = "failsafe", leaderLockOutcome = "leaderKey",
+            dcsWriteOutcome = "written",
             actionPerformed = "done", cancelledJobEnded = "ended"
     }
 }

@@ -14,7 +14,8 @@ package enum OwnTimelineState: Sendable, Hashable, Codable {
     case predatesAgent(Timeline)
 
     private enum CodingKeys: String, CodingKey {
-        case promotionStarted = "awaited", createdByOwnPromotion = "begun", predatesAgentAndUnread = "left", predatesAgent = "found"
+        case promotionStarted = "awaited", createdByOwnPromotion = "begun", predatesAgentAndUnread = "left",
+            predatesAgent = "found"
     }
 }
 
@@ -45,7 +46,9 @@ package enum BootstrapProgress: Sendable, Hashable, Codable {
     case awaitingPublicationInDCS
     case failed(String)
 
-    private enum CodingKeys: String, CodingKey { case inactive = "notOurs", running, awaitingPublicationInDCS = "finished", failed }
+    private enum CodingKeys: String, CodingKey {
+        case inactive = "notOurs", running, awaitingPublicationInDCS = "finished", failed
+    }
 }
 
 /// How a job ended.

@@ -46,11 +46,14 @@ package struct Observation: Sendable, Hashable, Codable {
     package var postgresSuspendedSince: Moment?
 
     private enum CodingKeys: String, CodingKey {
-        case now, wallTime, me, tags, settings, dcs = "store", lastClusterWithLeader, dataDirectory = "directory", server,
+        case now, wallTime, me, tags, settings, dcs = "store", lastClusterWithLeader, dataDirectory = "directory",
+            server,
             historyRowStartingTimeline = "ownBeginning", job
-        case lease, mayBootstrap, mayCloneWithoutLeader, missingLogicalSlots = "missingSlots", streamingObstacle = "streamObstacle",
+        case lease, mayBootstrap, mayCloneWithoutLeader, missingLogicalSlots = "missingSlots", streamingObstacle =
+            "streamObstacle",
             watchdogProblem, isAgentShuttingDown = "isShuttingDown"
-        case failsafe, sealing, nameConflict, dcsRollback = "rollback", hasPendingPromotionRequest = "hasPromotionRequest", postgresSuspendedSince = "suspendedSince"
+        case failsafe, sealing, nameConflict, dcsRollback = "rollback", hasPendingPromotionRequest =
+            "hasPromotionRequest", postgresSuspendedSince = "suspendedSince"
     }
 
     package init(

@@ -48,7 +48,8 @@ extension Reason {
         case .reinitializingDiverged: "reinitializing due to diverged timelines"
         case .reinitializingMissingWAL(let why): "reinitializing because the WAL that is needed next is gone: \(why)"
         default:
-            leaderRaceLogLine(for: me) ?? sealedFailoverLogLine() ?? demotionLogLine(for: me) ?? startOrStopLogLine(for: me) ?? bootstrapLogLine(for: me) ?? nameConflictOrDCSRestoreLogLine(for: me)
+            leaderRaceLogLine(for: me) ?? sealedFailoverLogLine() ?? demotionLogLine(for: me) ?? startOrStopLogLine(
+                for: me) ?? bootstrapLogLine(for: me) ?? nameConflictOrDCSRestoreLogLine(for: me)
                 ?? failoverRequestLogLine(for: me)
         }
     }
@@ -88,7 +89,8 @@ extension Reason {
             "backoff: skip leader race after pre_promote script failure and releasing the lock voluntarily"
         case .healthiestInLeaderRace: "no reachable member is ahead of me, acquiring the leader key"
         case .lostRace: "following new leader after trying and failing to obtain lock"
-        case .lockAcquisitionOutcomeUnknown(let failure): "the store did not say whether the leader key is ours: \(failure)"
+        case .lockAcquisitionOutcomeUnknown(let failure):
+            "the store did not say whether the leader key is ours: \(failure)"
         case .raceBackoff(let left):
             "My (\(me)) wal position moved since last heart beat loop, \(left.wholeSeconds) seconds until leader race"
         case .notInFailsafeMap:
@@ -148,7 +150,8 @@ extension Reason {
         case .cannotBePrimaryInStandbyCluster(holdsKey: false): "cannot be a real primary in a standby cluster"
         case .leaderKeyGone: "the leader key is gone from the DCS, looking whether it may be taken again"
         case .notPromotingAfterFailedLockRenewal: "not promoting because failed to update leader lock in DCS"
-        case .stayingPrimaryAfterFailedRenewalWhilePaused: "continue to run as primary after failing to update leader lock in DCS"
+        case .stayingPrimaryAfterFailedRenewalWhilePaused:
+            "continue to run as primary after failing to update leader lock in DCS"
         case .lockLostBeforePromotion: "lost leader before promote"
         case .lockLostDuringJob(let job): "lost leader lock during \(job.name)"
         case .dcsUnreachable(let failure): "DCS is not accessible: \(failure)"
@@ -234,10 +237,12 @@ extension Reason {
         case .releasedLockOnSystemIdentifierMismatch: "released leader key voluntarily due to the system ID mismatch"
         case .systemIdentifierChangedWhilePaused(let own, let cluster):
             "system ID has changed while in paused mode: \(cluster) != \(own)"
-        case .replicaWithoutInitializeKey: "No initialize key in DCS and PostgreSQL is running as replica, aborting start"
+        case .replicaWithoutInitializeKey:
+            "No initialize key in DCS and PostgreSQL is running as replica, aborting start"
         case .memberNameIsTaken: "Can't start; there is already a node named '\(me)' running"
         case .upgrading(let version): "bringing the cluster to PostgreSQL \(version)"
-        case .dataPredatesMajorUpgrade: "the cluster has a new major version of PostgreSQL, and the data here are from before"
+        case .dataPredatesMajorUpgrade:
+            "the cluster has a new major version of PostgreSQL, and the data here are from before"
         case .cloningUpgradedLeader(let leader): "copying \(leader), which has the new major version of PostgreSQL"
         case .writingInitializeKey: "writing the initialize key with the own system identifier"
         case .writingMissingDynamicConfiguration: "writing the dynamic configuration, the store has none"
@@ -258,7 +263,8 @@ extension Reason {
             "the DCS has no configuration for this cluster; waiting \(left.wholeSeconds) s for a running primary to acquire the leader lock"
         case .reclaimingLockAfterDCSRestore: "the DCS has lost recent changes; reclaiming the leader lock"
         case .rewritingKeysAfterDCSRestore: "the DCS has lost recent changes; rewriting the keys of the leader"
-        case .releasedLockAfterDCSRestore: "the DCS has lost recent changes; releasing the leader lock to start an election"
+        case .releasedLockAfterDCSRestore:
+            "the DCS has lost recent changes; releasing the leader lock to start an election"
         case .waitingForOldLeaseAfterDCSRestore(let leader, let left):
             "the DCS has lost recent changes, and \"\(leader)\" might still be the primary; waiting \(left.wholeSeconds) s for its lease to expire"
         case .mightLackCommitsAfterDCSRestore(let names):

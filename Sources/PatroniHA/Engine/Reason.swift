@@ -194,46 +194,72 @@ package enum Reason: Sendable, Hashable, Codable {
         case leading, primaryWithoutLockWhilePaused = "leadingWithoutKeyWhilePaused", loginRefused, following,
             notStreaming, followingNobody
         case standbyLeading, standbyLeadingNotStreaming, followingStandbyLeader, followingOldStandbyLeader
-        case becameStandbyLeaderByAcquiringLock = "standbyLeaderByAcquiring", becameStandbyLeaderWhileHoldingLock = "standbyLeaderByHolding", noLongerStandbyLeader, promotedAfterAcquiringLock = "promotedByAcquiring"
-        case promotedWhileHoldingLock = "promotedByHolding", acquiredLockAsPrimary = "acquiredAsPrimary", renewedLock = "keepingTheKey", jobInProgress, startingAfterDemotion,
+        case becameStandbyLeaderByAcquiringLock = "standbyLeaderByAcquiring", becameStandbyLeaderWhileHoldingLock =
+            "standbyLeaderByHolding", noLongerStandbyLeader, promotedAfterAcquiringLock = "promotedByAcquiring"
+        case promotedWhileHoldingLock = "promotedByHolding", acquiredLockAsPrimary = "acquiredAsPrimary", renewedLock =
+            "keepingTheKey", jobInProgress, startingAfterDemotion,
             recheckingAfterJobCancellation = "lookingAgain"
-        case waitingToBecomePrimary, changingUpstream, resumingReplay, waitingForLeaderToPromote, waitingForNewLeaderAfterDemotion = "waitingForSuccessor"
-        case comparingTimelines = "comparing", waitingForCheckpointBeforeRewind = "waitingForCheckpoint", divergenceUnknown,
+        case waitingToBecomePrimary, changingUpstream, resumingReplay, waitingForLeaderToPromote,
+            waitingForNewLeaderAfterDemotion = "waitingForSuccessor"
+        case comparingTimelines = "comparing", waitingForCheckpointBeforeRewind = "waitingForCheckpoint",
+            divergenceUnknown,
             reinitializingDiverged, reinitializingMissingWAL = "reinitializingWithoutLog"
-        case copyingSlots, taggedNoFailover = "notAllowedToLead", watchdogUnusable = "withoutWatchdog", releasedLockWatchdogUnusable = "releasedWithoutWatchdog", olderTimeline, tooFarBehind
-        case primaryStillAlive, peerIsAhead, peerHasPriority, notHealthiestWhilePaused, backingOffAfterFailedPromotion = "backingOff", healthiestInLeaderRace = "healthiest", lostRace
-        case lockAcquisitionOutcomeUnknown = "raceUndecided", yieldingToCandidate = "yieldingTo", notSynchronous, raceBackoff, notInFailsafeMap, mayHaveFailsafePromise =
+        case copyingSlots, taggedNoFailover = "notAllowedToLead", watchdogUnusable = "withoutWatchdog",
+            releasedLockWatchdogUnusable = "releasedWithoutWatchdog", olderTimeline, tooFarBehind
+        case primaryStillAlive, peerIsAhead, peerHasPriority, notHealthiestWhilePaused, backingOffAfterFailedPromotion =
+            "backingOff", healthiestInLeaderRace = "healthiest", lostRace
+        case lockAcquisitionOutcomeUnknown = "raceUndecided", yieldingToCandidate = "yieldingTo", notSynchronous,
+            raceBackoff, notInFailsafeMap, mayHaveFailsafePromise =
             "mayHavePromised", boundByFailsafePromise = "promisedToWait"
         case tooFewVotes, leaderUnreachable = "leaderMissed", leaderReachableByOtherMember = "leaderHeard", sealed,
             disconnectingFromFormerLeader = "leavesFormerLeader", tooFewSeals, yieldingTakeover = "leavesTakeover"
-        case enoughSeals, takingOverAsMostAdvancedReplica = "mostAdvancedSuccessor", alreadyLeaderInSyncKey = "leadsInSync", promotedInSealedFailover = "promotedBySeals", demotingBecauseUnreachable =
+        case enoughSeals, takingOverAsMostAdvancedReplica = "mostAdvancedSuccessor", alreadyLeaderInSyncKey =
+            "leadsInSync", promotedInSealedFailover = "promotedBySeals", demotingBecauseUnreachable =
             "unheard", demotingBecauseReplaced = "replaced", demotedWithoutLock = "demotedWithoutKey"
-        case demotedByLosingRace, demotedAfterFailedLockRenewal = "demotedByFailedUpdate", demotedNotHealthiest, demotedBecauseTaggedNoFailover = "demotedNotAllowed", demotedWithoutWatchdog
-        case demotedDCSUnreachable = "demotedStoreGone", cannotBePrimaryInStandbyCluster = "cannotBePrimary", notPromotingAfterFailedLockRenewal = "notPromotingFailedUpdate", leaderKeyGone,
+        case demotedByLosingRace, demotedAfterFailedLockRenewal = "demotedByFailedUpdate", demotedNotHealthiest,
+            demotedBecauseTaggedNoFailover = "demotedNotAllowed", demotedWithoutWatchdog
+        case demotedDCSUnreachable = "demotedStoreGone", cannotBePrimaryInStandbyCluster = "cannotBePrimary",
+            notPromotingAfterFailedLockRenewal = "notPromotingFailedUpdate", leaderKeyGone,
             stayingPrimaryAfterFailedRenewalWhilePaused = "continuingWhilePaused"
         case lockLostBeforePromotion = "promotionLost", lockLostDuringJob = "jobLost", dcsUnreachable = "storeSilent",
             dcsUnreachableLeaseValid = "storeSilentLeaseValid", continuingInFailsafe, failsafeNotAccepted
-        case releasedLockBecauseNotPrimary = "releasedNotPrimary", startingPrimary, startingReadOnlyWithLock = "startingWithKey", startingAsSecondary,
+        case releasedLockBecauseNotPrimary = "releasedNotPrimary", startingPrimary, startingReadOnlyWithLock =
+            "startingWithKey", startingAsSecondary,
             startingAsStandbyLeader
-        case followingRemoteMember, startingReadOnlyWithoutDCS = "startedReadOnly", releasedLockAfterFailedStart = "releasedAfterFailedStart", startFailed, stoppedToFailOver
+        case followingRemoteMember, startingReadOnlyWithoutDCS = "startedReadOnly", releasedLockAfterFailedStart =
+            "releasedAfterFailedStart", startFailed, stoppedToFailOver
         case stoppedAfterStartTimeout = "stoppedStartTimeout", promotionStalled = "promotionStandsStill",
-            restartingToDiscardPromotionRequest = "inheritedPromotion", primarySuspendedTooLong = "suspendedTooLong", stoppedAfterLockLostDuringStart = "stoppedStartLostKey"
+            restartingToDiscardPromotionRequest = "inheritedPromotion", primarySuspendedTooLong = "suspendedTooLong",
+            stoppedAfterLockLostDuringStart = "stoppedStartLostKey"
         case stillStarting, startTimedOutWithoutFailoverCandidate = "startTimeoutNoFailover", starting,
             notRunningWhilePaused, releasedLockBecauseNotRunning = "releasedNotRunning"
-        case serverUnresponsive = "serverDoesNotAnswer", stoppedUnresponsivePrimary = "stoppedUnresponsive", rewinding, rewindFailed, needsReinit =
+        case serverUnresponsive = "serverDoesNotAnswer", stoppedUnresponsivePrimary = "stoppedUnresponsive", rewinding,
+            rewindFailed, needsReinit =
             "needsCopy", rewindPostponed
         case bootstrapping, bootstrappingStandbyLeader, lostInitializeRace, initializeKeyOutcomeUnknown =
             "initializeUnknown"
-        case waitingForLeaderToBootstrap, waitingForStandbyLeaderToBootstrap, cloning, cloneFailed, dataDirectoryEmptyWhilePaused = "emptyWhilePaused"
-        case releasedLockDataDirectoryEmpty = "releasedEmptyDirectory", releasedLockDataDirectoryInaccessible = "releasedInaccessibleDirectory", releasedLockSystemIdentifierUnreadable = "releasedUnreadableDirectory", dataDirectoryVanished = "directoryVanished"
-        case dataDirectoryInaccessible = "directoryInaccessible", systemIdentifierUnreadable = "directoryUnreadable", initializedCluster, bootstrapFailed, finishingBootstrap
+        case waitingForLeaderToBootstrap, waitingForStandbyLeaderToBootstrap, cloning, cloneFailed,
+            dataDirectoryEmptyWhilePaused = "emptyWhilePaused"
+        case releasedLockDataDirectoryEmpty = "releasedEmptyDirectory", releasedLockDataDirectoryInaccessible =
+            "releasedInaccessibleDirectory", releasedLockSystemIdentifierUnreadable = "releasedUnreadableDirectory",
+            dataDirectoryVanished = "directoryVanished"
+        case dataDirectoryInaccessible = "directoryInaccessible", systemIdentifierUnreadable = "directoryUnreadable",
+            initializedCluster, bootstrapFailed, finishingBootstrap
         case foreignSystemIdentifier, releasedLockOnSystemIdentifierMismatch = "releasedForeignIdentifier",
-            systemIdentifierChangedWhilePaused = "foreignWhilePaused", replicaWithoutInitializeKey = "replicaWithoutCluster", memberNameIsTaken = "nameIsTaken"
-        case writingInitializeKey = "writingInitialize", upgrading, dataPredatesMajorUpgrade = "hasOldDatabase", cloningUpgradedLeader =
-            "copyingUpgraded", writingMissingDynamicConfiguration = "restoringConfiguration", recordingTimelineHistory = "recordingHistory"
-        case lockHeldByOtherAgent, releasedUnverifiedLock, sameNamedAgentIsFailsafePrimary = "otherAgentInFailsafe", waitingForPrimaryInEmptyDCS = "waitingInEmptyDCS", reclaimingLockAfterDCSRestore = "reclaimingLock"
-        case rewritingKeysAfterDCSRestore = "repairingRestoredKeys", releasedLockAfterDCSRestore = "releasedRestoredLock", waitingForOldLeaseAfterDCSRestore = "waitingAfterRestore", mightLackCommitsAfterDCSRestore = "unconfirmedAfterRestore", awaitingScheduledSwitchover = "awaitingSchedule"
-        case demotingOnRequest, failoverRequestNamesOtherLeader = "requestNotForUs", failoverRequestTargetsSelf = "requestToOurselves",
+            systemIdentifierChangedWhilePaused = "foreignWhilePaused", replicaWithoutInitializeKey =
+            "replicaWithoutCluster", memberNameIsTaken = "nameIsTaken"
+        case writingInitializeKey = "writingInitialize", upgrading, dataPredatesMajorUpgrade = "hasOldDatabase",
+            cloningUpgradedLeader =
+            "copyingUpgraded", writingMissingDynamicConfiguration = "restoringConfiguration", recordingTimelineHistory =
+            "recordingHistory"
+        case lockHeldByOtherAgent, releasedUnverifiedLock, sameNamedAgentIsFailsafePrimary = "otherAgentInFailsafe",
+            waitingForPrimaryInEmptyDCS = "waitingInEmptyDCS", reclaimingLockAfterDCSRestore = "reclaimingLock"
+        case rewritingKeysAfterDCSRestore = "repairingRestoredKeys", releasedLockAfterDCSRestore =
+            "releasedRestoredLock", waitingForOldLeaseAfterDCSRestore = "waitingAfterRestore",
+            mightLackCommitsAfterDCSRestore = "unconfirmedAfterRestore", awaitingScheduledSwitchover =
+            "awaitingSchedule"
+        case demotingOnRequest, failoverRequestNamesOtherLeader = "requestNotForUs", failoverRequestTargetsSelf =
+            "requestToOurselves",
             failoverRequestNeedsCandidate = "requestNeedsCandidate", failoverRequestStale = "requestStale"
         case noHealthyCandidate, failoverRequestFulfilled = "requestFulfilled", cycleStepLimitExceeded = "tooManySteps"
     }
@@ -274,14 +300,18 @@ extension Reason {
             true
         case .demotedWithoutLock, .demotedByLosingRace, .demotedAfterFailedLockRenewal, .demotedNotHealthiest,
             .demotedBecauseTaggedNoFailover, .demotedDCSUnreachable, .demotedWithoutWatchdog, .watchdogUnusable,
-            .releasedLockWatchdogUnusable, .cannotBePrimaryInStandbyCluster, .leaderKeyGone, .lockLostBeforePromotion, .lockLostDuringJob:
+            .releasedLockWatchdogUnusable, .cannotBePrimaryInStandbyCluster, .leaderKeyGone, .lockLostBeforePromotion,
+            .lockLostDuringJob:
             true
-        case .lockHeldByOtherAgent, .releasedUnverifiedLock, .reclaimingLockAfterDCSRestore, .rewritingKeysAfterDCSRestore,
-            .releasedLockAfterDCSRestore, .waitingForOldLeaseAfterDCSRestore, .mightLackCommitsAfterDCSRestore, .sameNamedAgentIsFailsafePrimary,
+        case .lockHeldByOtherAgent, .releasedUnverifiedLock, .reclaimingLockAfterDCSRestore,
+            .rewritingKeysAfterDCSRestore,
+            .releasedLockAfterDCSRestore, .waitingForOldLeaseAfterDCSRestore, .mightLackCommitsAfterDCSRestore,
+            .sameNamedAgentIsFailsafePrimary,
             .waitingForPrimaryInEmptyDCS:
             true
         case .dcsUnreachable, .dcsUnreachableLeaseValid, .continuingInFailsafe, .failsafeNotAccepted: true
-        case .leaderUnreachable, .leaderReachableByOtherMember, .sealed, .tooFewSeals, .enoughSeals, .yieldingTakeover, .demotingBecauseUnreachable,
+        case .leaderUnreachable, .leaderReachableByOtherMember, .sealed, .tooFewSeals, .enoughSeals, .yieldingTakeover,
+            .demotingBecauseUnreachable,
             .demotingBecauseReplaced,
             .takingOverAsMostAdvancedReplica:
             true
@@ -289,8 +319,10 @@ extension Reason {
             .stoppedUnresponsivePrimary, .restartingToDiscardPromotionRequest, .primarySuspendedTooLong,
             .serverUnresponsive, .releasedLockAfterFailedStart:
             true
-        case .dataDirectoryVanished, .dataDirectoryInaccessible, .systemIdentifierUnreadable, .releasedLockDataDirectoryEmpty,
-            .releasedLockDataDirectoryInaccessible, .releasedLockSystemIdentifierUnreadable, .releasedLockOnSystemIdentifierMismatch:
+        case .dataDirectoryVanished, .dataDirectoryInaccessible, .systemIdentifierUnreadable,
+            .releasedLockDataDirectoryEmpty,
+            .releasedLockDataDirectoryInaccessible, .releasedLockSystemIdentifierUnreadable,
+            .releasedLockOnSystemIdentifierMismatch:
             true
         default: false
         }

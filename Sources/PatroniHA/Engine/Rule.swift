@@ -63,7 +63,8 @@ extension RuleTable {
     /// they must detect.
     package func removingRules(named names: Set<String>) -> RuleTable {
         RuleTable(
-            name, explanation, when: applies, zip(rules, qualifiedRuleNames).compactMap { names.contains($1) ? nil : $0 })
+            name, explanation, when: applies,
+            zip(rules, qualifiedRuleNames).compactMap { names.contains($1) ? nil : $0 })
     }
 
     package func firstMatchingVerdict(for situation: Situation) -> RuleVerdict? {

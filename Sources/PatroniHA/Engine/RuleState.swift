@@ -53,7 +53,8 @@ package struct RuleState: Sendable, Hashable, Codable {
     /// Whether this agent has seen a running postmaster.
     package private(set) var hasSeenPostmaster: Bool?
     /// Whether the previous agent process held the leader lock and might have requested a promotion from the running
-    /// postmaster. The value is nil until that is confirmed or ruled out.
+    /// postmaster. The value becomes true if this agent finds a leader lock or lease of that process, and false once no
+    /// such request can be pending. Until then it is nil.
     package private(set) var mayHavePromotionRequestFromPreviousAgent: Bool?
     /// True if the leader lock had this member's name while this agent had no valid lease and PostgreSQL was not a
     /// primary. Such a lock does not prove that this member won an election.
@@ -65,11 +66,16 @@ package struct RuleState: Sendable, Hashable, Codable {
 
     private enum CodingKeys: String, CodingKey {
         case role, divergence, bootstrap, crashedAt, startFailure, stoppedSince, startingSince, unresponsiveSince
-        case replayProgress = "replay", raceBackoffUntil = "noRaceUntil", lastFollowedLeader = "followed", lastLeaderStreamedFrom =
-            "streamed", cloneFailure, leaderLockFreeSince = "unlockedSince", configuredUpstream = "target", upstreamChangedAt = "retargetedAt"
-        case rewindPostponedAt, divergenceCheckedAt = "comparedAt", lsnOneLoopWaitAgo = "earlierPosition", positionSample, ownTimeline,
+        case replayProgress = "replay", raceBackoffUntil = "noRaceUntil", lastFollowedLeader = "followed",
+            lastLeaderStreamedFrom =
+            "streamed", cloneFailure, leaderLockFreeSince = "unlockedSince", configuredUpstream = "target",
+            upstreamChangedAt = "retargetedAt"
+        case rewindPostponedAt, divergenceCheckedAt = "comparedAt", lsnOneLoopWaitAgo = "earlierPosition",
+            positionSample, ownTimeline,
             cloneJobAwaitingFirstStart = "unfinishedCopy", slotsCopiedAt
-        case hasSeenPostmaster = "hasRun", mayHavePromotionRequestFromPreviousAgent = "mayInheritPromotion", hasLockWithoutProofOfElection = "isLockUnverified", hasHeldLease, wasPostgresRunning = "wasRunning", wasInMaintenanceMode = "wasPaused"
+        case hasSeenPostmaster = "hasRun", mayHavePromotionRequestFromPreviousAgent = "mayInheritPromotion",
+            hasLockWithoutProofOfElection = "isLockUnverified", hasHeldLease, wasPostgresRunning = "wasRunning",
+            wasInMaintenanceMode = "wasPaused"
     }
 
     package init() {}
@@ -212,7 +218,8 @@ extension RuleState {
 
     private mutating func recordOwnTimeline(_ server: RunningServer) {
         switch ownTimeline {
-        case .promotionStarted where server.isPrimary: ownTimeline = server.timeline.map(OwnTimelineState.createdByOwnPromotion)
+        case .promotionStarted where server.isPrimary:
+            ownTimeline = server.timeline.map(OwnTimelineState.createdByOwnPromotion)
         case .predatesAgentAndUnread:
             ownTimeline = server.standby?.received == nil ? server.timeline.map(OwnTimelineState.predatesAgent) : nil
         default: break
@@ -257,7 +264,8 @@ extension RuleState {
         case .promote:
             configuredUpstream = nil
             ownTimeline = .promotionStarted
-        case .clone, .reinitialize, .reinitializeFromLeader, .restart, .checkDivergence, .rewind, .copySlots, .majorUpgrade:
+        case .clone, .reinitialize, .reinitializeFromLeader, .restart, .checkDivergence, .rewind, .copySlots,
+            .majorUpgrade:
             break
         }
     }
@@ -363,11 +371,17 @@ extension RuleState {
 
     /// Whether the job starts a replica after a demotion, as opposed to after a crash.
     func isStartAfterDemotion(_ job: Job) -> Bool {
-        if case .start(.standby) = job { role == .demoted && crashedAt == nil && cloneJobAwaitingFirstStart == nil } else { false }
+        if case .start(.standby) = job {
+            role == .demoted && crashedAt == nil && cloneJobAwaitingFirstStart == nil
+        } else {
+            false
+        }
     }
 
     /// Records that the previous agent left a leader lock or a lease behind.
-    package mutating func recordPreviousAgentHeldLock() { mayHavePromotionRequestFromPreviousAgent = mayHavePromotionRequestFromPreviousAgent ?? true }
+    package mutating func recordPreviousAgentHeldLock() {
+        mayHavePromotionRequestFromPreviousAgent = mayHavePromotionRequestFromPreviousAgent ?? true
+    }
     /// Records the role that this member has reported to the callbacks and the DCS.
     package mutating func recordRole(_ role: MemberRole) { self.role = role }
     /// Marks the bootstrap as over, whether or not it succeeded.

@@ -34,7 +34,8 @@ extension Situation {
     /// different promotion.
     package var hasConflictingTimeline: Bool {
         timeline != nil
-            && ruleState.conflictingHistoryRow(in: cluster, me: me, ownHistoryRow: observation.historyRowStartingTimeline)?
+            && ruleState.conflictingHistoryRow(
+                in: cluster, me: me, ownHistoryRow: observation.historyRowStartingTimeline)?
                 .timeline.next == timeline
     }
 
@@ -122,7 +123,9 @@ extension Situation {
             isFailsafe: settings.isFailsafeModeEnabled)
     }
 
-    package static func otherMembers(cluster: Cluster?, lastClusterWithLeader: Cluster?, me: MemberName, isFailsafe: Bool = false)
+    package static func otherMembers(
+        cluster: Cluster?, lastClusterWithLeader: Cluster?, me: MemberName, isFailsafe: Bool = false
+    )
         -> [Member]
     {
         var known: [MemberName: Member] = [:]

@@ -22,7 +22,9 @@ package struct DCSRollback: Sendable, Hashable, Codable {
     package var lockReclaimDeadline: Moment?
 
     private enum CodingKeys: String, CodingKey {
-        case systemIdentifier, syncBeforeRollback = "formerSync", historyTimelineBeforeRollback = "formerTimeline", newestTimelineBeforeRollback = "newestTimeline", leaderBeforeRollback = "formerLeader", formerLeaderLeaseEnd = "formerLeaseEnd", leaderInRestoredDCS = "staleLeader"
+        case systemIdentifier, syncBeforeRollback = "formerSync", historyTimelineBeforeRollback = "formerTimeline",
+            newestTimelineBeforeRollback = "newestTimeline", leaderBeforeRollback = "formerLeader",
+            formerLeaderLeaseEnd = "formerLeaseEnd", leaderInRestoredDCS = "staleLeader"
         case syncVersionInRestoredDCS = "staleSyncVersion", lockReclaimDeadline = "reclaimDeadline"
     }
 
@@ -71,12 +73,18 @@ package struct DCSRollbackDetector: Sendable, Hashable {
     package mutating func recordRollback(to view: Cluster, at now: Moment, ttl: Duration, reclaimDeadline: Moment?) {
         // After a second restore, the stale `/sync` from the first restore must not replace the last valid one.
         let isSyncStale = rollback.map { $0.syncVersionInRestoredDCS == lastSeenSync.version } ?? false
-        var new = DCSRollback(syncBeforeRollback: isSyncStale ? rollback?.syncBeforeRollback ?? lastSeenSync : lastSeenSync)
+        var new = DCSRollback(
+            syncBeforeRollback: isSyncStale ? rollback?.syncBeforeRollback ?? lastSeenSync : lastSeenSync)
         new.systemIdentifier = rollback?.systemIdentifier ?? systemIdentifier
-        new.historyTimelineBeforeRollback = [recordedTimeline, rollback?.historyTimelineBeforeRollback].compactMap(\.self).max()
-        new.newestTimelineBeforeRollback = [newestTimeline, rollback?.newestTimelineBeforeRollback].compactMap(\.self).max()
+        new.historyTimelineBeforeRollback = [recordedTimeline, rollback?.historyTimelineBeforeRollback].compactMap(
+            \.self
+        ).max()
+        new.newestTimelineBeforeRollback = [newestTimeline, rollback?.newestTimelineBeforeRollback].compactMap(\.self)
+            .max()
         new.leaderBeforeRollback = rollback?.leaderBeforeRollback ?? leader
-        if new.leaderBeforeRollback != nil, view.leaderName != new.leaderBeforeRollback { new.formerLeaderLeaseEnd = now + ttl }
+        if new.leaderBeforeRollback != nil, view.leaderName != new.leaderBeforeRollback {
+            new.formerLeaderLeaseEnd = now + ttl
+        }
         (new.leaderInRestoredDCS, new.syncVersionInRestoredDCS) = (view.leaderName, view.sync.version)
         // Do not reclaim the leader lock if the DCS has a newer timeline, because another member was then promoted
         // after this member.
@@ -96,8 +104,11 @@ package struct DCSRollbackDetector: Sendable, Hashable {
         // after `patronictl remove`, is unrelated to the former cluster.
         if let systemIdentifier, systemIdentifier != rollback?.systemIdentifier ?? systemIdentifier { rollback = nil }
         if view.leaderName != leader || leaderSince == nil { (leader, leaderSince) = (view.leaderName, now) }
-        guard let rollback, let leader, leader != me, !rollback.allowsReclaimingLock(from: leader, at: now) else { return }
-        let isRewritten = view.sync.version != rollback.syncVersionInRestoredDCS && view.sync.leader?.matches(leader) == true
+        guard let rollback, let leader, leader != me, !rollback.allowsReclaimingLock(from: leader, at: now) else {
+            return
+        }
+        let isRewritten =
+            view.sync.version != rollback.syncVersionInRestoredDCS && view.sync.leader?.matches(leader) == true
         let isAsBefore =
             leader == rollback.leaderBeforeRollback && view.sync.unversioned == rollback.syncBeforeRollback.unversioned
             && view.newestTimeline >= rollback.newestTimelineBeforeRollback ?? Timeline(1)

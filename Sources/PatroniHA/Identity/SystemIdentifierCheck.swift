@@ -36,7 +36,8 @@ enum SystemIdentifierCheck {
                     // Skip this rule if this agent started the replica itself, because that server might have been a
                     // primary before.
                     situation.ruleState.configuredUpstream == nil,
-                    situation.cluster?.lastKnownLeader(fallingBackTo: situation.observation.lastClusterWithLeader) == nil
+                    situation.cluster?.lastKnownLeader(fallingBackTo: situation.observation.lastClusterWithLeader)
+                        == nil
                 else { return nil }
                 return .exitLeavingPostgresUntouched(.replicaWithoutInitializeKey)
             },

@@ -58,7 +58,9 @@ enum LeaderLockRenewal {
                 guard hasRenewalFailed(situation), situation.job == nil, situation.server == .starting,
                     situation.mayBeWritable
                 else { return nil }
-                return .act(.startJob(.demote(demotionModeAfterFailedRenewal(situation))), because: .stoppedAfterLockLostDuringStart)
+                return .act(
+                    .startJob(.demote(demotionModeAfterFailedRenewal(situation))),
+                    because: .stoppedAfterLockLostDuringStart)
             },
             Rule(
                 "gone",
@@ -72,7 +74,9 @@ enum LeaderLockRenewal {
             Rule("demote", "Another member leads, or may from now on: two primaries are worse than none (HA-044).") {
                 situation in
                 guard hasRenewalFailed(situation), situation.job == nil, situation.mayBeWritable else { return nil }
-                return .act(.startJob(.demote(demotionModeAfterFailedRenewal(situation))), because: .demotedAfterFailedLockRenewal)
+                return .act(
+                    .startJob(.demote(demotionModeAfterFailedRenewal(situation))),
+                    because: .demotedAfterFailedLockRenewal)
             },
             Rule("look-again", "What a task that was called off has left behind shows only at the next look.") {
                 situation in

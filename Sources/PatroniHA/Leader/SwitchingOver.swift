@@ -18,7 +18,8 @@ enum SwitchingOver {
                     schedule.time > situation.observation.wallTime
                 else { return nil }
                 let left = schedule.time - situation.observation.wallTime
-                return left < situation.settings.loopWait ? .endCycle(.awaitingScheduledSwitchover(schedule), again: left) : nil
+                return left < situation.settings.loopWait
+                    ? .endCycle(.awaitingScheduledSwitchover(schedule), again: left) : nil
             },
             Rule(
                 "stale",
@@ -56,7 +57,8 @@ enum SwitchingOver {
             },
             Rule("hand-over", "A standby can take over: stop, and let the key go once it has everything (HA-113).") {
                 situation in
-                guard let request = dueRequest(situation), promotionObstaclesByCandidate(situation).contains(where: { $0.value == nil })
+                guard let request = dueRequest(situation),
+                    promotionObstaclesByCandidate(situation).contains(where: { $0.value == nil })
                 else { return nil }
                 return .act(.startJob(.demote(.graceful(request))), because: .demotingOnRequest(request))
             },
@@ -64,7 +66,8 @@ enum SwitchingOver {
                 guard let request = dueRequest(situation) else { return nil }
                 return .act(
                     .clearFailoverRequest,
-                    because: .noHealthyCandidate(request, promotionObstaclesByCandidate(situation).compactMapValues { $0 })
+                    because: .noHealthyCandidate(
+                        request, promotionObstaclesByCandidate(situation).compactMapValues { $0 })
                 )
             },
         ])
@@ -81,7 +84,9 @@ enum SwitchingOver {
         guard let request = situation.failoverRequest else { return [] }
         return situation.otherMembers.filter { member in
             guard situation.cluster?.member(member.name) != nil else { return false }
-            switch situation.promotionEligibility.promotionObstacle(for: member.name, tags: member.tags, requestedCandidate: request.candidate) {
+            switch situation.promotionEligibility.promotionObstacle(
+                for: member.name, tags: member.tags, requestedCandidate: request.candidate)
+            {
             case .otherCandidateRequested, .notSynchronous: return false
             // Query the remaining members even if they cannot be promoted, so that the reason can be reported to the
             // operator.
@@ -95,7 +100,8 @@ enum SwitchingOver {
         let names = Set(candidates(situation).map(\.name))
         var found: [MemberName: PromotionObstacle?] = [:]
         for peer in situation.facts.peers ?? [] where names.contains(peer.name) {
-            found.updateValue(situation.promotionObstacle(for: peer) ?? obstacleIfTooFewVoters(situation), forKey: peer.name)
+            found.updateValue(
+                situation.promotionObstacle(for: peer) ?? obstacleIfTooFewVoters(situation), forKey: peer.name)
         }
         return found
     }

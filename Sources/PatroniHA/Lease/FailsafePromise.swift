@@ -103,7 +103,8 @@ package struct FailsafeView: Sendable, Hashable, Codable {
     }
 
     package init(
-        peersThatMustConsent: [MemberName: String]? = nil, promise: FailsafePromise? = nil, lastLeader: ObservedLockHolder? = nil,
+        peersThatMustConsent: [MemberName: String]? = nil, promise: FailsafePromise? = nil,
+        lastLeader: ObservedLockHolder? = nil,
         startedAt: Moment? = nil
     ) {
         self.peersThatMustConsent = peersThatMustConsent
@@ -138,7 +139,9 @@ extension Situation {
         if let promised = failsafePromiseRecipient, promised != requester { return .otherLeader(promised) }
         // Refuse if a member other than the requester held the leader lock within the last `ttl`. That member might
         // have renewed the lock just before it was seen, so its lease might still be valid.
-        if let last = observation.failsafe.lastLeader, last.name != requester, hasElapsed(lessThan: settings.ttl, since: last.at) {
+        if let last = observation.failsafe.lastLeader, last.name != requester,
+            hasElapsed(lessThan: settings.ttl, since: last.at)
+        {
             return last.name == me ? .selfIsLeader : .otherLeader(last.name)
         }
         return nil

@@ -8,7 +8,7 @@ import PatroniSupport
 ///
 /// ``currentLease`` is this member's view of its lease, which the rules use.
 ///
-/// ``limitForJobs`` is the time until which a job can create or keep a primary.
+/// ``jobDeadline`` is the time until which a job can create or keep a primary.
 ///
 /// ``fencingDeadline`` is when the fencer terminates a writable PostgreSQL, even if the agent is frozen.
 ///
@@ -283,8 +283,8 @@ package struct LeaderLease: Sendable, Hashable {
     /// Records the observed state of PostgreSQL. After the lease was given up, the fencing deadline stays in force
     /// until PostgreSQL can no longer accept writes. No job can make PostgreSQL writable again without a new lease.
     package mutating func observe(_ server: ServerStatus, mayWrite: Bool = true, isStopping: Bool = false) {
-        // Do not reset the flag during a shutdown, because a query that shows a running server might have been answered
-        // before the last WAL record was written.
+        // Do not reset `hasWrittenLastWALRecord` during a shutdown, because a query that shows a running server might
+        // have been answered before the last WAL record was written.
         if server == .stopped || server.running != nil && !isStopping { hasWrittenLastWALRecord = false }
         self.mayPostgresAcceptWrites = mayWrite
         isStandby = server.running.map { !$0.isPrimary } ?? false
@@ -294,7 +294,8 @@ package struct LeaderLease: Sendable, Hashable {
         case .stopped: disarmFencerAndWatchdog()
         // Remove the deadlines for a running replica, but not before the DCS has been read. The previous agent process
         // might have requested this replica's promotion, so the deadline that it set must stay until then.
-        case .running(let running) where !running.isPrimary && (hasSeenDCS || fencingDeadline != nil): disarmFencerAndWatchdog()
+        case .running(let running) where !running.isPrimary && (hasSeenDCS || fencingDeadline != nil):
+            disarmFencerAndWatchdog()
         case .running, .starting, .unresponsive: break
         }
     }
@@ -313,7 +314,8 @@ package struct LeaderLease: Sendable, Hashable {
         if isPaused { (fencingDeadline, watchdogDeadline) = (fencingDeadline ?? .unlimited, .unlimited) }
         guard case .held(let end) = currentLease else { return }
         watchdogDeadline =
-            isPaused || hasWrittenLastWALRecord || isStartingAsReplica || !mayPostgresAcceptWrites ? .unlimited : .until(end)
+            isPaused || hasWrittenLastWALRecord || isStartingAsReplica || !mayPostgresAcceptWrites
+            ? .unlimited : .until(end)
         // A replica or a standby leader can outlive its lease, because it accepts no writes.
         let isHarmless = isStartingAsReplica || isStandby && job != .promote
         fencingDeadline = isPaused || hasHadOtherMembers == false || isHarmless ? .unlimited : .until(end)

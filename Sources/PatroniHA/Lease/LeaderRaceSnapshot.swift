@@ -52,8 +52,8 @@ package struct LeaderRaceSnapshot: Sendable, Hashable {
     /// holds the leader lock.
     package mutating func recordNoInterveningLeader() { leaderProgress = nil }
 
-    /// Records that this member replaced the `/sync` value `old` in a sealed failover. Every new leader writes `/sync`
-    /// first, so the successful conditional write proves that no other member was the leader in between.
+    /// Records that this member replaced the `/sync` value `oldSync` in a sealed failover. Every new leader writes
+    /// `/sync` first, so the successful conditional write proves that no other member was the leader in between.
     package mutating func recordSealedTakeover(newSync state: SyncState, oldSync old: SyncState) {
         (syncWrittenInSealedFailover, leaderProgress, syncAtRace) = (state, nil, old)
     }

@@ -18,7 +18,7 @@ package struct PersistedLease: Sendable, Hashable {
         self.failsafePeers = failsafePeers
     }
 
-    /// Serializes the lease. `boot` identifies the host's current boot, because a ``Moment`` is meaningless after a
+    /// Serializes the lease. `bootID` identifies the host's current boot, because a ``Moment`` is meaningless after a
     /// reboot.
     package func serialized(bootID: String) -> String {
         var object: JSONObject = [

@@ -2,7 +2,7 @@
 
 import PatroniClusterModel
 
-/// A state machine for a promotion. Call ``next()``, perform the step, and pass the result to ``record(_:)``, until the
+/// A state machine for a promotion. Call ``nextStep()``, perform the step, and pass the result to ``saveEtcdMemberIdentity(using:)``, until the
 /// step is ``Step/finished(_:)``.
 ///
 /// The fencer and the watchdog are armed first, so that a primary never runs without them. Then the operator's
@@ -34,8 +34,10 @@ package struct Promotion: Sendable, Hashable {
         case finished(Outcome)
 
         private enum CodingKeys: String, CodingKey {
-            case armFencerAndWatchdog = "armGuards", runPrePromoteScript = "runScript", checkForInterveningLeader = "askStore", writeSync,
-                setSynchronousStandbyNames = "setNames", reserveTimelineID = "claimTimeline", promote, stopServer, releaseLock = "releaseKey"
+            case armFencerAndWatchdog = "armGuards", runPrePromoteScript = "runScript", checkForInterveningLeader =
+                "askStore", writeSync,
+                setSynchronousStandbyNames = "setNames", reserveTimelineID = "claimTimeline", promote, stopServer,
+                releaseLock = "releaseKey"
             case waitBeforeRetry = "pause", finished
         }
         private enum WriteSyncCodingKeys: String, CodingKey { case _0, ifVersion }
@@ -45,7 +47,8 @@ package struct Promotion: Sendable, Hashable {
             switch self {
             case .checkForInterveningLeader, .writeSync, .reserveTimelineID, .promote: true
             case .setSynchronousStandbyNames(let names): names == nil
-            case .armFencerAndWatchdog, .runPrePromoteScript, .stopServer, .releaseLock, .waitBeforeRetry, .finished: false
+            case .armFencerAndWatchdog, .runPrePromoteScript, .stopServer, .releaseLock, .waitBeforeRetry, .finished:
+                false
             }
         }
     }
@@ -77,11 +80,15 @@ package struct Promotion: Sendable, Hashable {
         case leaseExpiredOrJobCancelled(String)
 
         private enum CodingKeys: String, CodingKey {
-            case fencerAndWatchdogArmed = "guardsArmed", fencerOrWatchdogNotArmed = "guardsMissing", prePromoteScriptSucceeded = "scriptEnded", prePromoteScriptFailed = "scriptFailed", noInterveningLeader = "nobodyHasLed",
+            case fencerAndWatchdogArmed = "guardsArmed", fencerOrWatchdogNotArmed = "guardsMissing",
+                prePromoteScriptSucceeded = "scriptEnded", prePromoteScriptFailed = "scriptFailed",
+                noInterveningLeader = "nobodyHasLed",
                 interveningLeader = "somebodyHasLed", dcsUnreachable = "storeSilent"
-            case syncWritten, standbyNamesSet = "namesSet", standbyNamesNotSet = "namesNotSet", timelineIDReserved = "timelineClaimed",
+            case syncWritten, standbyNamesSet = "namesSet", standbyNamesNotSet = "namesNotSet", timelineIDReserved =
+                "timelineClaimed",
                 timelineIDNotReserved = "timelineNotClaimed", promoted, promotionFailed
-            case serverStopped, serverNotStopped, lockReleased = "keyReleased", retryDelayElapsed = "paused", leaseExpiredOrJobCancelled = "refused"
+            case serverStopped, serverNotStopped, lockReleased = "keyReleased", retryDelayElapsed = "paused",
+                leaseExpiredOrJobCancelled = "refused"
         }
         private enum SyncWrittenCodingKeys: String, CodingKey { case _0, isOurs }
         private enum PromotionFailedCodingKeys: String, CodingKey { case _0, wasTold }
@@ -130,7 +137,8 @@ package struct Promotion: Sendable, Hashable {
             let takeover = syncStateAfterPromotion
             if takeover.requiredConfirmations == 0 { return isStrict ? .anyStandby : .noStandby }
             return supportsQuorumCommit
-                ? .any(takeover.requiredConfirmations, of: takeover.standbyNames) : .first(takeover.requiredConfirmations, of: takeover.standbyNames)
+                ? .any(takeover.requiredConfirmations, of: takeover.standbyNames)
+                : .first(takeover.requiredConfirmations, of: takeover.standbyNames)
         }
     }
 
@@ -167,7 +175,8 @@ package struct Promotion: Sendable, Hashable {
             self.synchronousInputs = terms
             step =
                 terms.isSynchronous
-                ? .writeSync(terms.syncStateAfterPromotion.sync, ifVersion: terms.sync.version) : .setSynchronousStandbyNames(nil)
+                ? .writeSync(terms.syncStateAfterPromotion.sync, ifVersion: terms.sync.version)
+                : .setSynchronousStandbyNames(nil)
         case (.checkForInterveningLeader, .interveningLeader(let change)):
             releaseLockAndFinish(with: .postponed("somebody has led since the members were asked: \(change)"))
         case (.checkForInterveningLeader, .dcsUnreachable(let failure)):
@@ -179,7 +188,8 @@ package struct Promotion: Sendable, Hashable {
             postponePromotion(because: "synchronous_standby_names could not be set: \(why)", retryAfter: .seconds(1))
         case (.setSynchronousStandbyNames, .standbyNamesNotSet): step = .reserveTimelineID
         case (.reserveTimelineID, .timelineIDReserved(let claim)): step = .promote(claim)
-        case (.reserveTimelineID, .timelineIDNotReserved(let why)): postponePromotion(because: "the new timeline has no number yet: \(why)")
+        case (.reserveTimelineID, .timelineIDNotReserved(let why)):
+            postponePromotion(because: "the new timeline has no number yet: \(why)")
         case (.promote, .promoted): step = .finished(.succeeded)
         case (.promote, .promotionFailed(let why, let wasTold)):
             finalOutcome = .failed(why)
@@ -198,8 +208,10 @@ package struct Promotion: Sendable, Hashable {
         switch outcome {
         case .written: step = .setSynchronousStandbyNames(synchronousInputs?.standbyNames)
         case .conflict where isOurs: step = .finished(.postponed("an earlier write of the sync key has landed"))
-        case .conflict: releaseLockAndFinish(with: .postponed("synchronous replication state was updated by somebody else"))
-        case .unknown(let failure): postponePromotion(because: "the store did not say whether the sync key was written: \(failure)")
+        case .conflict:
+            releaseLockAndFinish(with: .postponed("synchronous replication state was updated by somebody else"))
+        case .unknown(let failure):
+            postponePromotion(because: "the store did not say whether the sync key was written: \(failure)")
         }
     }
 

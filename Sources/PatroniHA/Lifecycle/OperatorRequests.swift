@@ -16,7 +16,8 @@ package struct RestartRequest: Sendable, Hashable {
     package var startTimeout: Duration?
 
     package init(
-        role: MemberRole? = nil, onlyIfVersionBelow: Int? = nil, onlyIfRestartPending: Bool? = nil, startTimeout: Duration? = nil
+        role: MemberRole? = nil, onlyIfVersionBelow: Int? = nil, onlyIfRestartPending: Bool? = nil,
+        startTimeout: Duration? = nil
     ) {
         self.role = role
         self.onlyIfVersionBelow = onlyIfVersionBelow
@@ -92,12 +93,16 @@ extension OperatorRequest {
         }
     }
 
-    private static func evaluateReinitialize(_ situation: Situation, force: Bool, fromLeader: Bool) -> OperatorRequestOutcome {
+    private static func evaluateReinitialize(_ situation: Situation, force: Bool, fromLeader: Bool)
+        -> OperatorRequestOutcome
+    {
         if case .unreachable(let failure) = situation.observation.dcs { return .refused(.dcsUnreachable(failure)) }
         guard let leader = situation.leader else { return .refused(.noLeader) }
         if leader == situation.me { return .refused(.isLeader) }
         if let job = situation.job, !force { return .refused(.alreadyInProgress(job)) }
-        guard situation.cluster?.leaderMember?.connectionURL != nil else { return .refused(.leaderAddressUnknown(leader)) }
+        guard situation.cluster?.leaderMember?.connectionURL != nil else {
+            return .refused(.leaderAddressUnknown(leader))
+        }
         if fromLeader { return .startJob(.reinitializeFromLeader(leader), cancelling: situation.job) }
         let source = EmptyDataDirectoryRules.cloneSource(situation, leader: leader)
         return .startJob(.reinitialize(from: source), cancelling: situation.job)
@@ -145,7 +150,8 @@ package struct ScheduledRestart: Sendable, Hashable {
 
     package func dueState(_ observation: Observation) -> DueState {
         if observation.job != nil { return .notYetDue }
-        if let seen = observation.server.running?.postmasterStartTime, let postmasterStartTime, seen != postmasterStartTime
+        if let seen = observation.server.running?.postmasterStartTime, let postmasterStartTime,
+            seen != postmasterStartTime
         {
             return .alreadyRestarted
         }

@@ -24,7 +24,8 @@ package struct StopSupervision: Sendable, Hashable {
         package var archivingFile: String?
 
         package init(
-            controlFileState: ControlState?, clientCount: Int = 0, walSenders: [WALSenderProcess] = [], isFrozen: Bool = false,
+            controlFileState: ControlState?, clientCount: Int = 0, walSenders: [WALSenderProcess] = [],
+            isFrozen: Bool = false,
             archivingFile: String? = nil
         ) {
             self.archivingFile = archivingFile
@@ -152,11 +153,13 @@ package struct StopSupervision: Sendable, Hashable {
 
     private mutating func record(_ snapshot: ProcessSnapshot, _ now: Moment) {
         let isShutDown = snapshot.controlFileState.map { !$0.isUnclean } ?? self.isShutdownCheckpointWritten
-        if snapshot.clientCount > 0 || snapshot.controlFileState == .shuttingDown || isShutDown != self.isShutdownCheckpointWritten {
+        if snapshot.clientCount > 0 || snapshot.controlFileState == .shuttingDown
+            || isShutDown != self.isShutdownCheckpointWritten
+        {
             lastShutdownProgressAt = now
         }
         self.isShutdownCheckpointWritten = isShutDown
-        // The timer restarts for each file, so an archiver that makes progress is never interrupted.
+        // The archive timeout restarts for each WAL file, so an archiver that makes progress is never interrupted.
         if fileBeingArchived?.file != snapshot.archivingFile {
             fileBeingArchived = snapshot.archivingFile.map { FileBeingArchived(file: $0, since: now) }
         }

@@ -84,10 +84,10 @@ package enum WALComparison: Sendable, Hashable {
 }
 
 package enum DivergenceCheck {
-    /// Compares the local position with the leader's history. `history` lists where the leader's earlier timelines
-    /// ended, oldest first, and is required if the leader's timeline is newer (HA-237). `ownHistory` is the same for
-    /// this server, or nil if the file is missing. `leaderEnd` is the leader's WAL end, queried after the local
-    /// position was read.
+    /// Compares the end of the local WAL with the leader's timeline history. `leaderHistory` lists where the leader's
+    /// earlier timelines ended, oldest first, and is required if the leader's timeline is newer (HA-237). `ownHistory`
+    /// is the same list for this server, or nil if the history file is missing. `leaderEnd` is the end of the leader's
+    /// WAL, queried after the end of the local WAL was read.
     package static func evaluate(
         _ local: LocalWALEnd, leaderTimeline: Timeline, leaderHistory: TimelineHistory?,
         ownHistory: TimelineHistory? = nil, leaderEnd: LSN? = nil
@@ -97,8 +97,10 @@ package enum DivergenceCheck {
             return .diverged(because: "our timeline \(own) is newer than the leader's \(leaderTimeline)")
         }
         if own == leaderTimeline {
-            return evidenceOfConflictingTimeline(of: local, leaderHistory: leaderHistory, ownHistory: ownHistory, leaderEnd: leaderEnd)
-                .map { .conflictingTimeline(because: $0) } ?? .notDiverged
+            return evidenceOfConflictingTimeline(
+                of: local, leaderHistory: leaderHistory, ownHistory: ownHistory, leaderEnd: leaderEnd
+            )
+            .map { .conflictingTimeline(because: $0) } ?? .notDiverged
         }
         guard let leaderHistory, !leaderHistory.rows.isEmpty else {
             return .unknown("the leader has no history of its timeline \(leaderTimeline)")
@@ -106,7 +108,9 @@ package enum DivergenceCheck {
         guard let row = leaderHistory.rows.first(where: { $0.timeline == own }) else {
             return .diverged(because: "our timeline \(own) is no part of the leader's history")
         }
-        if let ownHistory, let difference = describeHistoryDifference(own: ownHistory, leader: leaderHistory, before: own) {
+        if let ownHistory,
+            let difference = describeHistoryDifference(own: ownHistory, leader: leaderHistory, before: own)
+        {
             return .diverged(because: difference)
         }
         let switchpoint = row.switchpoint
@@ -123,7 +127,7 @@ package enum DivergenceCheck {
 
     /// Returns the last WAL range that both servers share according to their timeline IDs, or nil if there is none. The
     /// caller compares the bytes of this range, because pg_rewind assumes that they are identical. The parameters are
-    /// those of ``evaluate(_:leaderTimeline:history:ownHistory:leaderEnd:)``.
+    /// those of ``refine(_:leaderTimeline:leaderHistory:ownHistory:leaderEnd:)``.
     package static func lastCommonRange(
         _ local: LocalWALEnd, leaderTimeline: Timeline, history: TimelineHistory?,
         ownHistory: TimelineHistory? = nil, leaderEnd: LSN? = nil
@@ -148,7 +152,8 @@ package enum DivergenceCheck {
     /// timelines are newer than the timeline in `pg_control`, and the server follows them as soon as it starts. Returns
     /// nil if they are not part of the leader's history.
     package static func unreplayedTimelineRanges(
-        after local: LocalWALEnd, newestLocalTimeline: Timeline, ownHistory own: TimelineHistory, leaderTimeline: Timeline,
+        after local: LocalWALEnd, newestLocalTimeline: Timeline, ownHistory own: TimelineHistory,
+        leaderTimeline: Timeline,
         leaderHistory: TimelineHistory?
     ) -> [TimelineRange]? {
         let theirs = leaderHistory.walRanges(through: leaderTimeline, endingAt: LSN(.max))
@@ -186,7 +191,9 @@ package enum DivergenceCheck {
         of local: LocalWALEnd, leaderHistory: TimelineHistory?, ownHistory: TimelineHistory?, leaderEnd: LSN?
     ) -> String? {
         let own = local.timeline
-        if let leaderHistory, let ownHistory, let difference = describeHistoryDifference(own: ownHistory, leader: leaderHistory, before: own) {
+        if let leaderHistory, let ownHistory,
+            let difference = describeHistoryDifference(own: ownHistory, leader: leaderHistory, before: own)
+        {
             return difference
         }
         switch local {
@@ -199,9 +206,11 @@ package enum DivergenceCheck {
         }
     }
 
-    /// Returns a description of the conflict if `position` is beyond the end of the leader's WAL. A primary sends only
-    /// WAL that it has written, so such WAL must have come from another server.
-    private static func conflictMessage(ifLeaderEnd leaderEnd: LSN?, isBehind position: LSN, on timeline: Timeline) -> String? {
+    /// Returns a description of the conflict if this server's LSN is beyond the end of the leader's WAL on the same
+    /// timeline. A primary sends only WAL that it has written, so the extra WAL must have come from another server.
+    private static func conflictMessage(ifLeaderEnd leaderEnd: LSN?, isBehind position: LSN, on timeline: Timeline)
+        -> String?
+    {
         guard let leaderEnd, position > leaderEnd else { return nil }
         return "we are at \(position) of timeline \(timeline), the leader only at \(leaderEnd)"
     }

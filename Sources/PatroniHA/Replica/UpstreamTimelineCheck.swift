@@ -7,14 +7,15 @@ import PatroniClusterModel
 ///
 /// The check is needed because streaming replication requests a timeline by ID and overwrites local WAL. PostgreSQL
 /// cannot distinguish two promotions with the same ID, and members that run Patroni do not reserve IDs
-/// (``TimelineClaim``).
+/// (``TimelineIDReservation``).
 enum UpstreamTimelineCheck {
     static let rules: [Rule] = [
         Rule(
             "not-ready-yet",
             "Our timeline is not older than the leader's: what this one is shows when it is a primary."
         ) { situation in
-            guard isNeeded(situation), RejoinLeaderRules.needsTimelineComparison(situation), !RejoinLeaderRules.isLeaderRunningAsPrimary(situation),
+            guard isNeeded(situation), RejoinLeaderRules.needsTimelineComparison(situation),
+                !RejoinLeaderRules.isLeaderRunningAsPrimary(situation),
                 let leader = situation.leader
             else {
                 return nil
@@ -25,12 +26,14 @@ enum UpstreamTimelineCheck {
             "compare-first",
             "A timeline of the leader's number may be another one, which streaming would write over ours: ask before."
         ) { situation in
-            guard isNeeded(situation), let leader = situation.leader, RejoinLeaderRules.isLeaderRunningAsPrimary(situation),
+            guard isNeeded(situation), let leader = situation.leader,
+                RejoinLeaderRules.isLeaderRunningAsPrimary(situation),
                 RejoinLeaderRules.needsTimelineComparison(situation)
             else {
                 return nil
             }
-            return .act(.startJob(.checkDivergence(from: .member(leader))), because: .comparingTimelines(with: .member(leader)))
+            return .act(
+                .startJob(.checkDivergence(from: .member(leader))), because: .comparingTimelines(with: .member(leader)))
         },
         Rule("not-compared", "The leader did not answer: it has nothing to stream for us either.") { situation in
             guard isNeeded(situation), case .comparisonFailed(let why) = situation.ruleState.divergence,
@@ -54,11 +57,13 @@ enum UpstreamTimelineCheck {
     /// never compared, because no promotion created it.
     private static func isNeeded(_ situation: Situation) -> Bool {
         guard !situation.isStandbyCluster, let state = situation.facts.upstream, state != .upToDate,
-            let own = situation.runningServer?.timeline, own > Timeline(1), FollowerRules.desiredUpstream(situation) != .nobody,
+            let own = situation.runningServer?.timeline, own > Timeline(1),
+            FollowerRules.desiredUpstream(situation) != .nobody,
             let leader = situation.cluster?.leaderMember
         else { return false }
         guard let theirs = leader.timeline, !situation.hasConflictingTimeline else { return true }
-        return own > theirs || own == theirs && leader.role == .primary || !wasTimelineStreamedFromItsCreator(own, situation)
+        return own > theirs || own == theirs && leader.role == .primary
+            || !wasTimelineStreamedFromItsCreator(own, situation)
     }
 
     private static func wasTimelineStreamedFromItsCreator(_ own: Timeline, _ situation: Situation) -> Bool {

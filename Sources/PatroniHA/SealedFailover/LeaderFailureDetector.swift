@@ -44,10 +44,13 @@ package struct LeaderFailureDetector: Sendable, Hashable {
 
     /// Records whether the leader's PostgreSQL responded to a probe.
     package mutating func recordProbe(isServerAlive: Bool, at now: Moment) {
-        guard now - lastHeartbeatAt >= Heartbeat.noTakeoverPromiseDuration / 2, probeResult != .alive(askAgain: nil) else {
+        guard now - lastHeartbeatAt >= Heartbeat.noTakeoverPromiseDuration / 2, probeResult != .alive(askAgain: nil)
+        else {
             return
         }
-        let awaitsFencer = isLeaderFencedOnHeartbeatLoss && now - lastHeartbeatAt < heartbeatSilenceTimeout + Heartbeat.noTakeoverPromiseDuration
+        let awaitsFencer =
+            isLeaderFencedOnHeartbeatLoss
+            && now - lastHeartbeatAt < heartbeatSilenceTimeout + Heartbeat.noTakeoverPromiseDuration
         probeResult =
             isServerAlive ? .alive(askAgain: awaitsFencer ? now + Heartbeat.period : nil) : .unreachable(at: now)
     }
@@ -84,7 +87,8 @@ package struct LeaderFailureDetector: Sendable, Hashable {
     /// takeover list. The leader's last heartbeat must have carried the same version. If the list has changed since,
     /// the leader was alive until then and might no longer allow a sealed failover.
     package func maySeal(on list: TakeoverList, at now: Moment) -> Bool {
-        unreachableLeader(at: now) != nil && now - lastHeartbeatAt >= list.heartbeatSilenceTimeout && now >= promisedNoTakeoverUntil
+        unreachableLeader(at: now) != nil && now - lastHeartbeatAt >= list.heartbeatSilenceTimeout
+            && now >= promisedNoTakeoverUntil
             && lastHeartbeatTakeoverListVersion != nil
             && list.versionQualifiedByKey == lastHeartbeatTakeoverListVersion
     }

@@ -29,7 +29,8 @@ package struct Seal: Sendable, Hashable, Codable {
 
     package func serialized(for member: MemberName) -> String {
         let object: JSONObject = [
-            "member": .string(member.text), "leader": .string(leader.text), "sync_version": .string(takeoverListVersion.text),
+            "member": .string(member.text), "leader": .string(leader.text),
+            "sync_version": .string(takeoverListVersion.text),
         ]
         return object.text()
     }
@@ -65,7 +66,8 @@ package struct SealedFailoverView: Sendable, Hashable, Codable {
     package var replacementLeader: MemberName?
 
     private enum CodingKeys: String, CodingKey {
-        case unreachableLeader = "missed", haveAllStandbysHadTimeToDetectFailure = "isMissedByAll", maySeal, seal, isSealed,
+        case unreachableLeader = "missed", haveAllStandbysHadTimeToDetectFailure = "isMissedByAll", maySeal, seal,
+            isSealed,
             isReachableByAnyMember = "isHeard", isReplacedAsLeader = "isReplaced", replacementLeader = "successor"
     }
 

@@ -15,7 +15,7 @@ import PatroniSupport
 ///
 /// With asynchronous replication, one seal is enough, and data loss is limited as in a regular election.
 ///
-/// ``WriteAllowance`` explains why two members never accept writes at the same time.
+/// ``PrimaryWriteDeadline`` explains why two members never accept writes at the same time.
 enum SealedFailover {
     static let table = RuleTable(
         "sealed-failover", "Another member leads, and the standbys that may take over from it hear nothing more of it.",
@@ -57,7 +57,8 @@ enum SealedFailover {
     /// Rules for the result of the takeover request.
     private static let takeoverOutcomeRules: [Rule] = [
         Rule("won", "The list and the leader key are ours: become what they say.") { situation in
-            situation.facts.lockAcquisition == .held ? .act(.startJob(.promote), because: .promotedInSealedFailover) : nil
+            situation.facts.lockAcquisition == .held
+                ? .act(.startJob(.promote), because: .promotedInSealedFailover) : nil
         },
         Rule("undecided", "The answer was lost; the next look shows whose the key is.") { situation in
             guard case .unknown(let failure)? = situation.facts.lockAcquisition else { return nil }
@@ -152,7 +153,8 @@ enum SealedFailover {
             guard let until = situation.ruleState.raceBackoffUntil, situation.observation.now < until else {
                 return nil
             }
-            return .endCycle(.backingOffAfterFailedPromotion, again: min(.seconds(1), until - situation.observation.now))
+            return .endCycle(
+                .backingOffAfterFailedPromotion, again: min(.seconds(1), until - situation.observation.now))
         },
         Rule("older-timeline", "Another member led a newer timeline: this WAL is the past (HA-097).") { situation in
             guard let (own, recorded) = LeaderRace.timelineMismatch(situation) else { return nil }
@@ -178,7 +180,8 @@ enum SealedFailover {
             return RaceComparison.peerComparisonRules.lazy.compactMap { $0.decide(situation) }.first
         },
         Rule("succeed", "No standby that answers has more: replace the leader in the key successors.") { situation in
-            situation.takeoverList?.key == .successors ? .act(.takeOverInSealedFailover, because: .takingOverAsMostAdvancedReplica) : nil
+            situation.takeoverList?.key == .successors
+                ? .act(.takeOverInSealedFailover, because: .takingOverAsMostAdvancedReplica) : nil
         },
     ]
 
@@ -201,7 +204,8 @@ enum SealedFailover {
     private static func membersPossiblyReachingLeader(_ situation: Situation) -> [MemberName] {
         guard let cluster = situation.cluster, let leader = situation.leader else { return [] }
         return cluster.members.filter { member in
-            member.name != situation.me && member.name != leader && member.sealedFailoverStatus?.unreachableLeader != leader
+            member.name != situation.me && member.name != leader
+                && member.sealedFailoverStatus?.unreachableLeader != leader
         }.map(\.name)
     }
 
@@ -240,6 +244,7 @@ extension Situation {
     /// the DCS has not changed since.
     var isSealed: Bool {
         guard let seal = observation.sealing.seal else { return false }
-        return observation.sealing.isSealed && seal.leader == leader && seal.takeoverListVersion == takeoverList?.versionQualifiedByKey
+        return observation.sealing.isSealed && seal.leader == leader
+            && seal.takeoverListVersion == takeoverList?.versionQualifiedByKey
     }
 }

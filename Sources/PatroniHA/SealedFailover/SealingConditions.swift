@@ -2,7 +2,7 @@
 
 import PatroniClusterModel
 
-/// A reason why sealed failover is not possible, as returned by ``Cluster/sealingObstacle(_:)``.
+/// A reason why sealed failover is not possible, as returned by ``Cluster/sealedFailoverObstacle(_:)``.
 package enum SealedFailoverObstacle: Sendable, Hashable, CustomStringConvertible {
     case disabled
     case maintenanceMode
@@ -50,14 +50,17 @@ extension Cluster {
     /// counts only if it reports `name` as unreachable.
     package func memberThatReplaced(leader name: MemberName, in list: TakeoverList) -> MemberName? {
         guard let leader = list.leader, !leader.matches(name) else { return nil }
-        return members.contains { $0.name.matches(leader) && $0.sealedFailoverStatus?.unreachableLeader == name } ? leader : nil
+        return members.contains { $0.name.matches(leader) && $0.sealedFailoverStatus?.unreachableLeader == name }
+            ? leader : nil
     }
 
     /// Returns why sealed failover is not possible, including failing heartbeats, for reports and forecasts. The rules
     /// must not use this result, because an isolated leader has to step down precisely when its heartbeats fail.
     package func sealedFailoverObstacleForReports(_ settings: ClusterSettings) -> SealedFailoverObstacle? {
         if let obstacle = sealedFailoverObstacle(settings) { return obstacle }
-        guard settings.isSynchronous, let unanswered = leaderMember?.sealedFailoverStatus?.unresponsiveMembers else { return nil }
+        guard settings.isSynchronous, let unanswered = leaderMember?.sealedFailoverStatus?.unresponsiveMembers else {
+            return nil
+        }
         let failing = sync.standbys.filter { name in unanswered.contains { $0.matches(name) } }
         // Compute how many standbys must respond. A takeover needs `quorum + 1` sealed standbys, and the leader allows
         // sealed failover only while all but `quorum` standbys respond.
@@ -74,6 +77,7 @@ extension Cluster {
         if !others.isEmpty { return .unsupportedMembers(others) }
         if settings.isSynchronous { return sync.standbys.isEmpty ? .noSynchronousStandby : nil }
         if !successors.standbys.isEmpty { return nil }
-        return leaderMember?.fencingMechanisms?.hasPrefix("fencer") == false ? .leaderWithoutFencer : .noStandbyInSuccessorsKey
+        return leaderMember?.fencingMechanisms?.hasPrefix("fencer") == false
+            ? .leaderWithoutFencer : .noStandbyInSuccessorsKey
     }
 }

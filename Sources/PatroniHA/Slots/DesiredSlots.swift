@@ -107,7 +107,9 @@ package struct DesiredSlots: Sendable, Hashable {
                 guard context.matchesClusterType(clusterType), name != context.me.slotName, physical[name] == nil else {
                     continue
                 }
-                let cascading = context.cluster.members.first { $0.name.slotName == name && $0.tags.replicateFrom != nil }
+                let cascading = context.cluster.members.first {
+                    $0.name.slotName == name && $0.tags.replicateFrom != nil
+                }
                 let positions = [context.cluster.status.slots?[name], cascading?.position].compactMap { $0 }
                 physical[name] = DesiredPhysicalSlot(
                     position: positions.max(), isExpectedActive: cascading == nil && context.isLeader)

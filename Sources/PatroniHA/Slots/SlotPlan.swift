@@ -67,11 +67,13 @@ package enum SlotAction: Sendable, Hashable {
 }
 
 package enum SlotPlan {
-    /// Returns the actions that turn the existing slots into the desired slots. `mayDropSlotsHoldingBackVacuum` allows dropping
-    /// unused slots that hold back vacuum. It is true if there is a leader and, if that is this member, it has been
-    /// promoted (HA-280). `spared` lists unknown slots that ``UnmanagedSlots`` does not allow to be dropped yet.
+    /// Returns the actions that turn the existing slots into the desired slots. `mayDropSlotsHoldingBackVacuum` allows
+    /// dropping unused slots that hold back vacuum. It is true if the cluster has a leader, except while this member is
+    /// the leader and has not been promoted yet (HA-280). `spared` lists unmanaged slots that ``UnmanagedSlots`` does
+    /// not allow to be dropped yet.
     package static func actions(
-        desired: DesiredSlots, existing: [ExistingSlot], ignored: IgnoredSlots, isPaused: Bool, mayDropSlotsHoldingBackVacuum: Bool,
+        desired: DesiredSlots, existing: [ExistingSlot], ignored: IgnoredSlots, isPaused: Bool,
+        mayDropSlotsHoldingBackVacuum: Bool,
         isPrimary: Bool = false, spared: Set<String> = []
     ) -> [SlotAction] {
         var actions: [SlotAction] = []

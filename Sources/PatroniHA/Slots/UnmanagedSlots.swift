@@ -85,7 +85,8 @@ package struct UnmanagedSlots: Sendable, Hashable {
         let subject = "replication slot \"\(slot.name)\""
         let unlisted = "\(subject) is not listed in slots or ignore_slots and will be dropped"
         return switch state {
-        case .noLongerManaged: "\(subject) no longer belongs to a member or a setting and will be dropped when it is inactive"
+        case .noLongerManaged:
+            "\(subject) no longer belongs to a member or a setting and will be dropped when it is inactive"
         case .idle where server.isFollower: unlisted
         case .idle: "\(unlisted) unless it is used within \(grace.wholeSeconds) s"
         case .kept where slot.isNeededByPostgres(on: server):

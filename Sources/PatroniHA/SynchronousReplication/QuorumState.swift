@@ -3,22 +3,24 @@
 
 /// The state of quorum commit (HA-198). Names are normalized, because PostgreSQL compares them case-insensitively.
 ///
-/// PostgreSQL acknowledges a commit when `count` of `names` have it. A leader race is won with the votes of `quorum +
-/// 1` voters, including the winner, none of which is ahead of the winner. No commit is lost if every set of `quorum +
-/// 1` voters overlaps every set of `count` names, because the winner then has everything that the common member has.
-/// ``isSafe`` checks the worst case (HA-199).
+/// PostgreSQL acknowledges a commit when `requiredConfirmations` of the standbys in `synchronousStandbyNames` have it.
+/// A leader race is won with the votes of `quorum + 1` voters, including the winner, none of which is ahead of the
+/// winner. No commit is lost if every set of `quorum + 1` voters overlaps every set of standbys that can acknowledge a
+/// commit, because the winner then has everything that the common member has. ``isSafe`` checks the worst case
+/// (HA-199).
 ///
 /// As long as `/sync` has been safe, every acknowledged commit is on all voters except at most `quorum`. The next step
-/// therefore needs no other state, and the next agent can continue after a crash between any two steps.
+/// therefore needs no other state, and a restarted agent can continue after a crash between any two steps.
 package struct QuorumState: Sendable, Hashable {
     /// The standbys listed in `/sync`.
     package var voters: Set<String>
     package var quorum: Int
-    /// The number of standbys in `names` that every commit waits for.
+    /// The number of standbys in `synchronous_standby_names` that every commit waits for.
     package var requiredConfirmations: Int
     /// The standbys listed in `synchronous_standby_names`.
     package var synchronousStandbyNames: Set<String>
-    /// The standbys in `names` that have all WAL from before the current `synchronous_standby_names` took effect.
+    /// The standbys in `synchronous_standby_names` that have all WAL from before the current value of that setting took
+    /// effect.
     package var caughtUpStandbys: Set<String>
     /// The standbys that should be synchronous.
     package var desiredStandbys: Set<String>
@@ -26,7 +28,8 @@ package struct QuorumState: Sendable, Hashable {
     package var desiredCount: Int
 
     package init(
-        voters: Set<String>, quorum: Int, requiredConfirmations: Int, synchronousStandbyNames: Set<String>, caughtUpStandbys: Set<String>,
+        voters: Set<String>, quorum: Int, requiredConfirmations: Int, synchronousStandbyNames: Set<String>,
+        caughtUpStandbys: Set<String>,
         desiredStandbys: Set<String>, desiredCount: Int
     ) {
         self.voters = voters
@@ -56,25 +59,38 @@ package struct QuorumState: Sendable, Hashable {
         quorum >= voters.count || voters.union(names).count <= quorum + count
     }
 
-    package var isSafe: Bool { Self.isSafe(voters: voters, quorum: quorum, count: requiredConfirmations, names: synchronousStandbyNames) }
+    package var isSafe: Bool {
+        Self.isSafe(voters: voters, quorum: quorum, count: requiredConfirmations, names: synchronousStandbyNames)
+    }
 
     /// The number of standbys that commits should eventually wait for.
     package var achievableConfirmations: Int { min(desiredCount, desiredStandbys.count) }
     /// Whether PostgreSQL waits for the desired standbys and the desired number of them.
-    package var hasDesiredNames: Bool { synchronousStandbyNames == desiredStandbys && requiredConfirmations == achievableConfirmations }
-    /// How many of `names` are certain to have any given acknowledged commit, old or new.
-    private var guaranteedCopiesOfEachCommit: Int { min(requiredConfirmations, caughtUpStandbys.intersection(synchronousStandbyNames).count) }
+    package var hasDesiredNames: Bool {
+        synchronousStandbyNames == desiredStandbys && requiredConfirmations == achievableConfirmations
+    }
+    /// How many of the standbys in `synchronous_standby_names` are certain to have any given acknowledged commit, old
+    /// or new.
+    private var guaranteedCopiesOfEachCommit: Int {
+        min(requiredConfirmations, caughtUpStandbys.intersection(synchronousStandbyNames).count)
+    }
 
     /// Returns the next step. The state remains safe whether or not the step is carried out (HA-202 to HA-208).
     package func nextTransition() -> Transition {
-        guard isSafe else { return .resetUnsafeSyncKey(normalizedSyncValue(voters: synchronousStandbyNames, quorum: synchronousStandbyNames.count - guaranteedCopiesOfEachCommit)) }
+        guard isSafe else {
+            return .resetUnsafeSyncKey(
+                normalizedSyncValue(
+                    voters: synchronousStandbyNames,
+                    quorum: synchronousStandbyNames.count - guaranteedCopiesOfEachCommit))
+        }
         guard hasDesiredNames else { return transitionTowardsDesiredNames() }
         if voters == desiredStandbys, quorum == desiredStandbys.count - achievableConfirmations { return .done }
         let least = desiredStandbys.count - guaranteedCopiesOfEachCommit
         // Publish an intermediate state if only some standbys have caught up. It requires more votes in an election,
         // but that is better than a state in which no member can be promoted.
         let helps = guaranteedCopiesOfEachCommit > 0 && (voters.isEmpty || voters == desiredStandbys && least < quorum)
-        return guaranteedCopiesOfEachCommit == achievableConfirmations || helps ? .writeSyncKey(normalizedSyncValue(voters: desiredStandbys, quorum: least)) : .waitForStandbysToCatchUp
+        return guaranteedCopiesOfEachCommit == achievableConfirmations || helps
+            ? .writeSyncKey(normalizedSyncValue(voters: desiredStandbys, quorum: least)) : .waitForStandbysToCatchUp
     }
 
     /// Returns the next step towards a different `synchronous_standby_names`. The setting is changed right away if that
@@ -87,7 +103,8 @@ package struct QuorumState: Sendable, Hashable {
         let everybody = voters.union(desiredStandbys)
         let holders = voters.count - quorum
         let needed = max(
-            everybody.count - achievableConfirmations, everybody.union(synchronousStandbyNames).count - requiredConfirmations, everybody.count - holders)
+            everybody.count - achievableConfirmations,
+            everybody.union(synchronousStandbyNames).count - requiredConfirmations, everybody.count - holders)
         return .writeSyncKey(normalizedSyncValue(voters: everybody, quorum: needed))
     }
 

@@ -37,7 +37,9 @@ package struct StalledStandbyDetector: Sendable, Hashable {
     mutating func update(_ view: SynchronousReplication.StepInput) {
         var found: [(name: String, position: LSN)] = []
         for stream in view.status.streams {
-            guard let position = stream.confirmedLSN(forSynchronousCommit: view.status.synchronousCommitLevel) else { continue }
+            guard let position = stream.confirmedLSN(forSynchronousCommit: view.status.synchronousCommitLevel) else {
+                continue
+            }
             let name = stream.name.lowercasedApplicationName
             if let place = found.firstIndex(where: { $0.name == name }) {
                 found[place].position = max(found[place].position, position)

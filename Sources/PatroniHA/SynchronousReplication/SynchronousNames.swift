@@ -21,7 +21,9 @@ package struct SynchronousNames: Sendable, Hashable, Codable {
     /// Whether the list contains `*`, which matches any connected standby.
     package var hasWildcard: Bool
 
-    private enum CodingKeys: String, CodingKey { case method, requiredConfirmations = "count", names, hasWildcard = "hasAnybody" }
+    private enum CodingKeys: String, CodingKey {
+        case method, requiredConfirmations = "count", names, hasWildcard = "hasAnybody"
+    }
 
     init(_ method: Method, _ requiredConfirmations: Int, _ names: [MemberName], hasWildcard: Bool = false) {
         self.method = method
@@ -56,24 +58,33 @@ package struct SynchronousNames: Sendable, Hashable, Codable {
 
     /// Whether both values have the same effect. The order and case of the standby names are ignored.
     package func isEquivalent(to other: SynchronousNames) -> Bool {
-        requiredConfirmations == other.requiredConfirmations && method == other.method && hasWildcard == other.hasWildcard
-            && (names == other.names || Set(names.map(\.lowercasedApplicationName)) == Set(other.names.map(\.lowercasedApplicationName)))
+        requiredConfirmations == other.requiredConfirmations && method == other.method
+            && hasWildcard == other.hasWildcard
+            && (names == other.names
+                || Set(names.map(\.lowercasedApplicationName)) == Set(other.names.map(\.lowercasedApplicationName)))
     }
 
     /// Requires one more confirmation for each impostor, so that the same number of members must confirm. An impostor
     /// is another client that streams under a member's name. PostgreSQL identifies standbys only by name, so its
     /// confirmations count like the member's.
-    func addingConfirmations(forImpostors: [MemberName]) -> SynchronousNames { adjustingRequiredConfirmations(forImpostors: forImpostors, by: 1) }
+    func addingConfirmations(forImpostors: [MemberName]) -> SynchronousNames {
+        adjustingRequiredConfirmations(forImpostors: forImpostors, by: 1)
+    }
 
     /// Returns this value with only the confirmations that are guaranteed to come from real members. One confirmation
     /// is subtracted for each impostor, which is another client that streams under a member's name and can also confirm
     /// commits.
-    func subtractingConfirmations(forImpostors: [MemberName]) -> SynchronousNames { adjustingRequiredConfirmations(forImpostors: forImpostors, by: -1) }
+    func subtractingConfirmations(forImpostors: [MemberName]) -> SynchronousNames {
+        adjustingRequiredConfirmations(forImpostors: forImpostors, by: -1)
+    }
 
-    private func adjustingRequiredConfirmations(forImpostors impostors: [MemberName], by weight: Int) -> SynchronousNames {
+    private func adjustingRequiredConfirmations(forImpostors impostors: [MemberName], by weight: Int)
+        -> SynchronousNames
+    {
         if impostors.isEmpty || names.isEmpty { return self }
         var result = self
-        result.requiredConfirmations = max(0, requiredConfirmations + weight * impostors.count { impostor in names.contains { $0.matches(impostor) } })
+        result.requiredConfirmations = max(
+            0, requiredConfirmations + weight * impostors.count { impostor in names.contains { $0.matches(impostor) } })
         return result
     }
 

@@ -8,14 +8,18 @@ extension SynchronousReplication {
     mutating func quorumStep(_ view: StepInput, _ goal: QuorumGoal) -> Step {
         let inForce = updateConfirmedVoters(view)
         guard view.sync.leader?.matches(view.me) == true else {
-            return stepToWriteSyncKey(standbys: [], view, because: view.sync.leader.map(SyncWriteReason.syncKeyNamesOtherLeader) ?? .synchronousModeEnabled)
+            return stepToWriteSyncKey(
+                standbys: [], view,
+                because: view.sync.leader.map(SyncWriteReason.syncKeyNamesOtherLeader) ?? .synchronousModeEnabled)
         }
         let names = memberNamesByNormalizedName(view, inEffect: inForce)
         let state = QuorumState(
             voters: Set(view.sync.standbys.map(\.lowercasedApplicationName)), quorum: view.sync.quorum,
             requiredConfirmations: inForce.hasWildcard ? 0 : inForce.requiredConfirmations,
-            synchronousStandbyNames: inForce.hasWildcard ? [] : Set(inForce.names.map(\.lowercasedApplicationName)), caughtUpStandbys: caughtUpStandbys,
-            desiredStandbys: Set(goal.members.map(\.lowercasedApplicationName)), desiredCount: goal.requiredConfirmations)
+            synchronousStandbyNames: inForce.hasWildcard ? [] : Set(inForce.names.map(\.lowercasedApplicationName)),
+            caughtUpStandbys: caughtUpStandbys,
+            desiredStandbys: Set(goal.members.map(\.lowercasedApplicationName)),
+            desiredCount: goal.requiredConfirmations)
         if !state.isSafe {
             // Clear the standbys in `/sync` if the last `synchronous_standby_names` that was set is not in effect yet.
             // That value might guarantee even less than the current value.
@@ -27,8 +31,11 @@ extension SynchronousReplication {
         // First resolve any pending write to `/sync` or pending change of `synchronous_standby_names`, because the next
         // step depends on the state that is in effect.
         if hasPendingSyncKeyWrite { return .writeSyncKey(view.sync.unversioned, because: .invalidatingPendingWrite) }
-        if let requestedStandbyNames, !requestedStandbyNames.isEquivalent(to: inForce) { return .setSynchronousStandbyNames(requestedStandbyNames) }
-        let desired = goal.synchronousStandbyNames(for: state.desiredStandbys.compactMap { names[$0] }, requiredConfirmations: state.achievableConfirmations)
+        if let requestedStandbyNames, !requestedStandbyNames.isEquivalent(to: inForce) {
+            return .setSynchronousStandbyNames(requestedStandbyNames)
+        }
+        let desired = goal.synchronousStandbyNames(
+            for: state.desiredStandbys.compactMap { names[$0] }, requiredConfirmations: state.achievableConfirmations)
         if requestedStandbyNames == nil, !view.sync.standbys.isEmpty, !desired.isEquivalent(to: inForce) {
             return .setSynchronousStandbyNames(inForce)
         }
@@ -45,9 +52,13 @@ extension SynchronousReplication {
             SyncState(leader: view.me, quorum: quorum, standbys: voters.compactMap { names[$0] }.sorted())
         }
         switch transition {
-        case .writeSyncKey(let voters, let quorum): return .writeSyncKey(sync(voters, quorum), because: .quorumTransition)
-        case .resetUnsafeSyncKey(let voters, let quorum): return .writeSyncKey(sync(voters, quorum), because: .syncKeyDiffersFromPostgres)
-        case .setSynchronousStandbyNames(let count, let active): return .setSynchronousStandbyNames(goal.synchronousStandbyNames(for: active.compactMap { names[$0] }, requiredConfirmations: count))
+        case .writeSyncKey(let voters, let quorum):
+            return .writeSyncKey(sync(voters, quorum), because: .quorumTransition)
+        case .resetUnsafeSyncKey(let voters, let quorum):
+            return .writeSyncKey(sync(voters, quorum), because: .syncKeyDiffersFromPostgres)
+        case .setSynchronousStandbyNames(let count, let active):
+            return .setSynchronousStandbyNames(
+                goal.synchronousStandbyNames(for: active.compactMap { names[$0] }, requiredConfirmations: count))
         case .waitForStandbysToCatchUp: return .waitForStandbys
         case .done: return .noChangeNeeded
         }
@@ -57,7 +68,8 @@ extension SynchronousReplication {
     /// After each change of the setting, every standby must catch up again, because commits might have been
     /// acknowledged without it.
     private mutating func updateConfirmedVoters(_ view: StepInput) -> SynchronousNames {
-        let inForce = namesCache.parse(view.status.standbyNames).subtractingConfirmations(forImpostors: namesUsedByOtherClients)
+        let inForce = namesCache.parse(view.status.standbyNames).subtractingConfirmations(
+            forImpostors: namesUsedByOtherClients)
         if observedStandbyNames != inForce {
             observedStandbyNames = inForce
             catchUpTarget = view.status.endOfWAL
@@ -67,14 +79,17 @@ extension SynchronousReplication {
         for name in inForce.names {
             let hasCaughtUp = view.status.streams.contains {
                 $0.name.matches(name) && syncStates.contains($0.syncState)
-                    && ($0.confirmedLSN(forSynchronousCommit: view.status.synchronousCommitLevel) ?? .zero) >= catchUpTarget
+                    && ($0.confirmedLSN(forSynchronousCommit: view.status.synchronousCommitLevel) ?? .zero)
+                        >= catchUpTarget
             }
             if hasCaughtUp { caughtUpStandbys.insert(name.lowercasedApplicationName) }
         }
         return inForce
     }
 
-    private func memberNamesByNormalizedName(_ view: StepInput, inEffect inForce: SynchronousNames) -> [String: MemberName] {
+    private func memberNamesByNormalizedName(_ view: StepInput, inEffect inForce: SynchronousNames) -> [String:
+        MemberName]
+    {
         let known = inForce.names + view.sync.standbys + view.members.map(\.name)
         return Dictionary(known.map { ($0.lowercasedApplicationName, $0) }, uniquingKeysWith: { $1 })
     }

@@ -76,10 +76,12 @@ package struct SynchronousReplication: Sendable, Hashable {
     private var lastSetStandbyNames: SynchronousNames?
     /// The last value of `synchronous_standby_names` that was set, without the extra confirmations for other clients
     /// that stream under a member's name.
-    var requestedStandbyNames: SynchronousNames? { lastSetStandbyNames?.subtractingConfirmations(forImpostors: namesUsedByOtherClients) }
+    var requestedStandbyNames: SynchronousNames? {
+        lastSetStandbyNames?.subtractingConfirmations(forImpostors: namesUsedByOtherClients)
+    }
     /// The member names that other replication clients are also using on this server.
     package private(set) var namesUsedByOtherClients: [MemberName] = []
-    /// The WAL end when `observedNames` last changed. A standby that has reached this LSN has all earlier commits.
+    /// The WAL end when `observedStandbyNames` last changed. A standby that has reached this LSN has all earlier commits.
     var catchUpTarget = LSN.zero
     /// The standbys that have reached `catchUpTarget`. A standby stays in this set for as long as commits wait for it
     /// (HA-184).
@@ -104,18 +106,24 @@ package struct SynchronousReplication: Sendable, Hashable {
 
     /// Returns the next step.
     package mutating func nextStep(_ view: StepInput) -> Step {
-        let found = view.settings.useSlots ? view.status.streams.filter { $0.isOtherClientUsingMemberName && $0.isStreaming } : []
+        let found =
+            view.settings.useSlots
+            ? view.status.streams.filter { $0.isOtherClientUsingMemberName && $0.isStreaming } : []
         namesUsedByOtherClients = found.map(\.name)
         var members = view
         if !found.isEmpty { members.status.streams.removeAll(where: \.isOtherClientUsingMemberName) }
         let step = nextStepIgnoringOtherClients(members)
-        if case .setSynchronousStandbyNames(let names) = step { return .setSynchronousStandbyNames(names.addingConfirmations(forImpostors: namesUsedByOtherClients)) }
+        if case .setSynchronousStandbyNames(let names) = step {
+            return .setSynchronousStandbyNames(names.addingConfirmations(forImpostors: namesUsedByOtherClients))
+        }
         return step
     }
 
     /// Returns the next step. `view` must not contain other clients that stream under a member's name.
     private mutating func nextStepIgnoringOtherClients(_ view: StepInput) -> Step {
-        if let last = lastWrittenSyncKeyVersion?.number, let read = view.sync.version?.number, read < last { return .waitForStandbys }
+        if let last = lastWrittenSyncKeyVersion?.number, let read = view.sync.version?.number, read < last {
+            return .waitForStandbys
+        }
         guard view.settings.managesSynchronousStandbys else {
             return view.sync.isEmpty && !(hasPendingSyncKeyWrite && hasAttemptedSyncKeyWrite)
                 ? .restoreConfiguredStandbyNames : .writeSyncKey(.none, because: .synchronousModeDisabled)
@@ -123,7 +131,9 @@ package struct SynchronousReplication: Sendable, Hashable {
         // Do not write `/sync` if another member has replaced this member there in a sealed failover. Overwriting the
         // key would lose commits.
         if let leader = view.sync.leader, !leader.matches(view.me),
-            view.members.contains(where: { $0.name.matches(leader) && $0.sealedFailoverStatus?.unreachableLeader == view.me })
+            view.members.contains(where: {
+                $0.name.matches(leader) && $0.sealedFailoverStatus?.unreachableLeader == view.me
+            })
         {
             return .waitForStandbys
         }
@@ -135,15 +145,19 @@ package struct SynchronousReplication: Sendable, Hashable {
             caughtUpStandbys = []
         }
         // A standby that reports this leader as unreachable confirms nothing, even if it is still listed as streaming.
-        let unreachable = view.members.filter { $0.sealedFailoverStatus?.unreachableLeader == view.me }.map(\.name.lowercasedApplicationName)
+        let unreachable = view.members.filter { $0.sealedFailoverStatus?.unreachableLeader == view.me }.map(
+            \.name.lowercasedApplicationName)
         let picked = Self.selectStandbys(view, stalled: stallDetector.stalled.union(unreachable))
-        return countsVotes ? quorumStep(view, QuorumGoal(view, picked)) : nextStepInPriorityMode(view, selectedStandbys: picked)
+        return countsVotes
+            ? quorumStep(view, QuorumGoal(view, picked)) : nextStepInPriorityMode(view, selectedStandbys: picked)
     }
 
     private mutating func nextStepInPriorityMode(_ view: StepInput, selectedStandbys picked: [MemberName]) -> Step {
         let inForce = updateConfirmedStandbys(view)
         if let leader = view.sync.leader {
-            if !leader.matches(view.me) { return stepToWriteSyncKey(standbys: [], view, because: .syncKeyNamesOtherLeader(leader)) }
+            if !leader.matches(view.me) {
+                return stepToWriteSyncKey(standbys: [], view, because: .syncKeyNamesOtherLeader(leader))
+            }
         } else {
             return stepToWriteSyncKey(standbys: [], view, because: .synchronousModeEnabled)
         }
@@ -155,7 +169,9 @@ package struct SynchronousReplication: Sendable, Hashable {
         if staying != listed { return stepToWriteSyncKey(standbys: staying, view, because: .removingStandby) }
         let desired = desiredStandbyNames(for: picked, view.settings)
         if !desired.isEquivalent(to: inForce) || requestedStandbyNames != desired {
-            return hasPendingSyncKeyWrite ? stepToWriteSyncKey(standbys: staying, view, because: .invalidatingPendingWrite) : .setSynchronousStandbyNames(desired)
+            return hasPendingSyncKeyWrite
+                ? stepToWriteSyncKey(standbys: staying, view, because: .invalidatingPendingWrite)
+                : .setSynchronousStandbyNames(desired)
         }
 
         let ready = picked.filter { caughtUpStandbys.contains($0.lowercasedApplicationName) }
@@ -171,7 +187,9 @@ package struct SynchronousReplication: Sendable, Hashable {
 
     /// Records that PostgreSQL might already show the new `synchronous_standby_names`, although it is unknown whether
     /// commits wait for those standbys yet.
-    package mutating func recordStandbyNamesUnconfirmed() { (lastSetStandbyNames, isPreparedForPromotion) = (nil, false) }
+    package mutating func recordStandbyNamesUnconfirmed() {
+        (lastSetStandbyNames, isPreparedForPromotion) = (nil, false)
+    }
 
     /// Records the outcome of a write to `/sync`.
     package mutating func recordSyncKeyWrite(_ outcome: WriteOutcome) {
@@ -198,7 +216,8 @@ package struct SynchronousReplication: Sendable, Hashable {
     /// Records which standbys have caught up since commits started waiting for them (HA-182), and returns the effective
     /// setting.
     private mutating func updateConfirmedStandbys(_ view: StepInput) -> SynchronousNames {
-        let inForce = namesCache.parse(view.status.standbyNames).subtractingConfirmations(forImpostors: namesUsedByOtherClients)
+        let inForce = namesCache.parse(view.status.standbyNames).subtractingConfirmations(
+            forImpostors: namesUsedByOtherClients)
         if observedStandbyNames != inForce {
             observedStandbyNames = inForce
             catchUpTarget = view.status.endOfWAL
@@ -208,7 +227,8 @@ package struct SynchronousReplication: Sendable, Hashable {
             let isListed = view.sync.leader?.matches(view.me) == true && view.sync.hasStandby(name)
             let hasCaughtUp = view.status.streams.contains {
                 $0.name.matches(name) && $0.syncState == "sync"
-                    && ($0.confirmedLSN(forSynchronousCommit: view.status.synchronousCommitLevel) ?? .zero) >= catchUpTarget
+                    && ($0.confirmedLSN(forSynchronousCommit: view.status.synchronousCommitLevel) ?? .zero)
+                        >= catchUpTarget
             }
             if isListed || hasCaughtUp { caughtUpStandbys.insert(name.lowercasedApplicationName) }
         }

@@ -118,14 +118,17 @@ extension SynchronousReplication {
     /// Returns the running members that stream from this server and can be synchronous, best first.
     private static func candidates(_ view: StepInput) -> [Candidate] {
         let members = view.members.filter { $0.isRunning && $0.tags.canBeSynchronous && !$0.name.matches(view.me) }
-        let streams = view.status.streams.filter { $0.confirmedLSN(forSynchronousCommit: view.status.synchronousCommitLevel) != nil }
+        let streams = view.status.streams.filter {
+            $0.confirmedLSN(forSynchronousCommit: view.status.synchronousCommitLevel) != nil
+        }
         var candidates: [Candidate] = []
         for member in members where !isCascading(member, members, streams) {
             let own = streams.filter { $0.name.matches(member.name) }.map {
                 Candidate(
                     name: member.name, priority: member.tags.syncPriority,
                     isEligibleForPromotion: member.isEligibleForPromotion,
-                    syncState: $0.syncState, position: $0.confirmedLSN(forSynchronousCommit: view.status.synchronousCommitLevel) ?? .zero)
+                    syncState: $0.syncState,
+                    position: $0.confirmedLSN(forSynchronousCommit: view.status.synchronousCommitLevel) ?? .zero)
             }
             // Use only the member's best replication connection, because a dead connection can remain listed for a
             // while together with the new connection.
@@ -147,7 +150,8 @@ extension SynchronousReplication {
         if member.tags.replicateFrom == nil { return false }
         var current = member
         for _ in members {
-            guard let desired = current.tags.replicateFrom, let upstream = members.first(where: { $0.name.matches(desired) })
+            guard let desired = current.tags.replicateFrom,
+                let upstream = members.first(where: { $0.name.matches(desired) })
             else { return current.name != member.name && streams.contains { $0.name.matches(current.name) } }
             current = upstream
         }

@@ -13,7 +13,8 @@ package struct UpgradedReplicaTracker: Sendable {
     package mutating func caughtUpReplicas(in cluster: Cluster) -> [Member] {
         // Require a leader whose timeline is newer than the timeline before the upgrade, to exclude a member key that
         // was written before the upgrade.
-        guard let plan = cluster.upgrade, plan.hasReplacedOldDatabase, let leader = cluster.leaderMember, leader.isRunning,
+        guard let plan = cluster.upgrade, plan.hasReplacedOldDatabase, let leader = cluster.leaderMember,
+            leader.isRunning,
             leader.role == .primary, let timeline = leader.timeline, plan.oldTimeline.map({ timeline > $0 }) ?? true,
             let position = leader.position
         else { return [] }

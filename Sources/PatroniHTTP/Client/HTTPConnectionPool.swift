@@ -80,7 +80,7 @@ final class HTTPConnectionPool: Sendable {
 
     // MARK: Requests
 
-    /// Sends a request and waits for the complete response, or only for its head if `maximumBody` is nil.
+    /// Sends a request and waits for the complete response, or only for its head if `maximumBodySize` is nil.
     func perform(
         _ request: HTTPRequest, by deadline: NIODeadline, maximumBody: Int?
     ) async throws(HTTPFailure) -> HTTPExchange.Response {
@@ -92,7 +92,8 @@ final class HTTPConnectionPool: Sendable {
         let early = ConnectionSetupError()
         func run(on channel: any Channel, by deadline: NIODeadline) async throws -> HTTPExchange.Response {
             let exchange = HTTPExchange(
-                head: HTTPRequestHead(request, to: address), body: request.body, targetDescription: target, deadline: deadline,
+                head: HTTPRequestHead(request, to: address), body: request.body, targetDescription: target,
+                deadline: deadline,
                 maximumBodySize: maximumBody, responsePromise: channel.eventLoop.makePromise(),
                 returnConnectionToPool: { [weak self] channel in
                     if let self { returnToPool(channel, for: origin) } else { channel.close(promise: nil) }
@@ -104,7 +105,9 @@ final class HTTPConnectionPool: Sendable {
                 do { return try await run(on: idle, by: deadline) } catch {
                     // If a reused connection was broken, retry an idempotent request on a new connection. The server or
                     // a firewall can close an idle connection just as it is reused.
-                    guard case .connectionBroken = HTTPFailure(error, target: target), !Task.isCancelled else { throw error }
+                    guard case .connectionBroken = HTTPFailure(error, target: target), !Task.isCancelled else {
+                        throw error
+                    }
                     closeIdle(origin)
                     guard request.isIdempotent, !state.withLock({ $0.isClosed }) else { throw error }
                 }
@@ -142,7 +145,8 @@ final class HTTPConnectionPool: Sendable {
         let accepted = options.acceptsCertificateForOverrideAddress ? [origin.host, host] : [origin.host]
         let names = tls.checksHostName ? accepted : []
         let target = request.redactedURL
-        let connector = TCPConnector(hostCache: options.hostCache, port: origin.port, targetDescription: target) { channel in
+        let connector = TCPConnector(hostCache: options.hostCache, port: origin.port, targetDescription: target) {
+            channel in
             let pipeline = channel.pipeline.syncOperations
             if let context {
                 try pipeline.addHandler(
@@ -167,7 +171,9 @@ final class HTTPConnectionPool: Sendable {
         channel.closeFuture.whenComplete { [weak self] _ in
             self?.state.withLock { state in
                 state.openConnections[key] = nil
-                for origin in state.idleConnections.keys { state.idleConnections[origin]?.removeAll { $0.channel === channel } }
+                for origin in state.idleConnections.keys {
+                    state.idleConnections[origin]?.removeAll { $0.channel === channel }
+                }
             }
         }
     }

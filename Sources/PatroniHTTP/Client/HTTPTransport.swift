@@ -19,7 +19,7 @@ package final class HTTPTransport: Sendable {
     private let certificateFileCheckInterval: Duration
 
     /// Throws if a certificate or key in `tls` is unusable. Host names in `addresses` are not resolved. The connection
-    /// goes to the given address, and the certificate must still match the name. If `acceptsAddressCertificates` is
+    /// goes to the given address, and the certificate must still match the name. If `acceptsCertificateForOverrideAddress` is
     /// true, a certificate for that address is also accepted.
     package init(
         tls: ClientTLSSettings = ClientTLSSettings(), addressOverrides: [String: String] = [:],
@@ -29,7 +29,8 @@ package final class HTTPTransport: Sendable {
         idleLimit: Duration = .seconds(45)
     ) throws(HTTPFailure) {
         let options = ConnectionOptions(
-            addressOverrides: addressOverrides, acceptsCertificateForOverrideAddress: acceptsAddressCertificates, maximumIdleTime: idleLimit,
+            addressOverrides: addressOverrides, acceptsCertificateForOverrideAddress: acceptsAddressCertificates,
+            maximumIdleTime: idleLimit,
             hostCache: hosts)
         pools = Mutex(CertificatePoolRotation(try HTTPConnectionPool(tls, options)))
         self.addressOverrides = addressOverrides
@@ -128,7 +129,9 @@ package final class HTTPTransport: Sendable {
     }
 
     /// Adds the reason why a certificate was rejected.
-    private func addingCertificateRejectionReason(to failure: HTTPFailure, for request: HTTPRequest) async -> HTTPFailure {
+    private func addingCertificateRejectionReason(to failure: HTTPFailure, for request: HTTPRequest) async
+        -> HTTPFailure
+    {
         guard case .tlsFailed(let text) = failure, text.contains(TLSErrorMessages.verificationFailedErrorCode),
             let reason = await ServerCertificateInspector.rejectionReason(
                 request.url, addresses: addressOverrides, at: time.wallTime)

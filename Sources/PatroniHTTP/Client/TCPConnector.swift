@@ -14,7 +14,7 @@ struct TCPConnector: Sendable {
     let targetDescription: String
     let initializeChannel: @Sendable (any Channel) throws -> Void
 
-    /// Connects to the host. Time spent waiting for DNS extends the deadline by at most `maximumDNSDelay`. Returns the
+    /// Connects to the host. Time spent waiting for DNS extends the deadline by at most `lookupAllowance`. Returns the
     /// channel and the extended deadline.
     func connect(
         to host: String, by deadline: NIODeadline, lookupAllowance: TimeAmount = .zero

@@ -38,7 +38,9 @@ final class ConnectionTable: Sendable {
         let (isAdmitted, evicted) = table.withLock { table -> (Bool, [any Channel]) in
             var evicted: [any Channel] = []
             if table.entries.count >= limit {
-                let silent = table.entries.compactMap { entry in entry.value.idleSinceSequenceNumber.map { ($0, entry.key) } }
+                let silent = table.entries.compactMap { entry in
+                    entry.value.idleSinceSequenceNumber.map { ($0, entry.key) }
+                }
                 if silent.isEmpty { return (false, []) }
                 for (_, key) in silent.sorted(by: { $0.0 < $1.0 }).prefix(max(1, limit / 64)) {
                     if let entry = table.entries.removeValue(forKey: key) { evicted.append(entry.channel) }

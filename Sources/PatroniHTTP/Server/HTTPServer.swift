@@ -185,7 +185,10 @@ package actor HTTPServer {
     private static func setUpAcceptedConnection(_ channel: any Channel, _ state: HTTPServerState) throws {
         guard let settings = state.settings else { throw ChannelError.eof }
         let limit = min(settings.limits.maximumConnections, max(OpenFiles.limit - Self.reservedDescriptors, 64))
-        guard state.connections.admit(channel, limit: limit, until: state.time.now + settings.limits.firstRequestHeadTimeout) else {
+        guard
+            state.connections.admit(
+                channel, limit: limit, until: state.time.now + settings.limits.firstRequestHeadTimeout)
+        else {
             throw ChannelError.eof
         }
         state.connections.startTimer(on: channel.eventLoop, state.time)

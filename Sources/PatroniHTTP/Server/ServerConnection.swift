@@ -8,7 +8,7 @@ import NIOSSL
 import PatroniPlatform
 import PatroniSupport
 
-/// The channel handler for one client connection. It runs on the event loop. Pipelined requests wait in `pending`,
+/// The channel handler for one client connection. It runs on the event loop. Pipelined requests wait in `pendingInput`,
 /// which holds at most one read buffer of input because reading is paused while a response is being produced.
 final class ServerConnection: ChannelDuplexHandler {
     typealias InboundIn = HTTPServerRequestPart
@@ -81,7 +81,11 @@ final class ServerConnection: ChannelDuplexHandler {
         if event is ConnectionTimeoutEvent {
             // Send 408 only if the client was in the middle of sending a request body. In every other phase, just close
             // the connection.
-            if case .readingRequestBody = phase { sendErrorPageAndClose(status: 408, context) } else { context.close(promise: nil) }
+            if case .readingRequestBody = phase {
+                sendErrorPageAndClose(status: 408, context)
+            } else {
+                context.close(promise: nil)
+            }
             return
         }
         if let event = event as? ChannelEvent, event == .inputClosed {
@@ -178,7 +182,9 @@ final class ServerConnection: ChannelDuplexHandler {
 
     // MARK: Responses
 
-    private func sendResponse(_ response: ServerResponse, to incoming: IncomingRequest, _ context: ChannelHandlerContext) {
+    private func sendResponse(
+        _ response: ServerResponse, to incoming: IncomingRequest, _ context: ChannelHandlerContext
+    ) {
         let head = incoming.head
         var response = response
         // A response to HEAD has neither a body nor headers (API-015).
@@ -280,7 +286,11 @@ final class ServerConnection: ChannelDuplexHandler {
 
     private func closeConnection(_ context: ChannelHandlerContext) {
         phase = .closing
-        if pendingInput.isEmpty, !isReadDeferred { context.close(promise: nil) } else { closeOutputAndDiscardInput(context) }
+        if pendingInput.isEmpty, !isReadDeferred {
+            context.close(promise: nil)
+        } else {
+            closeOutputAndDiscardInput(context)
+        }
     }
 
     /// Closes only the output and discards input for a short time. A full close with unread input would make the kernel

@@ -137,7 +137,8 @@ struct ResponseWriter: Sendable {
     }
 
     func bytes(_ response: ServerResponse, isHTTP11: Bool, closes: Bool, date: WallTime) -> [UInt8] {
-        let status = "\(response.status) \(response.reasonPhraseOverride.map(Self.replacingControlCharacters) ?? ReasonPhrase.of(response.status))\r\n"
+        let status =
+            "\(response.status) \(response.reasonPhraseOverride.map(Self.replacingControlCharacters) ?? ReasonPhrase.of(response.status))\r\n"
         if response.shape == .bareStatus {
             let isKept = isHTTP11 && !closes
             return Array((isKept ? "HTTP/1.1 \(status)Content-Length: 0\r\n\r\n" : "HTTP/1.0 \(status)\r\n").utf8)

@@ -13,7 +13,8 @@ enum AWSCallback {
     /// error (TOOL-079).
     static func run(arguments: [String]) async -> Int32 {
         guard arguments.count == 3, supportedCallbackActions.contains(arguments[0]) else {
-            Output.printError("Usage: patroni_aws \(supportedCallbackActions.sorted().joined(separator: "|")) ROLE CLUSTER")
+            Output.printError(
+                "Usage: patroni_aws \(supportedCallbackActions.sorted().joined(separator: "|")) ROLE CLUSTER")
             return 1
         }
         let logger = Logger(label: "patroni_aws")

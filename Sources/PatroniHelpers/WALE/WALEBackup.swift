@@ -43,7 +43,8 @@ struct WALEBackup: Equatable {
     /// hexadecimal digits each for the timeline, the high half of the LSN and the segment number. Patroni's version of
     /// this computation drops the last digit of the LSN (TOOL-081).
     private static func lsn(walFileName: Substring, offset: UInt64) -> LSN? {
-        guard walFileName.utf8.count == 24, offset < 1 << 24, let high = UInt64(walFileName.dropFirst(8).prefix(8), radix: 16),
+        guard walFileName.utf8.count == 24, offset < 1 << 24,
+            let high = UInt64(walFileName.dropFirst(8).prefix(8), radix: 16),
             let number = UInt64(walFileName.dropFirst(16), radix: 16), number < 256
         else { return nil }
         return LSN(high << 32 | number << 24 | offset)

@@ -49,7 +49,8 @@ struct WALERestore {
         let figures = "the backup has \(backup.expandedSizeInBytes) bytes, \(wal) have been written since"
         guard
             backup.isWorthRestoring(
-                walBytesToReplay: wal, thresholdMegabytes: options.thresholdMegabytes, thresholdPercentage: options.thresholdPercentage)
+                walBytesToReplay: wal, thresholdMegabytes: options.thresholdMegabytes,
+                thresholdPercentage: options.thresholdPercentage)
         else {
             logger.info("copying the leader is quicker: \(figures)")
             return Self.giveUpExitStatus

@@ -2,8 +2,9 @@
 
 import PatroniConfiguration
 
-/// The layers from the bottom up. A component receives only the components that were created before it, so the dependencies cannot
-/// form a cycle. No component receives a layer or this value.
+/// The components of the HA loop, grouped in layers from the bottom up. A component receives only the components that
+/// were created before it, so the dependencies cannot form a cycle. No component receives a whole layer or the
+/// `LoopComponents` value.
 struct LoopComponents {
     let state: StateLayer
     let status: StatusLayer

@@ -39,7 +39,8 @@ final class CitusCoordinator {
     private var me: MemberName { config.memberName }
     private var now: Moment { time.now }
 
-    /// Compares `pg_dist_node` with the DCS in the background, because a failed worker cannot send a notification.
+    /// Compares `pg_dist_node` with the workers' leaders in the DCS, in the background. Notifications alone are not
+    /// enough, because a failed worker cannot send one.
     func reconcileNodes(isolation: isolated any Actor = #isolation) {
         guard let citus, let nodes = citus.nodeTable else { return }
         let isPrimary = lease.isValid && postgres.status.isPrimary && jobs.isIdle

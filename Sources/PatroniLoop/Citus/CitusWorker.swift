@@ -8,7 +8,7 @@ import PatroniSupport
 
 /// All methods have no effect unless this member belongs to a Citus worker group.
 final class CitusWorker {
-    /// The last notification, which might still be in flight.
+    /// The task that sends the most recent notification to the coordinator. It might still be running.
     private var lastNotification: Task<Void, Never>?
     private var wasPublishedAsPrimary = false
 
@@ -36,13 +36,15 @@ final class CitusWorker {
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
-    /// Sends a notification in the background, after all earlier ones.
+    /// Sends a notification to the coordinator in the background, after all earlier notifications have been sent.
     @discardableResult
     func notifyCoordinator(_ kind: CitusWorkerNotification.Kind) -> Task<Void, Never>? {
         guard let citus, citus.nodeTable == nil else { return nil }
         let notice = CitusWorkerNotification(
-            kind, group: citus.group, leader: me, clientPauseTimeout: settings.ttl, runningStatementGracePeriod: settings.retryTimeout)
-        // Before a demotion, the coordinator waits for running statements.
+            kind, group: citus.group, leader: me, clientPauseTimeout: settings.ttl,
+            runningStatementGracePeriod: settings.retryTimeout)
+        // The timeout is longer before a demotion, because the coordinator waits for running statements before it
+        // responds.
         let timeout = kind == .beforeDemote ? settings.ttl : .seconds(2)
         lastNotification = Task { [peers, time, log, previous = lastNotification] in
             await previous?.value

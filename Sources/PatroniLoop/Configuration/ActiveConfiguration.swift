@@ -7,7 +7,8 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// Validates and adopts changes to both sources. ``ConfigurationApplier`` passes the result on to the rest of the agent.
+/// Validates and adopts changes to the configuration file and to the dynamic configuration. ``ConfigurationApplier``
+/// passes the result on to the rest of the agent.
 final class ActiveConfiguration {
     private(set) var layered: LayeredConfiguration
 
@@ -77,6 +78,6 @@ final class ActiveConfiguration {
         }
     }
 
-    /// Makes the next ``saveDynamicCopy()`` write the file even if the configuration is unchanged.
+    /// Makes the next ``saveDynamicConfigurationFile()`` write the file even if the configuration is unchanged.
     func invalidateDynamicConfigurationFile() { layered.invalidateSavedDynamicCopy() }
 }

@@ -81,7 +81,9 @@ final class ConfigurationApplier {
         case .noPendingChange: return nil
         case .waitForConfirmation(let remaining): return remaining
         case .rollBack(let reversal):
-            switch await dcs.writeConfiguration(reversal.restoredConfiguration, ifVersion: stored.version, by: lease.dcsRequestDeadline()) {
+            switch await dcs.writeConfiguration(
+                reversal.restoredConfiguration, ifVersion: stored.version, by: lease.dcsRequestDeadline())
+            {
             case .written: log.warning("\(reversal.summaryMessage)")
             // A concurrent write has confirmed, reverted or replaced the change. The next cycle reads the result.
             case .conflict: break
@@ -103,7 +105,8 @@ final class ConfigurationApplier {
         if isReload, postgres.status.running != nil { await callbacks.didReload(as: memory.role) }
     }
 
-    /// A hung server must not block the cycle, so the work continues in the background after a timeout.
+    /// Applies the settings to PostgreSQL. A hung server must not block the HA cycle, so the work continues in the
+    /// background after `postgresTimeout`.
     private func applyToPostgres(force: Bool) async {
         let work = Task { [configurator, local = config.local.postgres, settings] in
             await configurator.apply(local, cluster: settings, force: force)

@@ -59,18 +59,23 @@ final class ActionExecutor {
     func perform(_ action: Action, because reason: Reason, isolation: isolated any Actor = #isolation) async
         -> CycleStepResult
     {
-        if let level = Self.logLevel(for: action, because: reason) { log.log(level: level, "\(reason.logLine(for: me))") }
+        if let level = Self.logLevel(for: action, because: reason) {
+            log.log(level: level, "\(reason.logLine(for: me))")
+        }
         switch action {
         case .acquireLeaderLock: return await requestLock(.acquire, for: action)
         case .renewLeaderLock: return await requestLock(.renew(reportingLSN: true), for: action)
         case .takeOverInSealedFailover: return await requestLock(.takeOver, for: action)
         case .reclaimLockAfterDCSRestore: return await requestLock(.reclaimAfterDCSRollback, for: action)
-        case .releaseLeaderLock: return .dcsWriteOutcome(action, await leaseKeeper.release(lastLSN: postgres.primaryLSN))
+        case .releaseLeaderLock:
+            return .dcsWriteOutcome(action, await leaseKeeper.release(lastLSN: postgres.primaryLSN))
         case .rewriteKeysAfterDCSRestore: return .dcsWriteOutcome(action, await repairKeysAfterDCSRollback())
         case .clearFailoverRequest:
             let version = cluster.current?.failover?.version
-            return .dcsWriteOutcome(action, await dcs.writeFailover(nil, ifVersion: version, by: lease.dcsRequestDeadline()))
-        case .createInitializeKey: return .dcsWriteOutcome(action, await dcs.claimInitialize(by: lease.dcsRequestDeadline()))
+            return .dcsWriteOutcome(
+                action, await dcs.writeFailover(nil, ifVersion: version, by: lease.dcsRequestDeadline()))
+        case .createInitializeKey:
+            return .dcsWriteOutcome(action, await dcs.claimInitialize(by: lease.dcsRequestDeadline()))
         case .writeInitializeKey(let identifier):
             return .dcsWriteOutcome(action, await dcs.writeInitialize(identifier, by: lease.dcsRequestDeadline()))
         case .removeInitializeKey:
@@ -78,7 +83,8 @@ final class ActionExecutor {
             await bootstrapper.setAsideFailedBootstrap()
             return .dcsWriteOutcome(action, outcome)
         case .writeMissingDynamicConfiguration:
-            return .dcsWriteOutcome(action, await dcs.restoreConfiguration(config.layered.dynamic, by: lease.dcsRequestDeadline()))
+            return .dcsWriteOutcome(
+                action, await dcs.restoreConfiguration(config.layered.dynamic, by: lease.dcsRequestDeadline()))
         case .cancelJob:
             leaseKeeper.record(.jobCancelling)
             return .cancelledJobEnded(action, await jobRunner.cancel())
@@ -109,9 +115,11 @@ final class ActionExecutor {
         case .clearFailoverRequest: reason == .failoverRequestFulfilled ? nil : .warning
         // Every demotion is a warning, so that log-based alerts detect it.
         case .startJob(let job): job.isDemotion || reason.isWarning ? .warning : .info
-        case .acquireLeaderLock, .renewLeaderLock, .takeOverInSealedFailover, .rewriteKeysAfterDCSRestore, .createInitializeKey,
+        case .acquireLeaderLock, .renewLeaderLock, .takeOverInSealedFailover, .rewriteKeysAfterDCSRestore,
+            .createInitializeKey,
             .writeInitializeKey,
-            .writeMissingDynamicConfiguration, .recordTimelineHistory, .announceRole, .setRoleAfterBootstrap, .resumeReplay:
+            .writeMissingDynamicConfiguration, .recordTimelineHistory, .announceRole, .setRoleAfterBootstrap,
+            .resumeReplay:
             nil
         }
     }
@@ -123,12 +131,15 @@ final class ActionExecutor {
         return .leaderLockOutcome(action, result.outcome, result.claim)
     }
 
-    /// Restores the timeline claim after a DCS rollback and empties `/sync`, which then grows as it does after a promotion. The
-    /// leader's other keys are compared and rewritten in every cycle.
+    /// Repairs the keys of a DCS that has lost changes. It restores the reserved timeline ID and empties the standby
+    /// list in `/sync`, to which standbys are then added as after a promotion. The leader's other keys need no repair,
+    /// because they are compared and rewritten in every cycle.
     private func repairKeysAfterDCSRollback(isolation: isolated any Actor = #isolation) async -> WriteOutcome {
         guard let rollback = cluster.rollbackDetector.rollback, let state = cluster.current else { return .conflict }
-        if let timeline = rollback.newestTimelineBeforeRollback, timeline > state.newestReservedTimeline ?? Timeline(1) {
-            let outcome = await dcs.claimTimeline(timeline, after: state.newestReservedTimeline, by: lease.dcsRequestDeadline())
+        if let timeline = rollback.newestTimelineBeforeRollback, timeline > state.newestReservedTimeline ?? Timeline(1)
+        {
+            let outcome = await dcs.claimTimeline(
+                timeline, after: state.newestReservedTimeline, by: lease.dcsRequestDeadline())
             guard outcome.isWritten else { return outcome }
             cluster.recordReservedTimeline(timeline)
         }

@@ -64,7 +64,8 @@ final class CycleFinisher {
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
-    /// Runs after the rules have settled. Returns the delay until the next cycle, or nil if `loop_wait` suffices.
+    /// Publishes the member's state and starts maintenance, after the rules have no more actions for this cycle.
+    /// Returns the delay until the next cycle, or nil if `loop_wait` suffices.
     func finish(_ cycle: DecisionCycle, isolation: isolated any Actor = #isolation) async -> Duration? {
         let hasLeaderRole = postgres.status.isPrimary || settings.isStandbyCluster && memory.role == .standbyLeader
         if hasLeaderRole, jobs.isIdle { leaseKeeper.record(.leadershipEstablished) }

@@ -4,7 +4,7 @@ import PatroniSupport
 
 /// Counts the cycles that were started by an event and changed nothing.
 final class CycleRateLimiter {
-    /// The number of such cycles that is tolerated within ``window``.
+    /// How many cycles that change nothing are tolerated within ``countingWindow`` before the loop is throttled.
     static let maximumIdleCycles = 60
     static let countingWindow: Duration = .seconds(60)
     /// The minimum interval between the starts of two cycles while the loop is throttled.
@@ -14,7 +14,7 @@ final class CycleRateLimiter {
     /// The event that started the current cycle, or nil if the timer started it.
     private(set) var wakeUpCause: WakeUpSignal.Cause?
 
-    /// The cycles since the last change.
+    /// The cycles that events have started since the last cycle that changed something.
     private struct IdleCycles {
         var countingSince: Moment?
         var countsByCause: [WakeUpSignal.Cause: Int] = [:]
@@ -29,12 +29,15 @@ final class CycleRateLimiter {
 
     func recordCycleStart(at now: Moment) { lastCycleStart = now }
     func recordWakeUp(_ cause: WakeUpSignal.Cause?) { wakeUpCause = cause }
-    /// Attributes the next cycle to the rules, unless an event has started it.
+    /// Records that the rules requested the next cycle immediately, unless an event is already recorded as the cause of
+    /// that cycle.
     func recordImmediateRerun() { wakeUpCause = wakeUpCause ?? .requestedByRules }
 
-    /// Counts a finished cycle. Returns a warning for the log at most once per ``window``.
+    /// Counts a finished cycle. Returns a warning for the log at most once per ``countingWindow``.
     func recordCycle(startedAt start: Moment, hasChanges: Bool) -> String? {
-        if hasChanges || idleCycles.countingSince.map({ start - $0 > Self.countingWindow }) ?? true { idleCycles = IdleCycles(countingSince: start) }
+        if hasChanges || idleCycles.countingSince.map({ start - $0 > Self.countingWindow }) ?? true {
+            idleCycles = IdleCycles(countingSince: start)
+        }
         guard let wakeUpCause, !hasChanges else { return nil }
         idleCycles.countsByCause[wakeUpCause, default: 0] += 1
         idleCycles.count += 1

@@ -12,7 +12,7 @@ final class DecisionMemory {
     /// The role that the rules have assigned to this member.
     var role: MemberRole { current.role }
 
-    /// Keeps the memory as the cycle's latest decision has left it.
+    /// Saves the rule state that results from the cycle's latest decision.
     func saveRuleState(from cycle: DecisionCycle) { current = cycle.ruleState }
 
     func recordEnd(of job: Job, _ outcome: JobOutcome, at now: Moment, settings: ClusterSettings) {
@@ -29,9 +29,9 @@ final class DecisionMemory {
 
     func recordPreviousAgentWasLeader() { current.recordPreviousAgentHeldLock() }
 
-    /// Keeps a suspended server from being treated as hung. If the cycle's status query overlapped a suspension, the hang timer
-    /// is set to start after the end of the cycle, however long the DCS delays it. The first query after the suspension resets
-    /// the timer.
+    /// Keeps a suspended PostgreSQL from being treated as hung. If the cycle's status query overlapped a suspension,
+    /// the start of the server's unresponsiveness is set to `ttl` after `cycleStart`. That is after the end of the
+    /// cycle, however long the DCS delays the cycle. The first status query after the suspension clears that time.
     func adjustHangTimer(cycleStart: Moment, wasSuspended: Bool, ttl: Duration) {
         if wasSuspended {
             current.unresponsiveSince = cycleStart + ttl

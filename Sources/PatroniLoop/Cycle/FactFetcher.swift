@@ -38,7 +38,8 @@ final class FactFetcher {
     func fetch(_ request: FactRequest, isolation: isolated any Actor = #isolation) async -> CycleStepResult {
         switch request {
         case .statusOfPeers: return .peerStatuses(await peerStatuses())
-        case .failsafeConsent(let members, let deadline): return await failsafeService.requestConsent(from: members, by: deadline)
+        case .failsafeConsent(let members, let deadline):
+            return await failsafeService.requestConsent(from: members, by: deadline)
         case .leaderReachability(let leader, let names):
             let members = names.compactMap(cluster.lastKnownMember)
             return .membersReachingLeader(
@@ -55,7 +56,8 @@ final class FactFetcher {
 
     private func peerStatuses() async -> [PeerStatus] {
         let others = Situation.otherMembers(
-            cluster: cluster.current, lastClusterWithLeader: cluster.lastWithLeader, me: me, isFailsafe: settings.isFailsafeModeEnabled)
+            cluster: cluster.current, lastClusterWithLeader: cluster.lastWithLeader, me: me,
+            isFailsafe: settings.isFailsafeModeEnabled)
         // A leader that is known to be unresponsive is not queried, because its timeout would delay the failover.
         let unresponsive = leaderMonitor.unresponsiveLeader
         let skipped = others.filter { $0.name == unresponsive }.map { PeerStatus(name: $0.name, response: nil) }

@@ -10,7 +10,8 @@ import PatroniSupport
 
 final class HACycle {
     enum Result: Sendable {
-        /// `rerunAfter` is the delay until the next cycle, or nil if `loop_wait` suffices.
+        /// The rules have no more actions. `rerunAfter` is the delay until the next cycle, or nil if `loop_wait`
+        /// suffices.
         case completed(rerunAfter: Duration?)
         /// The agent must exit, because continuing could cause damage.
         case halt(Reason, ShutdownSequence.Purpose)
@@ -83,8 +84,8 @@ final class HACycle {
             case .fetch(let request): stepResult = await facts.fetch(request)
             case .act(.startJob(let job), _)
             where !jobs.isIdle && jobs.current?.job != job && cycle.observation.job == nil:
-                // Jobs start only here and between cycles, so this is unreachable. The rules must never assume a job that has not
-                // started.
+                // This case is unreachable, because jobs start only here and between cycles. It is handled anyway,
+                // because the rules must never be told that a job has started when it has not.
                 log.error("\(job.name) can't begin beside another task")
                 memory.saveRuleState(from: cycle)
                 return .completed(rerunAfter: .zero)
@@ -101,7 +102,10 @@ final class HACycle {
                 log.critical("\(reason.logLine(for: me))")
                 record.steps.append(CycleRecord.Step(verdict: verdict, began: start))
                 cycleReporter.record(record, of: cycle, endedWith: reason)
-                return .halt(reason, verdict.decision == .exitLeavingPostgresUntouched(reason) ? .neverJoinedCluster : .agentExitOrSwitchover)
+                return .halt(
+                    reason,
+                    verdict.decision == .exitLeavingPostgresUntouched(reason)
+                        ? .neverJoinedCluster : .agentExitOrSwitchover)
             }
             let end = now
             record.steps.append(CycleRecord.Step(verdict: verdict, result: stepResult, began: start, took: end - start))

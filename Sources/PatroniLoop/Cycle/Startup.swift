@@ -71,13 +71,15 @@ final class Startup {
     func connectAndVerifyName(isolation: isolated any Actor = #isolation) async throws(StartFailure) -> Bool {
         await dcs.apply(DCSTimings(settings))
         let savedLease = await leaseFile.load()
-        // An inherited lease must leave time for a failsafe check.
+        // If the previous agent process saved a lease, the DCS read gets a shorter timeout, which leaves time for a
+        // failsafe check before that lease expires.
         let timeout = savedLease.map { min(settings.retryTimeout, max(.seconds(1), ($0.until - now) / 3)) }
         do throws(DCSError) {
             let state = try await dcs.readCluster(by: now + (timeout ?? settings.retryTimeout))
             memory.recordRead(of: state, me: me)
             if let existing = state.member(me), await peers.isAlive(existing, by: now + .seconds(3)) {
-                // The running agent reports the duplicate and then restores its member key.
+                // Mark the member key as contested. The agent that is already running reports the duplicate name and
+                // then restores its member key.
                 _ = await dcs.publishMember(existing.withConflictingInstance(instance).json, by: now + .seconds(1))
                 throw DCSError(.denied, Reason.memberNameIsTaken.logLine(for: me))
             }

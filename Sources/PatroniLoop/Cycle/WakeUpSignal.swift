@@ -27,7 +27,8 @@ final class WakeUpSignal: Sendable {
     private struct State {
         /// The first event that no wait has returned yet.
         var pending: Cause?
-        /// Resumed with the event, or with nil at the deadline.
+        /// The continuation of the waiting task. It is resumed with the cause of the wake-up, or with nil at the
+        /// deadline.
         var waiter: CheckedContinuation<Cause?, Never>?
         /// Identifies the current wait, so that a late alarm cannot end the next wait.
         var waitID = 0

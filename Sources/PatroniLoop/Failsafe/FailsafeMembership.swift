@@ -41,7 +41,8 @@ final class FailsafeMembership {
     /// The input for the failsafe rules.
     var view: FailsafeView {
         var view = FailsafeView(
-            peersThatMustConsent: membersRequiredToConsent, promise: lease.current.failsafePromise, lastLeader: lastLeader, startedAt: agentStartedAt
+            peersThatMustConsent: membersRequiredToConsent, promise: lease.current.failsafePromise,
+            lastLeader: lastLeader, startedAt: agentStartedAt
         )
         if !steppedDownLeaders.isEmpty { view.steppedDownMembers = steppedDownLeaders }
         return view
@@ -51,7 +52,9 @@ final class FailsafeMembership {
     /// the positions from failsafe checks (HA-040, HA-042, HA-217).
     var clusterForSlots: Cluster? {
         let promise = lease.current.failsafePromise.flatMap { $0.isValid(at: now) && $0.leader != me ? $0 : nil }
-        if let state = cluster.current { return state.isLeaderLockFree ? promise?.insertingLeader(into: state) ?? state : state }
+        if let state = cluster.current {
+            return state.isLeaderLockFree ? promise?.insertingLeader(into: state) ?? state : state
+        }
         guard settings.isFailsafeModeEnabled, var last = cluster.lastWithLeader else { return nil }
         if let promise { return promise.insertingLeader(into: last) }
         guard let agreedUntil = lease.current.failsafeAgreedUntil, now < agreedUntil else { return nil }
@@ -72,12 +75,17 @@ final class FailsafeMembership {
         map = FailsafeMap(confirmedMembers: members.merging([me: config.local.restAPI.apiURL]) { $1 })
     }
 
-    func recordCheck(_ responses: FailsafeResponses) { if responses.haveAllAccepted { memberLSNs = responses.positions } }
+    func recordCheck(_ responses: FailsafeResponses) {
+        if responses.haveAllAccepted { memberLSNs = responses.positions }
+    }
 
-    func recordStepDown(of leader: MemberName) { if !steppedDownLeaders.contains(leader) { steppedDownLeaders.append(leader) } }
+    func recordStepDown(of leader: MemberName) {
+        if !steppedDownLeaders.contains(leader) { steppedDownLeaders.append(leader) }
+    }
 
-    /// Returns the content that the leader must write to the `failsafe` key, or nil if the key is up to date. The returned members
-    /// are required from this call on, because the write might take effect without a response.
+    /// Returns the members that the leader must write to the `failsafe` key, or nil if the key is up to date. From this
+    /// call on, failsafe checks require the consent of the returned members, because the write might take effect even
+    /// if its response is lost.
     func beginKeyUpdate() -> [MemberName: String]? {
         guard settings.isFailsafeModeEnabled, lease.isValid, let state = cluster.current else { return nil }
         let members = map.mapToPublish(

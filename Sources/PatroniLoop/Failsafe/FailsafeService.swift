@@ -49,7 +49,9 @@ final class FailsafeService {
     private var now: Moment { time.now }
 
     /// Sends the failsafe request to `members`, and extends the lease if all of them accept it.
-    func requestConsent(from members: [MemberName: String], by deadline: Moment, isolation: isolated any Actor = #isolation) async
+    func requestConsent(
+        from members: [MemberName: String], by deadline: Moment, isolation: isolated any Actor = #isolation
+    ) async
         -> CycleStepResult
     {
         let attempt = lease.current.captureStateForRequest(at: now)
@@ -65,7 +67,8 @@ final class FailsafeService {
         return .failsafeResponses(responses, claim)
     }
 
-    /// Handles a primary's failsafe request. An acceptance is a promise, so it is recorded before it is returned.
+    /// Handles a primary's request to continue without the DCS. By accepting, this member promises not to request the
+    /// leader lock for `ttl`, so the promise is recorded before the response is returned.
     func handle(_ request: FailsafeRequest, isolation: isolated any Actor = #isolation) -> FailsafeConsent {
         // A pending request for the leader lock might succeed, or might have succeeded already.
         let isAcquiring = lease.current.hasPendingLockRequest
@@ -80,7 +83,8 @@ final class FailsafeService {
         return .accepted(postgres.status.running?.position, for: settings.ttl)
     }
 
-    /// Records that `leader` does not rely on a promise by this member's previous agent process.
+    /// Records that `leader` has stepped down. It therefore no longer relies on any failsafe promise that this member
+    /// made before the agent restarted.
     func handleStepDown(of leader: MemberName) {
         failsafe.recordStepDown(of: leader)
         if cluster.current?.isLeaderLockFree == true { wakeUp.wake(.apiRequest) }

@@ -4,23 +4,24 @@ import PatroniClusterModel
 import PatroniPorts
 import PatroniSupport
 
-/// Reports a member only after its heartbeats have failed for as long as a promise lasts. Single failures are normal after a
-/// change of leader.
+/// Reports a member as failing only after heartbeats to it have failed for `Heartbeat.noTakeoverPromiseDuration`. Single failures
+/// are normal after a change of leader.
 final class HeartbeatFailures {
     private var failingSince: [MemberName: Moment] = [:]
     private var reportedAsFailing: Set<MemberName> = []
 
-    /// The reported members, or nil if there are none.
+    /// The members whose heartbeats have failed for long enough to be reported, or nil if there are none.
     var persistentlyFailingMembers: [MemberName]? { reportedAsFailing.isEmpty ? nil : reportedAsFailing.sorted() }
 
-    /// Returns true if the member is newly reported.
+    /// Records a failed heartbeat. Returns true if the member has now failed for long enough to be reported, and was
+    /// not reported before.
     func recordFailure(of name: MemberName, at now: Moment) -> Bool {
         let since = failingSince[name] ?? now
         failingSince[name] = since
         return now - since >= Heartbeat.noTakeoverPromiseDuration && reportedAsFailing.insert(name).inserted
     }
 
-    /// Returns true if the member had been reported.
+    /// Records an accepted heartbeat. Returns true if the member had been reported as failing.
     func recordSuccess(of name: MemberName) -> Bool {
         failingSince[name] = nil
         return reportedAsFailing.remove(name) != nil

@@ -7,11 +7,11 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// On the leader, sends heartbeats, collects the standbys' promises, and suspends PostgreSQL before a standby can take over. On a
-/// standby, responds to heartbeats and monitors the leader.
+/// On the leader, sends heartbeats, collects the standbys' promises not to take over, and suspends PostgreSQL before
+/// those promises expire. On a standby, responds to heartbeats and monitors the leader.
 ///
-/// The service also maintains the key `successors`, because the responses determine its content, and each new version of it
-/// requires a new round of heartbeats.
+/// The service also maintains the DCS key `successors`, which lists the standbys that can take over. The heartbeat
+/// responses determine the content of that key, and each new version of the key requires a new round of heartbeats.
 final class HeartbeatService {
     private var isRunning = false
     private var nextHeartbeatAt = Moment(nanoseconds: 0)
@@ -69,11 +69,13 @@ final class HeartbeatService {
 
     private var allowances: CombinedWriteDeadlines { takeoverLists.allowances }
 
-    /// A leader continues until the DCS has accepted a list on which no standby can seal, even if the settings have changed. A
-    /// standby might have older settings, or might have taken over already.
+    /// Whether heartbeats must be sent or monitored. Even if the settings have turned sealed failover off, a leader
+    /// continues to send them until the DCS has accepted a takeover list that lets no standby take over. A standby
+    /// might still have the older settings, or might have taken over already.
     private var areHeartbeatsNeeded: Bool {
         if lease.allowsWrites {
-            return takeoverLists.allowsSealing || allowances.isEarlyTakeoverPossible || suspension.isSuspensionRequiredOrInEffect
+            return takeoverLists.allowsSealing || allowances.isEarlyTakeoverPossible
+                || suspension.isSuspensionRequiredOrInEffect
         }
         return takeoverLists.isSealedFailoverActive && leaderMonitor.lastHeartbeatSender != nil
     }
@@ -99,9 +101,11 @@ final class HeartbeatService {
 
     // MARK: On the leader
 
-    /// Returns the time of the next step.
+    /// Sends the heartbeats if they are due, and suspends or resumes PostgreSQL as required. Returns the time at which
+    /// to run again.
     private func runLeaderStep(isolation: isolated any Actor = #isolation) async -> Moment {
-        // The previous leader was unresponsive when this member took over, but it might have recovered.
+        // Forget the previous leader. It was unresponsive when this member took over, but it might have recovered
+        // since.
         leaderMonitor.reset()
         if now >= nextHeartbeatAt { await sendHeartbeats() } else { await suspendOrResumeAsPromisesRequire() }
         // If no member acknowledges the heartbeats any more, the leader might have to step down.
@@ -128,7 +132,8 @@ final class HeartbeatService {
     private func sendHeartbeat(
         to member: Member, version: KeyVersion?, at sent: Moment, isolation: isolated any Actor = #isolation
     ) async {
-        let response = await peers.sendHeartbeat(of: me, on: version, to: member, by: sent + Heartbeat.noTakeoverPromiseDuration)
+        let response = await peers.sendHeartbeat(
+            of: me, on: version, to: member, by: sent + Heartbeat.noTakeoverPromiseDuration)
         trackAndLogResponse(response, from: member.name)
         switch response {
         case .promisedNoTakeover(let duration):
@@ -144,7 +149,9 @@ final class HeartbeatService {
         if suspension.requiredSince != nil { await suspendOrResumeAsPromisesRequire() }
     }
 
-    /// The clock of a paused virtual machine does not advance, so a refusal can be the first sign that time has passed.
+    /// Handles a member's refusal of a heartbeat by checking whether another member has taken over. The clock of a
+    /// paused virtual machine does not advance, so a refusal can be the first sign that the standbys' promises have
+    /// expired.
     private func handleRefusal(by name: MemberName, sentAt sent: Moment, isolation: isolated any Actor = #isolation)
         async
     {
@@ -172,19 +179,25 @@ final class HeartbeatService {
         )
     }
 
-    /// Lets PostgreSQL accept writes only while no standby can have taken over. If the promises are about to expire, the lists are
-    /// rewritten, which prevents a takeover on their old versions.
+    /// Lets PostgreSQL accept writes only while no standby can have taken over. If the standbys' promises not to take
+    /// over are about to expire, `/sync` or `successors` is rewritten, which makes a takeover based on the key's old
+    /// version fail.
     private func suspendOrResumeAsPromisesRequire(isolation: isolated any Actor = #isolation) async {
         guard lease.allowsWrites else { return }
         let allowances = allowances
         fencing.setFencerSuspensionDeadline()
         let isSyncInUse = takeoverLists.allowsSealing && settings.takeoverListKey == .sync
-        if allowances.forSyncKey.requiredStep(at: now, me: me) != .allowWrites || allowances.forSyncKey.isEarlyTakeoverPossible && !isSyncInUse
+        if allowances.forSyncKey.requiredStep(at: now, me: me) != .allowWrites
+            || allowances.forSyncKey.isEarlyTakeoverPossible && !isSyncInUse
         {
             rewriteSyncKey()
         }
         updateSuccessors(force: allowances.forSuccessorsKey.requiredStep(at: now, me: me) != .allowWrites)
-        if allowances.mustSuspendWrites(at: now, me: me) { await suspension.suspend() } else { await suspension.resume() }
+        if allowances.mustSuspendWrites(at: now, me: me) {
+            await suspension.suspend()
+        } else {
+            await suspension.resume()
+        }
         await suspension.suspendAgainIfRunning()
     }
 
@@ -192,8 +205,9 @@ final class HeartbeatService {
 
     /// Must be called after every attempt to write `/sync` or `successors`. The standbys cannot take over from a failed leader
     /// until a heartbeat has carried the new version.
-    func handleTakeoverListWrite(_ list: TakeoverList, outcome: WriteOutcome, isolation: isolated any Actor = #isolation) async
-    {
+    func handleTakeoverListWrite(
+        _ list: TakeoverList, outcome: WriteOutcome, isolation: isolated any Actor = #isolation
+    ) async {
         takeoverLists.recordWrite(list, outcome)
         if list.key == .successors { fencing.refreshDeadlines(isSuspended: suspension.isPostgresSuspended) }
         if suspension.requiredSince != nil { await suspendOrResumeAsPromisesRequire() }
@@ -209,7 +223,8 @@ final class HeartbeatService {
         fencing.refreshDeadlines(isSuspended: suspension.isPostgresSuspended)
         // If the list has changed its owner or was deleted since a heartbeat carried it, a successor might have taken over.
         let isUnclaimed =
-            lease.isValid && !allowance.isEarlyTakeoverPossible && cluster.lastKnown?.memberThatReplaced(leader: me, in: list) == nil
+            lease.isValid && !allowance.isEarlyTakeoverPossible
+            && cluster.lastKnown?.memberThatReplaced(leader: me, in: list) == nil
         let desired = takeoverLists.desiredSuccessors
         guard list.isLed(by: me) || isUnclaimed, force || desired != list.withVersion(nil), !isWritingSuccessors else {
             return
@@ -234,7 +249,8 @@ final class HeartbeatService {
         let sent = now
         Task {
             let state = sync.unversioned
-            let outcome = await dcs.writeSync(state, ifVersion: sync.version, by: sent + Heartbeat.noTakeoverPromiseDuration / 2)
+            let outcome = await dcs.writeSync(
+                state, ifVersion: sync.version, by: sent + Heartbeat.noTakeoverPromiseDuration / 2)
             isRewritingSyncKey = false
             syncPlanner.recordWrite(outcome)
             switch outcome {
@@ -268,16 +284,21 @@ final class HeartbeatService {
     }
 
     private func heartbeatRejection(for leader: MemberName, in state: Cluster) -> HeartbeatResponse? {
-        // In failsafe mode a leader outlives its lock.
+        // In failsafe mode, the leader continues after its lock has expired, so the leader accepted in failsafe mode
+        // counts too.
         guard (state.leader?.name ?? lease.failsafeLeader) == leader else { return .refusedBecauseOfOtherLeader }
-        // If the list and the leader lock name different leaders, the list takes precedence.
-        if let other = state.takeoverList(settings).leader, !other.matches(leader) { return .refusedBecauseOfOtherLeader }
+        // If the takeover list and the leader lock name different leaders, the takeover list takes precedence.
+        if let other = state.takeoverList(settings).leader, !other.matches(leader) {
+            return .refusedBecauseOfOtherLeader
+        }
         if let seal = seals.current, seal.leader == leader, seal.applies(to: state) { return .sealed }
         return nil
     }
 
-    /// An agent that started during a DCS outage accepts the leader that it has accepted in failsafe mode, unless the seal on
-    /// disk might still apply. The role is assigned only after that seal has been read.
+    /// Returns the rejection of a heartbeat, or nil to accept it, for an agent that started during a DCS outage. The
+    /// agent accepts heartbeats only from the leader that it has accepted in failsafe mode, and only if no seal saved
+    /// on disk might still apply. The replica role is required because it is assigned only after the saved seal has
+    /// been read.
     private func heartbeatRejectionWithoutDCS(for leader: MemberName, version: KeyVersion?) -> HeartbeatResponse? {
         let unknown = HeartbeatResponse.failed("the member has not read the DCS yet")
         guard memory.role == .replica, lease.failsafeLeader == leader else { return unknown }
@@ -286,7 +307,8 @@ final class HeartbeatService {
         return seal.takeoverListVersion == version ? .sealed : nil
     }
 
-    /// Returns the time of the next step.
+    /// Clears the state that only a leader needs, and checks whether the leader is responding. Returns the time at
+    /// which to run again.
     private func runStandbyStep(isolation: isolated any Actor = #isolation) -> Moment {
         takeoverLists.recordHeartbeatsStopped()
         heartbeatFailures.removeAll()

@@ -9,7 +9,8 @@ import PatroniSupport
 /// Tracks the leader's heartbeats, and starts an HA cycle when the leader becomes unresponsive or recovers.
 final class LeaderMonitor {
     private var detector = LeaderFailureDetector()
-    /// The unresponsive leader for which the last cycle was started.
+    /// The unresponsive leader that last caused this monitor to start an HA cycle, or nil if the leader was responding
+    /// at the last check.
     private var lastReportedUnresponsiveLeader: MemberName?
     private var isProbingLeaderPostgres = false
 
@@ -40,7 +41,8 @@ final class LeaderMonitor {
     /// Whether the leader has been unresponsive for so long that the other standbys must have detected it too.
     var isLeaderUnresponsiveForAllStandbys: Bool { detector.haveAllStandbysHadTimeToDetectFailure(at: now) }
 
-    /// Returns whether this standby's promises allow it to seal on `list`.
+    /// Returns whether this standby is allowed to seal (stop receiving WAL from the leader) based on `list`, given the
+    /// promises that it made in its heartbeat responses.
     func allowsSeal(on list: TakeoverList) -> Bool { detector.maySeal(on: list, at: now) }
 
     func recordHeartbeat(from leader: MemberName, version: KeyVersion?) {
@@ -58,9 +60,12 @@ final class LeaderMonitor {
 
     func reset() { detector = LeaderFailureDetector() }
 
-    /// An unresponsive agent is not a reason for a failover while its PostgreSQL is running.
+    /// Checks in the background whether the leader's PostgreSQL responds. An unresponsive agent is not a reason for a
+    /// failover while its PostgreSQL is running.
     private func probeLeaderPostgres(isolation: isolated any Actor = #isolation) {
-        guard let lastHeartbeatSender, let member = cluster.lastKnownMember(lastHeartbeatSender), !isProbingLeaderPostgres else { return }
+        guard let lastHeartbeatSender, let member = cluster.lastKnownMember(lastHeartbeatSender),
+            !isProbingLeaderPostgres
+        else { return }
         isProbingLeaderPostgres = true
         Task {
             _ = isolation

@@ -9,7 +9,8 @@ import PatroniPorts
 import PatroniSupport
 
 final class SealKeeper {
-    /// While a seal applies, this standby responds to the leader's heartbeats with the seal instead of a promise.
+    /// This standby's most recent seal, which is its commitment to accept no more WAL from the leader. While the seal
+    /// applies, the standby responds to that leader's heartbeats with `sealed` instead of promising not to take over.
     private(set) var current: Seal?
     /// When the seal became complete, which requires that it is on disk and that the WAL receiver has exited.
     private var completedAt: Moment?
@@ -44,7 +45,8 @@ final class SealKeeper {
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
-    /// The WAL position is final only if the status query began after the WAL receiver had exited.
+    /// Whether the seal is complete and the last observed LSN is final. The LSN is final only if the status query began
+    /// after the WAL receiver had exited.
     private var isSealed: Bool { completedAt.map { $0 <= postgres.observedAt } ?? false }
 
     /// The input for the rules of sealed failover.
@@ -58,18 +60,21 @@ final class SealKeeper {
         view.isSealed = isSealed
         view.isReachableByAnyMember = allowances.isInContactWithAnyMember(at: now)
         view.isReplacedAsLeader = allowances.isReplacedAsLeader(me)
-        view.replacementLeader = allowances.forSuccessorsKey.isReplacedAsLeader(me) ? allowances.forSuccessorsKey.takeoverList.leader : nil
+        view.replacementLeader =
+            allowances.forSuccessorsKey.isReplacedAsLeader(me) ? allowances.forSuccessorsKey.takeoverList.leader : nil
         return view
     }
 
-    /// The entry for the member key. It is published in synchronous mode even without sealed failover, because voters also detach
-    /// from an unresponsive leader before they are counted. PostgreSQL before 13 would need a restart to detach.
+    /// The sealing status to publish in the member key. It is published in synchronous mode even without sealed
+    /// failover, because standbys also disconnect from an unresponsive leader before their votes are counted in an
+    /// election. It is nil before PostgreSQL 13, which would need a restart to disconnect.
     var publishedState: SealedFailoverStatus? {
         guard settings.isSynchronous || settings.takeoverListKey != nil,
             postgres.status.running?.version ?? 130_000 >= 130_000
         else { return nil }
         let seal = current.flatMap { isSealed && cluster.current.map($0.applies) == true ? $0 : nil }
-        return SealedFailoverStatus(unreachableLeader: leaderMonitor.unresponsiveLeader, sealedTakeoverListVersion: seal?.takeoverListVersion)
+        return SealedFailoverStatus(
+            unreachableLeader: leaderMonitor.unresponsiveLeader, sealedTakeoverListVersion: seal?.takeoverListVersion)
     }
 
     /// Loads the seal of a previous agent process, which still binds this member.
@@ -78,10 +83,12 @@ final class SealKeeper {
         (current, completedAt) = (seal, nil)
     }
 
-    /// Stops making promises, writes the seal to disk, and stops the WAL receiver, in that order.
+    /// Seals this standby against the leader. It stops promising not to take over, writes the seal to disk, and stops
+    /// the WAL receiver, in that order.
     func seal(_ seal: Seal) async {
-        // A heartbeat might have arrived since the rules decided.
-        guard let list = cluster.current?.takeoverList(settings), list.versionQualifiedByKey == seal.takeoverListVersion,
+        // Check the conditions again, because a heartbeat might have arrived since the rules decided to seal.
+        guard let list = cluster.current?.takeoverList(settings),
+            list.versionQualifiedByKey == seal.takeoverListVersion,
             leaderMonitor.allowsSeal(on: list), leaderMonitor.lastHeartbeatSender == seal.leader
         else { return }
         if current == seal, completedAt != nil { return }

@@ -9,7 +9,8 @@ import PatroniPorts
 import PatroniSupport
 
 final class SuspensionController {
-    /// Shorter suspensions are not reported. A new agent always suspends PostgreSQL until its first DCS write has succeeded.
+    /// Suspensions shorter than this are not logged or counted. A short one is normal, because a new agent process
+    /// always suspends PostgreSQL until its first DCS write has succeeded.
     private static let reportingThreshold: Duration = .milliseconds(300)
 
     private var state = SuspensionState()
@@ -60,7 +61,7 @@ final class SuspensionController {
     /// Returns whether a status query that began at `start` might have failed because of the suspension.
     func wasActive(since start: Moment) -> Bool { state.wasActive(since: start) }
 
-    /// Takes in the result of a status query.
+    /// Updates the suspension state from the result of a PostgreSQL status query.
     func observe(isSuspended: Bool, isStopped: Bool) {
         if isSuspended { state.adoptPreviousAgentSuspension(at: now) }
         if isStopped { state.markPostmasterExited() }
@@ -106,7 +107,8 @@ final class SuspensionController {
     /// Suspends PostgreSQL again if one of its processes is running. Any program of the same user can send SIGCONT.
     func suspendAgainIfRunning() async {
         let start = state.requiredSince
-        guard state.beginVerificationIfDue(at: now), await postmaster.hasRunningProcesses(), state.requiredSince == start,
+        guard state.beginVerificationIfDue(at: now), await postmaster.hasRunningProcesses(),
+            state.requiredSince == start,
             state.isRequiredAndSignalSent, !jobs.isDemoting
         else { return }
         state.markSignalLost()
@@ -117,7 +119,9 @@ final class SuspensionController {
     /// Starts PostgreSQL as a primary. A new postmaster would accept writes, so the start waits while a suspension is required.
     func startPrimary(timeout: Duration) async throws(JobFailure) {
         while lease.isValid, !settings.isPaused, !JobToken.current.isCancelled, takeoverLists.requiresSuspension {
-            if takeoverLists.allowances.forSuccessorsKey.isReplacedAsLeader(me) { throw JobFailure("another member has taken over") }
+            if takeoverLists.allowances.forSuccessorsKey.isReplacedAsLeader(me) {
+                throw JobFailure("another member has taken over")
+            }
             await time.sleep(until: now + .milliseconds(50))
         }
         state.markPostmasterExited()
@@ -139,7 +143,8 @@ final class SuspensionController {
         }
     }
 
-    /// A promotion cannot be revoked once it is signalled. The server has no clients yet, so it is stopped instead of suspended.
+    /// Stops a server that is being promoted when another member might take over. A promotion cannot be revoked once it
+    /// is signalled. The server has no clients yet, so it is stopped instead of suspended.
     private func abortPromotion() async {
         guard !isAbortingPromotion else { return }
         isAbortingPromotion = true
@@ -150,7 +155,8 @@ final class SuspensionController {
         isAbortingPromotion = false
     }
 
-    /// Sends one signal at a time. Each goes to every process, so overlapping signals could leave some processes suspended.
+    /// Sends the outstanding suspend or resume signals to PostgreSQL, one at a time. Each signal goes to every
+    /// PostgreSQL process, so overlapping signals could leave some processes suspended.
     private func sendPendingSignals() async {
         guard !isSignalling else { return }
         isSignalling = true

@@ -10,9 +10,11 @@ struct SuspensionState {
     private(set) var requiredSince: Moment?
     /// The last signal to the running postmaster. Nil means unknown, because a previous agent process might have suspended it.
     private var lastSignal: Signal?
-    /// A previous agent process suspended PostgreSQL for an unknown reason, so only a valid lease allows resuming it.
+    /// Whether a previous agent process suspended PostgreSQL. The reason for that suspension is unknown, so PostgreSQL
+    /// is resumed only while the lease is valid.
     private(set) var wasSuspendedByPreviousAgent = false
-    /// False once this agent has sent a signal or has observed the postmaster's exit.
+    /// Whether a suspended PostgreSQL can still be attributed to a previous agent process. It is false once this agent
+    /// has sent a signal or has observed the postmaster's exit.
     private var canAdoptPreviousSuspension = true
     private var resumedAt: Moment?
     private var verifiedAt: Moment?
@@ -33,7 +35,7 @@ struct SuspensionState {
 
     mutating func begin(at now: Moment) { (requiredSince, verifiedAt) = (now, now) }
 
-    /// Returns when the suspension began, or nil if there was none.
+    /// Ends the requirement to suspend PostgreSQL. Returns when the suspension began, or nil if there was none.
     mutating func end() -> Moment? {
         wasSuspendedByPreviousAgent = false
         return requiredSince.take()
@@ -53,7 +55,8 @@ struct SuspensionState {
         (lastSignal, canAdoptPreviousSuspension) = (.resume, false)
     }
 
-    /// Returns true once per heartbeat period while PostgreSQL should be suspended.
+    /// Returns whether it is time to verify that PostgreSQL is still suspended. During a suspension, this is true once
+    /// per heartbeat period.
     mutating func beginVerificationIfDue(at now: Moment) -> Bool {
         guard isRequiredAndSignalSent, let last = verifiedAt, now - last >= Heartbeat.period else { return false }
         verifiedAt = now

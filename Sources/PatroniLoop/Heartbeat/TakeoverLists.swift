@@ -44,7 +44,8 @@ final class TakeoverLists {
     /// Whether this member currently takes part in sealed failover, as the leader or as a standby.
     var isSealedFailoverActive: Bool { settings.takeoverListKey != nil && !settings.isPaused && !requests.isClosed }
 
-    /// Whether this leader's heartbeats carry a list version. A standby can seal only on a version that a heartbeat has carried.
+    /// Whether this leader's heartbeats include the version of the takeover list. A standby can seal and take over only
+    /// on the basis of a version that it has received in a heartbeat.
     var allowsSealing: Bool {
         guard isSealedFailoverActive, settings.takeoverListKey == .sync || leaseGuard.hasFencer else { return false }
         return cluster.lastKnown?.sealedFailoverObstacle(settings)?.isEmptyTakeoverList ?? true
@@ -53,28 +54,33 @@ final class TakeoverLists {
     /// Whether PostgreSQL must be suspended, because a standby might take over.
     var requiresSuspension: Bool { allowances.mustSuspendWrites(at: now, me: me) }
 
-    /// The members that are eligible for promotion and respond to heartbeats. An unresponsive standby is removed before its
-    /// promise expires, so that writes continue.
+    /// The content that the key `successors` should have: the members that are eligible for promotion and respond to
+    /// heartbeats. An unresponsive standby is removed before its promise not to take over expires, so that writes
+    /// continue.
     var desiredSuccessors: TakeoverList {
         guard settings.takeoverListKey == .successors, allowsSealing else { return .noSuccessors }
         let others = cluster.lastKnown?.members.filter { $0.name != me && $0.isEligibleForPromotion } ?? []
         let isPrimary = memory.role == .primary && !jobs.isPromoting
-        let names = allowances.forSuccessorsKey.standbysEligibleForTakeoverList(among: isPrimary ? others.map(\.name) : [], at: now)
+        let names = allowances.forSuccessorsKey.standbysEligibleForTakeoverList(
+            among: isPrimary ? others.map(\.name) : [], at: now)
         return TakeoverList(of: me, names, after: settings.effectiveSealedFailoverSilence)
     }
 
     // MARK: The lists in the DCS
 
-    /// `start` is when the read of `state` began.
+    /// Records the takeover lists in `state`. `start` is when the DCS read that returned `state` began.
     func observe(_ state: Cluster, requestedAt start: Moment) {
         allowances.observe(
             state, requestedAt: start, receivedAt: now, by: me, isPrimary: memory.role == .primary, settings)
     }
 
-    /// Adopts the older lists of a restored DCS. No standby can take over on a version that has been lost, and an older list was
-    /// not written by a successor.
+    /// Adopts the older takeover lists of a DCS that has lost changes. This is safe because no standby can take over on
+    /// a list version that has been lost, and because an older list cannot have been written by this leader's
+    /// successor.
     func revert(to restored: Cluster, requestedAt start: Moment) {
-        let lists = [(TakeoverList(restored.sync), allowances.forSyncKey), (restored.successors, allowances.forSuccessorsKey)]
+        let lists = [
+            (TakeoverList(restored.sync), allowances.forSyncKey), (restored.successors, allowances.forSuccessorsKey),
+        ]
         for (list, allowance) in lists where list.version.precedes(allowance.takeoverList.version) {
             allowances.recordListWrite(list, .written(list.version), receivedAt: start)
         }
@@ -87,7 +93,7 @@ final class TakeoverLists {
     func recordLockHeld(at requestTime: Moment) { allowances.recordLockHeld(at: requestTime) }
 
     /// Replaces the key `successors` by compare-and-swap. The caller must pass the outcome to
-    /// ``HeartbeatService/listWasWritten(_:_:isolation:)``.
+    /// ``HeartbeatService/handleTakeoverListWrite(_:outcome:isolation:)``.
     func writeSuccessors(_ new: TakeoverList, replacing old: TakeoverList, by deadline: Moment) async -> WriteOutcome {
         let outcome = await dcs.writeSuccessors(new, ifVersion: old.version, by: deadline)
         switch outcome {
@@ -107,18 +113,21 @@ final class TakeoverLists {
 
     // MARK: Heartbeats
 
-    /// Returns the list version for the next heartbeats, or nil if sealing is not allowed. From this call on, that version limits
-    /// writes.
+    /// Returns the version of the takeover list to send in the next heartbeats, or nil if sealing is not allowed. From
+    /// this call on, a standby might take over on that version, so writes depend on the standbys' promises not to do
+    /// so.
     func beginHeartbeatRound() -> KeyVersion? {
         guard allowsSealing, let key = settings.takeoverListKey else { return nil }
         return allowances.beginHeartbeatRound(key, at: now, by: me)
     }
 
     func recordPromise(by name: MemberName, for duration: Duration, sentAt sent: Moment) {
-        allowances.recordNoTakeoverPromise(by: name, for: min(duration, settings.heartbeatPromiseDuration), heartbeatSentAt: sent)
+        allowances.recordNoTakeoverPromise(
+            by: name, for: min(duration, settings.heartbeatPromiseDuration), heartbeatSentAt: sent)
     }
 
-    /// Returns true if the refusal contradicts a promise that has not expired.
+    /// Records that a member refused a heartbeat. Returns true if that member's earlier promise not to take over has
+    /// not expired yet.
     func recordRefusal(by name: MemberName, sentAt sent: Moment) -> Bool {
         allowances.recordHeartbeatRefusal(by: name, heartbeatSentAt: sent, at: now)
     }

@@ -41,9 +41,12 @@ final class MemberKeyGuard {
 
     var conflict: NameConflict? { detector.conflict }
 
-    var duplicateAgentWarning: String? { detector.otherAgent.flatMap { now - $0.seenAt < Self.warningLifetime ? $0.conflictMessage(for: me) : nil } }
+    var duplicateAgentWarning: String? {
+        detector.otherAgent.flatMap { now - $0.seenAt < Self.warningLifetime ? $0.conflictMessage(for: me) : nil }
+    }
 
-    /// Checks the state that the cycle has just read. Returns true if this agent is the duplicate.
+    /// Checks the cluster state that the cycle has just read for another agent with this member's name. Returns true if
+    /// this agent is the duplicate.
     func checkWhetherThisAgentIsDuplicate() -> Bool {
         detector.recordServerStatusAtAgentStart(postgres.status)
         guard let state = cluster.current else { return false }

@@ -35,9 +35,9 @@ final class Checkpointer {
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
-    /// Runs a checkpoint in the background if none has followed the promotion. pg_rewind on other members reads this server's
-    /// timeline from the checkpoint (HA-130). The condition comes from the server, because a previous agent process might have
-    /// promoted it.
+    /// Runs a checkpoint in the background if none has followed the promotion. pg_rewind on other members reads this
+    /// server's timeline from the checkpoint (HA-130). The need for it is derived from the server's state, because a
+    /// previous agent process might have promoted the server.
     func checkpointIfPromoted(isolation: isolated any Actor = #isolation) {
         guard postgres.latest.needsCheckpointAfterPromotion, lease.isValid, !isCheckpointing else { return }
         isCheckpointing = true

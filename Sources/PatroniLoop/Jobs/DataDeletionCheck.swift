@@ -33,8 +33,9 @@ final class DataDeletionCheck {
         await deletionObstacle(cloningFrom: source).map { "nothing is thrown away, as \($0)" }
     }
 
-    /// The leader might have failed since the rules decided, and this member might be its successor. This member might even hold
-    /// the leader lock already, through a request whose response was lost.
+    /// Returns why the data must not be deleted for a clone from `source`, or nil. The DCS is read again, because the
+    /// leader might have failed since the rules decided, and this member might be its successor. This member might even
+    /// hold the leader lock already, through a request whose response was lost.
     private func deletionObstacle(cloningFrom source: CloneSource) async -> String? {
         let sourceName: MemberName
         switch source {

@@ -108,8 +108,9 @@ final class DataProvisioner {
         return plan.memberTask(systemIdentifier: control.systemIdentifier, isLeader: false) == .reinitialize
     }
 
-    /// Clones the upgraded cluster. The old data is kept until the clone is complete, unless it has to be deleted first. That
-    /// requires `allowsDeletion` or an up-to-date replica of the upgraded cluster.
+    /// Replaces this member's pre-upgrade data with a clone of the upgraded cluster. The old data is normally kept
+    /// until the clone is complete. If it has to be deleted first, either `allowsDeletion` must be true or the upgraded
+    /// cluster must have an up-to-date replica.
     func replacePreUpgradeData(allowsDeletion: Bool, isolation: isolated any Actor = #isolation)
         async throws(JobFailure)
     {
@@ -121,7 +122,7 @@ final class DataProvisioner {
         }
         var deletion: OldDataDeletion = allowsDeletion ? .requestedByOperator : .forbidden
         for replica in upgradeCleanup.upToDateReplicas(in: state) where deletion == .forbidden {
-            // A member key outlives its member.
+            // Contact the replica, because its member key remains in the DCS for a while after it has failed.
             if await monitor.isReachable(replica, by: now + Timeouts.query) { deletion = .allowedIfRedundant }
         }
         try await postmaster.stop(.immediate, by: now + settings.retryTimeout)

@@ -73,8 +73,8 @@ final class Demoter {
         }
     }
 
-    /// The other site continues from this primary's last WAL record, so it must receive that record by streaming or from the
-    /// archive (HA-144, HA-407).
+    /// Stops the primary so that this cluster can become a standby cluster. The other site continues from this
+    /// primary's last WAL record, so it must receive that record by streaming or from the archive (HA-144, HA-407).
     private func demoteToStandbyCluster(isolation: isolated any Actor = #isolation) async throws(JobFailure) {
         let isArchiving = await archiver.isArchiving(by: now + .seconds(5))
         try await shutdown.stopForDemotion(.becomingStandbyCluster(isArchiving: isArchiving))

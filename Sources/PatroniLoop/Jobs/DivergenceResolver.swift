@@ -41,7 +41,8 @@ final class DivergenceResolver {
         return await rewinder.divergence(from: member)
     }
 
-    /// Throws if a former primary has WAL that the leader lacks. In maintenance mode the rules neither check for that nor rewind.
+    /// Throws if this member is a former primary and has WAL that the leader lacks. The check is needed in maintenance
+    /// mode, in which the rules neither check for divergence nor rewind.
     func requireFormerPrimaryHasNotDiverged() async throws(JobFailure) {
         guard memory.role == .primary || memory.role == .demoted, let leader = cluster.current?.leaderMember,
             leader.name != me

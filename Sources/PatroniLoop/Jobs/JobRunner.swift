@@ -10,7 +10,7 @@ import PatroniSupport
 
 /// The current job as other components see it. Only ``JobRunner`` can start or end a job.
 final class JobStatus {
-    /// A finished job remains current until its outcome has been passed to the rules.
+    /// The running job, or a finished job whose outcome has not been passed to the rules yet.
     fileprivate(set) var current: RunningJob?
     fileprivate var cancellationToken = JobToken()
 
@@ -18,11 +18,13 @@ final class JobStatus {
     var isPromoting: Bool { current?.job == .promote }
     var isDemoting: Bool { current?.job.isDemotion == true }
 
-    /// Whether the agent's own files in the data directory would obstruct the job or be deleted by it. During all other jobs the
-    /// files must stay up to date, because any job can run for a long time.
+    /// Whether the current job fills or rewrites the data directory, so that the agent's state files there would
+    /// obstruct the job or be deleted by it. During all other jobs the state files must stay up to date, because any
+    /// job can run for a long time.
     var isRewritingDataDirectory: Bool {
         switch current?.job {
-        case .bootstrap, .bootstrapStandbyLeader, .clone, .reinitialize, .reinitializeFromLeader, .rewind, .majorUpgrade:
+        case .bootstrap, .bootstrapStandbyLeader, .clone, .reinitialize, .reinitializeFromLeader, .rewind,
+            .majorUpgrade:
             true
         case nil, .start, .promote, .demote, .restart, .follow, .checkDivergence, .copySlots: false
         }
@@ -134,7 +136,8 @@ final class JobRunner {
         memory.recordEnd(of: finished.job, finished.outcome, at: now, settings: settings)
     }
 
-    /// Has no effect for a job that ``cancel(isolation:)`` has abandoned.
+    /// Records the outcome of the job with this `id` and wakes the HA loop. It has no effect if ``cancel(isolation:)``
+    /// has already given up waiting for that job.
     private func finish(_ id: Int, with outcome: JobOutcome, isolation: isolated any Actor = #isolation) {
         guard let running, running.id == id else { return }
         let job = running.job
@@ -156,7 +159,8 @@ final class JobRunner {
         wakeUp.wake(.jobFinished)
     }
 
-    /// A program that fills or rewrites the data directory gets more time, because it must exit before the next one starts.
+    /// Returns how long to wait for a cancelled job to end. A job that fills or rewrites the data directory gets more
+    /// time, because its external tool must exit before the next job starts.
     private static func cancellationTimeout(for job: Job) -> Duration {
         switch job {
         case .clone, .reinitialize, .reinitializeFromLeader, .rewind, .majorUpgrade: .seconds(20)

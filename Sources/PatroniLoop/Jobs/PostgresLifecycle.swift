@@ -79,7 +79,8 @@ final class PostgresLifecycle {
 
     /// Runs the start callback once for a server that was already running when the agent started (HA-303).
     func runStartCallbackIfAlreadyRunning() async {
-        guard !postgres.hasRunStartCallback, memory.current.bootstrap == .inactive, let running = postgres.status.running
+        guard !postgres.hasRunStartCallback, memory.current.bootstrap == .inactive,
+            let running = postgres.status.running
         else { return }
         postgres.markStartCallbackRun()
         await callbacks.didStart(as: running.isPrimary ? .primary : standbyRole)

@@ -88,7 +88,8 @@ final class Promoter {
             let start = now
             // The script, the DCS or the whole host might have been frozen for longer than the lease.
             let refusal = step.needsLease ? JobToken.current.reasonToAbort(at: start, asPrimary: true) : nil
-            let event = if let refusal { Promotion.Event.leaseExpiredOrJobCancelled(refusal) } else { await execute(step) }
+            let event =
+                if let refusal { Promotion.Event.leaseExpiredOrJobCancelled(refusal) } else { await execute(step) }
             record.append(PromotionRecord.Step(step, event, began: start, took: now - start))
             promotion.record(event)
         }
@@ -96,8 +97,10 @@ final class Promoter {
 
     private func execute(_ step: Promotion.Step, isolation: isolated any Actor = #isolation) async -> Promotion.Event {
         switch step {
-        case .armFencerAndWatchdog: return await leaseGuard.promotionObstacle.map { .fencerOrWatchdogNotArmed($0) } ?? .fencerAndWatchdogArmed
-        case .runPrePromoteScript: return await callbacks.runPrePromote().map { .prePromoteScriptFailed($0) } ?? .prePromoteScriptSucceeded
+        case .armFencerAndWatchdog:
+            return await leaseGuard.promotionObstacle.map { .fencerOrWatchdogNotArmed($0) } ?? .fencerAndWatchdogArmed
+        case .runPrePromoteScript:
+            return await callbacks.runPrePromote().map { .prePromoteScriptFailed($0) } ?? .prePromoteScriptSucceeded
         case .checkForInterveningLeader: return await verifyNoInterveningLeader()
         case .writeSync(let state, let version): return await claimSyncKey(state, ifVersion: version)
         case .setSynchronousStandbyNames(let names): return await setInitialSynchronousStandbyNames(names)
@@ -133,7 +136,9 @@ final class Promoter {
             if let change = race.evidenceOfInterveningLeader(in: newest) { return .interveningLeader(change) }
             leaseKeeper.record(.noInterveningLeaderVerified)
             state = newest
-            if let refusal = JobToken.current.reasonToAbort(at: now, asPrimary: true) { return .leaseExpiredOrJobCancelled(refusal) }
+            if let refusal = JobToken.current.reasonToAbort(at: now, asPrimary: true) {
+                return .leaseExpiredOrJobCancelled(refusal)
+            }
         }
         if let obstacle = await revokeFormerSuccessors(in: state) { return obstacle }
         syncPlanner.resetForPromotion()
@@ -154,7 +159,9 @@ final class Promoter {
         var state = initial
         for _ in 0..<3 {
             guard let list = state?.successors, list.leader != nil else { return nil }
-            if list.isLed(by: me), list.standbys.isEmpty, !takeoverLists.allowances.forSuccessorsKey.isEarlyTakeoverPossible {
+            if list.isLed(by: me), list.standbys.isEmpty,
+                !takeoverLists.allowances.forSuccessorsKey.isEarlyTakeoverPossible
+            {
                 return nil
             }
             guard state?.leader?.name == me else { return .interveningLeader("the leader key has changed hands") }
@@ -194,14 +201,16 @@ final class Promoter {
                 ? .standbyNamesSet : .standbyNamesNotSet("they stay as they were")
         }
         do throws(JobFailure) { try await syncReplication.applyForPromotion(names) } catch {
-            // The configuration of a standby that was found running cannot be written until its upstream has been set once.
+            // If the standby was already running when the agent started, its configuration cannot be written until its
+            // upstream has been set once.
             if settings.isSynchronousModeStrict { try? await replication.follow(.nobody, restart: false) }
             return .standbyNamesNotSet(error.explanation)
         }
         return .standbyNamesSet
     }
 
-    /// Reserves the next timeline ID. The DCS rejects a claim that is based on a stale read, in which case the claim is retried.
+    /// Reserves the next timeline ID in the DCS. The DCS rejects a reservation that is based on a stale read, in which
+    /// case the reservation is retried.
     private func reserveNextTimelineID() async -> Promotion.Event {
         if let obstacle = await upgradePlan.takeOverPendingUpgrade() { return .timelineIDNotReserved(obstacle) }
         var state = cluster.current
@@ -209,7 +218,9 @@ final class Promoter {
             let claim = TimelineIDReservation(
                 currentTimeline: postgres.status.running?.timeline ?? Timeline(1), in: state,
                 wasStandbyCluster: memory.role == .standbyLeader)
-            switch await dcs.claimTimeline(claim.newTimeline, after: state?.newestReservedTimeline, by: lease.dcsRequestDeadline()) {
+            switch await dcs.claimTimeline(
+                claim.newTimeline, after: state?.newestReservedTimeline, by: lease.dcsRequestDeadline())
+            {
             case .written:
                 cluster.recordReservedTimeline(claim.newTimeline)
                 return .timelineIDReserved(claim)

@@ -1,4 +1,4 @@
-// Stops PostgreSQL cleanly and hands over the leader lock, by executing the steps of the `Shutdown` state machine.
+// Stops PostgreSQL cleanly and hands over the leader lock, by executing the steps of the `ShutdownSequence` state machine.
 
 import Logging
 import PatroniClusterModel
@@ -69,7 +69,8 @@ final class ShutdownCoordinator {
 
     /// Shuts down before the agent exits (HA-012 to HA-015). In maintenance mode PostgreSQL keeps running. `isHalted` is true if
     /// the rules have stopped the agent because of a fatal condition.
-    func shutDown(_ purpose: ShutdownSequence.Purpose, isHalted: Bool, isolation: isolated any Actor = #isolation) async {
+    func shutDown(_ purpose: ShutdownSequence.Purpose, isHalted: Bool, isolation: isolated any Actor = #isolation) async
+    {
         if !isHalted { await publisher.beginSyncStandbyOptOut() }
         let renewal = leaseKeeper.startRenewing()
         let result = await run(observations.current(), purpose: purpose)
@@ -89,13 +90,16 @@ final class ShutdownCoordinator {
         if case .stopFailed(let reason) = result { throw JobFailure(reason) }
     }
 
-    private func run(_ observation: Observation, purpose: ShutdownSequence.Purpose, isolation: isolated any Actor = #isolation)
+    private func run(
+        _ observation: Observation, purpose: ShutdownSequence.Purpose, isolation: isolated any Actor = #isolation
+    )
         async -> ShutdownSequence.Outcome
     {
         var record = ShutdownRecord(observation, purpose: purpose)
         var shutdown = record.initialState
         let wasLeader = lease.isValid
-        // The result is local, because the agent's shutdown can overlap a demotion that is still waiting for PostgreSQL to exit.
+        // Each run has its own stop result, because the agent's shutdown can overlap a demotion that is still waiting
+        // for PostgreSQL to exit.
         let stopResult = StopResult()
         var hasCheckpoint = false
         while true {
@@ -107,7 +111,9 @@ final class ShutdownCoordinator {
                 await jobRunner.cancel()
                 event = .jobEnded
             case .requestStop(let mode):
-                if wasLeader, postgres.status.isPrimary, purpose == .agentExitOrSwitchover { await citusWorker.pauseClients() }
+                if wasLeader, postgres.status.isPrimary, purpose == .agentExitOrSwitchover {
+                    await citusWorker.pauseClients()
+                }
                 stopInBackground(mode, timeout: nil, reportingTo: stopResult)
                 event = .stopRequested
             case .waitForCheckpointOrExit(let timeout):
@@ -175,7 +181,8 @@ final class ShutdownCoordinator {
             if wasLeader, !hasCheckpoint, !isEscalated, lease.isAboutToExpire {
                 isEscalated = true
                 log.error("the lease ends and PostgreSQL has not stopped, stopping it the hard way")
-                stopInBackground(.immediate, timeout: Timeouts.stopMarginBeforeLeaseExpiry - .seconds(1), reportingTo: stopResult)
+                stopInBackground(
+                    .immediate, timeout: Timeouts.stopMarginBeforeLeaseExpiry - .seconds(1), reportingTo: stopResult)
             }
             // The sleep needs a separate task, because it would return immediately in a cancelled job.
             await Task { [time] in await time.sleep(until: time.now + .milliseconds(10)) }.value

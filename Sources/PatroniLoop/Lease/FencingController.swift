@@ -8,7 +8,8 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// The parameter `isSuspended` of the methods is true if PostgreSQL has received the signal to suspend.
+/// Sets the deadlines after which PostgreSQL must not accept writes. In all methods, `isSuspended` is true if
+/// PostgreSQL has received the signal to suspend.
 final class FencingController {
     private let config: ActiveConfiguration
     private let jobs: JobStatus
@@ -36,18 +37,22 @@ final class FencingController {
     private var me: MemberName { config.memberName }
     private var now: Moment { time.now }
 
-    /// Updates all deadlines. The running job might be about to promote, and the fencer must be able to act without this agent.
+    /// Passes the changed lease to the running job, the fencer and the watchdog. The job might be about to promote
+    /// PostgreSQL, and the fencer must be able to act without this agent.
     func leaseDidChange(from previous: LeaderLease, isSuspended: Bool) {
         updateWriteDeadlines(previousLease: previous, isSuspended: isSuspended)
         leaseGuard.setWatchdogDeadline(lease.current.watchdogDeadline.end)
     }
 
     /// Updates the deadlines after a change to the successors' promises or to the suspension.
-    func refreshDeadlines(isSuspended: Bool) { updateWriteDeadlines(previousLease: lease.current, isSuspended: isSuspended) }
+    func refreshDeadlines(isSuspended: Bool) {
+        updateWriteDeadlines(previousLease: lease.current, isSuspended: isSuspended)
+    }
 
     /// Passes the fencer the time at which the agent will suspend PostgreSQL unless the promises are renewed.
     func setFencerSuspensionDeadline() {
-        // A time in the past would make the fencer conclude that the host has slept through it.
+        // The deadline is never in the past, because the fencer would take that as a sign that the host was frozen
+        // until after the deadline.
         let takeover = takeoverLists.allowances.earliestTakeoverTime(from: me)
         leaseGuard.setSuspensionDeadline(takeover.map { max(now, $0 - Heartbeat.suspensionMargin) })
     }
@@ -64,10 +69,12 @@ final class FencingController {
         flightRecord.record(.fenced(processes: fencing.terminatedProcessCount, ago: age))
     }
 
-    /// With asynchronous replication, a primary whose agent has died would acknowledge writes after its successor's promotion.
-    /// The successors' promises therefore limit the job and the fencer as the lease does, until PostgreSQL is suspended.
+    /// Sets until when the running job and the fencer allow writes. Until PostgreSQL is suspended, the deadline is the
+    /// earlier of the lease's end and the end of the successors' promises not to take over. Otherwise, with
+    /// asynchronous replication, a primary whose agent has died would acknowledge writes after its successor's
+    /// promotion.
     private func updateWriteDeadlines(previousLease: LeaderLease, isSuspended: Bool) {
-        // A promotion rewrites the successor list first.
+        // The successors' promises do not limit a promotion, because a promotion first rewrites the successor list.
         let promised = jobs.isPromoting ? nil : takeoverLists.allowances.forSuccessorsKey.writeDeadline(for: me)
         jobs.allowPrimaryRole(until: lease.current.jobDeadline.end.map { min($0, promised ?? $0) })
         guard let limit = lease.current.fencingDeadlineUpdate(since: previousLease, at: now) else { return }
@@ -76,8 +83,8 @@ final class FencingController {
         guard let end = limit.end, let promised, lease.current.watchdogDeadline != .unlimited, !staysSuspended else {
             return leaseGuard.allowWrites(until: limit.end)
         }
-        // If the promises have expired, the suspension follows immediately. The fencer then keeps its deadline, which a previous
-        // agent process might have set.
+        // If the successors' promises have expired, the agent suspends PostgreSQL immediately after this call. In that
+        // case the fencer keeps its existing deadline, which a previous agent process might have set.
         let fencingTime = promised - Heartbeat.fencingMargin
         if fencingTime > now { leaseGuard.allowWrites(until: min(end, fencingTime + Fencing.marginBeforeLeaseExpiry)) }
     }

@@ -61,7 +61,8 @@ final class LeaderLockClient {
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
-    /// Sends one request. Returns the response and, in a sealed failover, the list that was written together with the lock.
+    /// Sends one request for the leader lock. Returns the response and, in a sealed failover, the takeover list that
+    /// was written together with the lock.
     func send(_ kind: LockRequest, wasHeld: Bool) async -> (answer: LeaderLockResponse, takeover: Takeover?) {
         let deadline = lease.dcsRequestDeadline()
         let includesStatus =
@@ -69,7 +70,9 @@ final class LeaderLockClient {
         let status = includesStatus ? publisher.makeLeaderStatus() : nil
         let takeover =
             kind == .takeOver
-            ? Takeover(cluster.current, me: me, settings: settings, hasStandbyNames: syncPlanner.hasStandbyNamesForPromotion) : nil
+            ? Takeover(
+                cluster.current, me: me, settings: settings, hasStandbyNames: syncPlanner.hasStandbyNamesForPromotion)
+            : nil
         if let takeover {
             log.warning("replacing \(cluster.current?.leader?.name.text ?? "nobody") by \(takeover.keyContentAsJSON)")
         }
@@ -86,8 +89,8 @@ final class LeaderLockClient {
         return (response, takeover)
     }
 
-    /// Updates the cached cluster state, which predates the response. A shutdown or switchover that follows must find a lock to
-    /// release.
+    /// Records in the cached cluster state that this member holds the leader lock. The cache predates the lock request,
+    /// and a shutdown or switchover that follows must find the lock there in order to release it.
     func recordSuccess(
         of attempt: LeaderLease.StateAtRequest, takeover: Takeover?, isolation: isolated any Actor = #isolation
     ) {
@@ -111,7 +114,8 @@ final class LeaderLockClient {
     }
 
     func release(lastLSN: LSN?) async -> WriteOutcome {
-        // A renewal that reached the DCS after the release would acquire the lock again.
+        // Wait for a pending lock request first. A renewal that reached the DCS after the release would acquire the
+        // lock again.
         _ = await pendingRequest?.value
         // The separate task keeps a job's cancellation from abandoning a request that might still reach the DCS.
         return await Task { [dcs, deadline = now + settings.retryTimeout] in

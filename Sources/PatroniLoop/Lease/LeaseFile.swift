@@ -10,7 +10,8 @@ import PatroniSupport
 final class LeaseFile {
     /// The content of the file.
     private var saved: PersistedLease?
-    /// A claim that might expire early, because `ttl` has been lowered and the next renewal shortens the lease.
+    /// A lease that must not be saved. It might expire early, because `ttl` has been lowered and the next renewal
+    /// shortens it.
     private var leaseExcludedFromFile = Lease.none
     private var isSaving = false
 
@@ -47,7 +48,7 @@ final class LeaseFile {
         return saved.flatMap { now < $0.until ? $0 : nil }
     }
 
-    /// Excludes the current claim from the file until a renewal replaces it.
+    /// Keeps the current lease out of the lease file until a renewal replaces that lease.
     func excludeCurrentLeaseFromFile() { leaseExcludedFromFile = lease.current.currentLease }
 
     /// Updates the file without making the caller wait for the disk.
@@ -68,7 +69,7 @@ final class LeaseFile {
         let content = desiredContent
         if content == saved { return true }
         let directory = config.local.postgres.dataDirectory
-        // If the disk is full, the file can still be removed.
+        // If the write fails, try to remove the file instead, which works even on a full disk.
         let attempts: [PersistedLease?] = content == nil ? [nil] : [content, nil]
         for attempt in attempts {
             if await host.save(attempt, in: directory, by: now + .seconds(1), time: time) {
@@ -79,8 +80,8 @@ final class LeaseFile {
         return false
     }
 
-    /// Nil if the next agent process must not continue the lease. With sealed failover, a standby can take over before the lease
-    /// expires.
+    /// The content that the lease file should have, or nil if the next agent process must not continue the lease. It is
+    /// always nil with sealed failover, because a standby can take over before the lease expires.
     private var desiredContent: PersistedLease? {
         guard let expiry = lease.expiry, lease.current.currentLease != leaseExcludedFromFile,
             case .initialized = postgres.latest.directory,

@@ -36,7 +36,8 @@ final class LeaseStatus {
     /// Whether this member is allowed to accept writes. In maintenance mode a primary needs no lease.
     var allowsWrites: Bool { isValid || settings.isPaused && memory.role == .primary }
 
-    /// Whether the remaining time suffices only to stop PostgreSQL. Always false in maintenance mode, which has no failover.
+    /// Whether the lease has only enough time left to stop PostgreSQL. Always false in maintenance mode, which has no
+    /// failover.
     var isAboutToExpire: Bool {
         if settings.isPaused { return false }
         return expiry.map { now >= $0 - Timeouts.stopMarginBeforeLeaseExpiry } ?? true
@@ -57,8 +58,8 @@ final class LeaseStatus {
     }
 }
 
-/// Acquires, renews and releases the leader lock. Every change to the lease reaches the running job, the fencer and the watchdog
-/// before the next suspension point. `LeaderLease` does the arithmetic.
+/// Acquires, renews and releases the leader lock. Every change to the lease reaches the running job, the fencer and the
+/// watchdog before the next `await`. `LeaderLease` computes the deadlines.
 final class LeaseKeeper {
     /// The result of a request for the leader lock.
     typealias LockResult = (outcome: LeaderLockOutcome, claim: Lease)
@@ -109,7 +110,8 @@ final class LeaseKeeper {
     @discardableResult
     func request(_ kind: LockRequest, isolation: isolated any Actor = #isolation) async -> LockResult {
         let started = update { [now, me, state = cluster.current] in
-            kind.competesForLeadership ? $0.beginRace(basedOn: state, at: now, me: me) : $0.beginLockRequest(at: now, me: me)
+            kind.competesForLeadership
+                ? $0.beginRace(basedOn: state, at: now, me: me) : $0.beginLockRequest(at: now, me: me)
         }
         guard let attempt = started else {
             return (.lostTo(lease.current.isReleasingLock ? nil : lease.failsafeLeader), .none)
@@ -122,7 +124,9 @@ final class LeaseKeeper {
         }
         switch outcome {
         case .held:
-            if case .viaSyncKey(let state, let sealed, _)? = takeover { update { $0.recordSealedTakeover(newSync: state, oldSync: sealed) } }
+            if case .viaSyncKey(let state, let sealed, _)? = takeover {
+                update { $0.recordSealedTakeover(newSync: state, oldSync: sealed) }
+            }
             lockClient.recordSuccess(of: attempt, takeover: takeover)
             board.publishSnapshot()
         case .lostTo(let other):
@@ -225,7 +229,7 @@ final class LeaseKeeper {
         if settings != previous { await leaseFile.save() }
     }
 
-    /// An event that affects the lease without changing the claim to the leader lock.
+    /// An event that updates the lease's bookkeeping without changing whether this member holds the leader lock.
     enum Event {
         /// A previous agent process has recorded that the cluster has other members.
         case clusterHasHadOtherMembers
@@ -263,7 +267,8 @@ final class LeaseKeeper {
         }
     }
 
-    /// Changes the lease and propagates the change without suspending. All changes go through this method.
+    /// Changes the lease and passes the change to the components that depend on it, without an intervening `await`. All
+    /// changes to the lease go through this method.
     private func update<Result>(isolation: isolated any Actor = #isolation, _ change: (inout LeaderLease) -> Result)
         -> Result
     {
@@ -272,8 +277,8 @@ final class LeaseKeeper {
         let isClaimChanged = lease.current.currentLease != previous.currentLease
         if isClaimChanged {
             observer?.didUpdateLease(to: lease.current.currentLease)
-            // After the agent was frozen, the response to a renewal can revive an expired lease. The standbys' promises must then
-            // limit writes again.
+            // Restart the heartbeats, because the response to a renewal can revive a lease that expired while the agent
+            // was frozen. The standbys' promises not to take over must then limit writes again.
             heartbeats.startIfNeeded()
         }
         fencing.leaseDidChange(from: previous, isSuspended: suspension.isPostgresSuspended)

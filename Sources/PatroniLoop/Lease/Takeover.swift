@@ -6,14 +6,15 @@ import PatroniHA
 import PatroniPorts
 import PatroniSupport
 
-/// The list that is written atomically with the leader lock, and the version of that list that the write replaces.
+/// The DCS write of a sealed failover: the new content of `/sync` or `successors`, which is written atomically with the
+/// leader lock, and the version of the key that the write replaces.
 enum Takeover: Sendable {
     /// `sealed` contains the members of the old `/sync` that have sealed.
     case viaSyncKey(SyncState, sealed: SyncState, version: KeyVersion)
     case viaSuccessorsKey(TakeoverList, leader: MemberName, version: KeyVersion)
 
-    /// Returns nil if the cluster has no list to take over on. `hasStandbyNames` is true if this standby has already set
-    /// `synchronous_standby_names`.
+    /// Returns nil if the DCS has no takeover list (`/sync` or `successors`) to replace. `hasStandbyNames` is true if
+    /// this standby has already set `synchronous_standby_names`.
     init?(_ cluster: Cluster?, me: MemberName, settings: ClusterSettings, hasStandbyNames: Bool) {
         guard let cluster, let version = cluster.takeoverList(settings).version else { return nil }
         if settings.takeoverListKey == .successors {
@@ -23,14 +24,15 @@ enum Takeover: Sendable {
         } else if cluster.sync.leader?.matches(me) == true {
             self = .viaSyncKey(cluster.sync.unversioned, sealed: cluster.sync, version: version)
         } else {
-            let sealed = cluster.syncStateReducedToSealedStandbys(and: me).safeToPublish(isFirstCommitSynchronous: hasStandbyNames)
+            let sealed = cluster.syncStateReducedToSealedStandbys(and: me).safeToPublish(
+                isFirstCommitSynchronous: hasStandbyNames)
             let terms = Promotion.SynchronousReplicationInputs(
                 me: me, settings: settings, sync: sealed, supportsQuorumCommit: true)
             self = .viaSyncKey(terms.syncValueToWrite, sealed: sealed, version: version)
         }
     }
 
-    /// The new list as JSON, for the log.
+    /// The new content of `/sync` or `successors` as JSON, for the log.
     var keyContentAsJSON: String {
         switch self {
         case .viaSyncKey(let state, _, _): state.json.text()

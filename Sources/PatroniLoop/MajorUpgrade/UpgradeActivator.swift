@@ -43,8 +43,10 @@ final class UpgradeActivator {
         if state.initialize.systemIdentifier != identifier {
             _ = await dcs.writeInitialize(identifier, by: lease.dcsRequestDeadline())
         }
-        // If an earlier release has run pg_upgrade, the timeline history starts over.
-        if let plan = state.upgrade, plan.step == .activateNewDatabase, plan.oldTimeline == nil, let history = state.history,
+        // If an earlier release of patroni-swift ran pg_upgrade, the plan has no old timeline and the timelines start
+        // over, so the history in the DCS is cleared.
+        if let plan = state.upgrade, plan.step == .activateNewDatabase, plan.oldTimeline == nil,
+            let history = state.history,
             !history.rows.isEmpty
         {
             _ = await dcs.writeHistory(TimelineHistory(rows: []), over: history, by: lease.dcsRequestDeadline())
@@ -60,7 +62,8 @@ final class UpgradeActivator {
         return try await upgrader.findBinaries(plan.request, by: now + .seconds(20))
     }
 
-    /// Must precede a clone, because the old version's binaries cannot clone the upgraded cluster.
+    /// Switches to the new version's binaries if the cluster has been upgraded. Call this method before a clone,
+    /// because the old version's binaries cannot clone the upgraded cluster.
     func switchBinariesIfUpgraded(isolation: isolated any Actor = #isolation) async throws(JobFailure) {
         guard let directory = try await findUpgradedBinaries() else { return }
         try await upgrader.useBinaries(in: directory)

@@ -39,7 +39,8 @@ final class UpgradeCleanup {
     /// Returns the replicas that have caught up with the upgraded cluster. One such replica makes the old data redundant.
     func upToDateReplicas(in state: Cluster) -> [Member] { replicaProgress.caughtUpReplicas(in: state) }
 
-    /// Starts the work that is due. It is called at the end of every cycle.
+    /// Starts ANALYZE or the deletion of the pre-upgrade data in the background, if either is due. It is called at the
+    /// end of every cycle.
     func startDueCleanupInBackground(isolation: isolated any Actor = #isolation) {
         analyzeIfNeeded()
         guard postgres.latest.hasPreUpgradeDataCopy, postgres.status.running != nil, let state = cluster.current,
@@ -54,7 +55,9 @@ final class UpgradeCleanup {
     private func analyzeIfNeeded(isolation: isolated any Actor = #isolation) {
         guard let plan = cluster.current?.upgrade, plan.step != .done, jobs.isIdle,
             case .initialized(let control) = postgres.latest.directory,
-            plan.memberTask(systemIdentifier: control.systemIdentifier, isLeader: postgres.status.isPrimary && lease.isValid) == .analyze,
+            plan.memberTask(
+                systemIdentifier: control.systemIdentifier, isLeader: postgres.status.isPrimary && lease.isValid)
+                == .analyze,
             !isAnalyzing
         else { return }
         isAnalyzing = true

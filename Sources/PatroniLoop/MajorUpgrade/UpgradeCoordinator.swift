@@ -101,7 +101,8 @@ final class UpgradeCoordinator {
         }
     }
 
-    /// The agent reloads its configuration file to switch to the new binaries, so the file must match what is rehearsed.
+    /// Returns why the upgrade cannot start, or nil. The configuration file must have no unloaded PostgreSQL changes,
+    /// because the agent reloads the file to switch to the new binaries, and the result must match the rehearsal.
     private func findUpgradeObstacle() async -> String? {
         if let obstacle = cluster.current?.outdatedAgentsMessage { return obstacle }
         do throws(ConfigurationError) {
@@ -111,7 +112,8 @@ final class UpgradeCoordinator {
         } catch { return "the configuration file is invalid: \(error)" }
     }
 
-    /// `patronictl upgrade --abort` interrupts a running tool, so that writes resume without waiting for pg_upgrade.
+    /// Runs the upgrade up to its commit point. `patronictl upgrade --abort` interrupts a running tool, so that writes
+    /// resume without waiting for pg_upgrade.
     private func runPgUpgradeUnlessAborted(_ plan: MajorUpgrade, isolation: isolated any Actor = #isolation)
         async throws(JobFailure)
     {
@@ -160,7 +162,8 @@ final class UpgradeCoordinator {
 
     /// Restores the old cluster. A completely converted cluster is kept, because the commit might have reached the DCS.
     private func rollBack(because failure: JobFailure) async {
-        let isConverted = await monitor.observe(leaderTimeline: nil, by: now + Timeouts.query).stagedUpgradedClusterID != nil
+        let isConverted =
+            await monitor.observe(leaderTimeline: nil, by: now + Timeouts.query).stagedUpgradedClusterID != nil
         // The separate task restores the old cluster even if the job has been cancelled.
         let withdrawal = Task { [upgrader] () -> String? in
             if isConverted { return nil }
@@ -171,7 +174,8 @@ final class UpgradeCoordinator {
         await upgradePlan.reportFailure(failure.explanation)
     }
 
-    /// A switchover that was requested during the upgrade would promote a member that still has the old cluster.
+    /// Cancels a switchover that was requested during the upgrade, because it would promote a member that still has the
+    /// old cluster.
     private func cancelPendingSwitchover() async {
         guard let request = (try? await dcs.readLatestCluster(by: lease.dcsRequestDeadline()))?.failover,
             request.scheduledAt.map({ $0.time <= time.wallTime + settings.loopWait }) ?? true

@@ -69,7 +69,8 @@ final class UpgradePlanClient {
 
     /// Publishes why the new version is not running after the commit point.
     func reportProblemAfterCommitPoint(_ reason: String) async {
-        guard let plan = try? await read(), plan.step == .activateNewDatabase, plan.leader == me, plan.problem != reason else {
+        guard let plan = try? await read(), plan.step == .activateNewDatabase, plan.leader == me, plan.problem != reason
+        else {
             return
         }
         _ = await dcs.writeUpgrade(plan.recordingProblem(reason), over: plan, by: lease.dcsRequestDeadline())

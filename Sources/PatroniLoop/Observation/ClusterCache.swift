@@ -6,12 +6,12 @@ import PatroniPorts
 import PatroniSupport
 
 final class ClusterCache {
-    /// Nil if the DCS did not respond in this cycle.
+    /// The cluster state from this HA cycle's DCS read, or nil if the DCS did not respond.
     private(set) var current: Cluster?
     /// The most recent state that had a leader. It is kept during DCS outages.
     private(set) var lastWithLeader: Cluster?
     private(set) var lastReadAt: WallTime?
-    /// Tracks the newest versions that this member has read or written.
+    /// Tracks the newest DCS key versions that this member has read or written, to detect a DCS that has lost changes.
     private(set) var rollbackDetector = DCSRollbackDetector()
 
     /// The current state or, during a DCS outage, the last state with a leader.

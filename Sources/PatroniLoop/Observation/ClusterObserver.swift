@@ -85,14 +85,17 @@ final class ClusterObserver {
 
     /// Returns true if the leader is unchanged and responding, the lease is consistent with it, and no failover is requested.
     private func isStable(_ cached: Cluster) -> Bool {
-        // The DCS server behind the cache might be the last one to register that the leader is down.
+        // Do not trust the cache if the leader appears to be down. The DCS server that feeds the cache might be the
+        // last one to register the failure.
         guard !walReceiver.isStalled, leaderMonitor.unresponsiveLeader == nil else { return false }
         guard let leader = cached.leaderName, leader == cluster.current?.leader?.name else { return false }
         guard cached.failover == nil, cached.initialize.systemIdentifier != nil else { return false }
         return lease.isValid == (leader == me)
     }
 
-    private func passToComponents(_ state: Cluster, requestedAt start: Moment, isolation: isolated any Actor = #isolation)
+    private func passToComponents(
+        _ state: Cluster, requestedAt start: Moment, isolation: isolated any Actor = #isolation
+    )
         async
     {
         if state.warnings != cluster.current?.warnings {

@@ -55,7 +55,8 @@ final class CycleObserver {
         let view = await clusterObserver.observe(startedAt: start)
         postgres.record(await server, queriedAt: start)
         if let state = cluster.current { memory.recordRead(of: state, me: me) }
-        // The lock also bears the name of the original agent, so a duplicate must not release it on exit.
+        // If this agent duplicates another agent's name, give up the lease. The leader lock bears the same name for
+        // both agents, so the duplicate must not release it on exit.
         if duplicates.checkWhetherThisAgentIsDuplicate() { leaseKeeper.endLeaseWithoutReleasingLock() }
         if postgres.latest.directory == .empty {
             postgres.recordCloneCapability(withoutLeader: await bootstrapper.canCloneWithoutLeader())

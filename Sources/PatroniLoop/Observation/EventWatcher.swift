@@ -49,18 +49,20 @@ final class EventWatcher {
         let leader = cluster.current?.leader?.name
         switch change {
         case .leader: wakeUp.wake(.leaderKeyChanged)
-        case .configurationKey, .failoverKey, .syncOrSuccessorsKey, .initializeKey, .upgradePlan, .eventsMissed: wakeUp.wake(.dcsChanged)
+        case .configurationKey, .failoverKey, .syncOrSuccessorsKey, .initializeKey, .upgradePlan, .eventsMissed:
+            wakeUp.wake(.dcsChanged)
         // Permanent slots on a replica track the leader's slots, so that their consumers receive few duplicates after a failover.
         case .statusKey: if leader != me, cluster.current?.hasPermanentSlots == true { wakeUp.wake(.dcsChanged) }
         case .member(let name):
             if name == me { return }
-            // A new member needs a replication slot.
+            // Start a cycle for a new member, because it needs a replication slot.
             if cluster.current?.hasMember(name) != true { return wakeUp.wake(.memberKeyChanged) }
             // The leader's member key is irrelevant while this replica is streaming from the leader.
             let isAwaitedLeader = name == leader && postgres.status.running?.isStreaming != true
             let tracksStandbys =
                 (settings.managesSynchronousStandbys || settings.allowsAsyncSealedFailover) && leader == me
-            // The other member might also have lost contact with the leader, or might have sealed.
+            // While the leader is unresponsive, another member's key matters: that member might also have lost contact
+            // with the leader, or might have sealed.
             let isLeaderSuspect = leaderMonitor.unresponsiveLeader != nil
             guard isAwaitedLeader || tracksStandbys || isLeaderSuspect else { return }
             Task {
@@ -74,7 +76,9 @@ final class EventWatcher {
     private func wakeIfChanged(_ name: MemberName) async {
         let cached = cluster.current?.member(name)
         guard let state = try? await dcs.readCluster(by: now + .seconds(1)) else { return }
-        if state.member(name)?.withoutReplicationProgress != cached?.withoutReplicationProgress { wakeUp.wake(.memberKeyChanged) }
+        if state.member(name)?.withoutReplicationProgress != cached?.withoutReplicationProgress {
+            wakeUp.wake(.memberKeyChanged)
+        }
     }
 }
 

@@ -66,7 +66,8 @@ final class ObservationBuilder {
             historyRowStartingTimeline: server.timelineOrigin, job: ignoringJob ? nil : jobs.current,
             lease: lease.current.currentLease,
             mayBootstrap: config.local.bootstrap != nil, mayCloneWithoutLeader: postgres.canCloneWithoutLeader,
-            missingLogicalSlots: server.logicalSlotsToCopy, isAgentShuttingDown: requests.isShuttingDown, failsafe: failsafe.view)
+            missingLogicalSlots: server.logicalSlotsToCopy, isAgentShuttingDown: requests.isShuttingDown,
+            failsafe: failsafe.view)
         observation.streamingObstacle = walReceiver.streamingObstacle
         observation.watchdogProblem = leaseGuard.stepDownReason
         observation.sealing = seals.view

@@ -56,14 +56,17 @@ final class PostgresObserver {
         let query = PendingValue<ServerObservation>()
         Task { [monitor] in query.resolve(await monitor.observe(leaderTimeline: timeline, by: deadline)) }
         pendingQuery = query
-        guard let state = await query.value(by: deadline + Timeouts.queryOverrunGrace, time: time) else { return timedOut }
+        guard let state = await query.value(by: deadline + Timeouts.queryOverrunGrace, time: time) else {
+            return timedOut
+        }
         pendingQuery = nil
         updateLease(with: state)
         return state
     }
 
     private func updateLease(with state: ServerObservation, isolation: isolated any Actor = #isolation) {
-        // A standby with a promotion request can open as a primary at any moment, so the fencer's deadline must stay.
+        // A standby with a promotion request is treated as starting. It can become a primary at any moment, so the
+        // fencer's deadline must stay in force.
         let status = state.hasPromotionRequest && state.status.running != nil ? .starting : state.status
         suspension.observe(isSuspended: state.isSuspended, isStopped: status == .stopped)
         // A crashed primary is restarted as a primary.

@@ -26,7 +26,7 @@ final class SyncPlanner {
     private var now: Moment { time.now }
 
     var lastWrittenSyncKeyVersion: KeyVersion? { plan.lastWrittenSyncKeyVersion }
-    /// Whether this leader has attempted a change since the last reset.
+    /// Whether this leader has attempted to change the synchronous replication state since the last ``reset()``.
     var hasAttemptedChange: Bool { plan.hasAttemptedSyncKeyWrite }
     /// Whether this standby has set the `synchronous_standby_names` that it needs after a promotion.
     var hasStandbyNamesForPromotion: Bool { plan.isPreparedForPromotion }
@@ -57,14 +57,17 @@ final class SyncPlanner {
     func recordWrite(_ outcome: WriteOutcome) { plan.recordSyncKeyWrite(outcome) }
     func recordStandbyNamesApplied(_ names: SynchronousNames) { plan.recordStandbyNamesApplied(names) }
     func recordStandbyNamesNotApplied() { plan.recordStandbyNamesUnconfirmed() }
-    func recordStandbyNamesForPromotion(_ names: SynchronousStandbyNamesSource) { plan.isPreparedForPromotion = names.requiresStandby }
+    func recordStandbyNamesForPromotion(_ names: SynchronousStandbyNamesSource) {
+        plan.isPreparedForPromotion = names.requiresStandby
+    }
 
     /// Gives the synchronous standbys one `loop_wait` to reconnect after a start or a promotion.
     func beginStandbyReconnectGracePeriod() { standbyReconnectDeadline = now + settings.loopWait }
 
     func reset() { plan = SynchronousReplication() }
 
-    /// Resets the plan, but keeps the names that this standby has prepared.
+    /// Resets the planning state, except for whether this standby has already set `synchronous_standby_names` for its
+    /// promotion.
     func resetForPromotion() {
         let isReady = plan.isPreparedForPromotion
         reset()

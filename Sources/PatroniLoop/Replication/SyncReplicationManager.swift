@@ -9,7 +9,7 @@ import PatroniSupport
 
 /// Executes the steps that ``SyncPlanner`` plans.
 final class SyncReplicationManager {
-    /// The names that were last logged.
+    /// The value of `synchronous_standby_names` that was last logged.
     private var lastLoggedStandbyNames: SynchronousNames?
 
     private let config: ActiveConfiguration
@@ -54,20 +54,25 @@ final class SyncReplicationManager {
     private var now: Moment { time.now }
 
     /// Whether the standbys must also be checked between cycles. Commits hang while a synchronous standby is down.
-    var needsPollingBetweenCycles: Bool { settings.managesSynchronousStandbys && lease.isValid && postgres.status.isPrimary }
+    var needsPollingBetweenCycles: Bool {
+        settings.managesSynchronousStandbys && lease.isValid && postgres.status.isPrimary
+    }
 
-    /// Whether a new primary should briefly postpone its checkpoint, so that its first standby can connect. The checkpointer
-    /// activates `synchronous_standby_names`, but not during an immediate checkpoint.
+    /// Whether a new primary should briefly postpone its checkpoint, so that its first synchronous standby can connect.
+    /// PostgreSQL's checkpointer process puts a new `synchronous_standby_names` into effect, and cannot do so while it
+    /// runs an immediate checkpoint.
     var isAwaitingFirstStandby: Bool {
-        guard postgres.latest.needsCheckpointAfterPromotion, settings.managesSynchronousStandbys, let state = cluster.current,
+        guard postgres.latest.needsCheckpointAfterPromotion, settings.managesSynchronousStandbys,
+            let state = cluster.current,
             state.sync.standbys.isEmpty, let grace = syncPlanner.standbyReconnectDeadline,
             now < grace - settings.loopWait + .seconds(3)
         else { return false }
         return state.members.contains { $0.name != me && $0.isRunning && $0.tags.canBeSynchronous }
     }
 
-    /// Takes steps until the desired state or `deadline` is reached, even in maintenance mode (HA-168). Returns the delay until
-    /// the next attempt, or nil if there is nothing to do.
+    /// Updates `/sync` and `synchronous_standby_names` step by step until they are in the desired state or `deadline`
+    /// passes, even in maintenance mode (HA-168). Returns the delay until the next attempt, or nil if there is nothing
+    /// to do.
     func reconcile(until deadline: Moment, isolation: isolated any Actor = #isolation) async -> Duration? {
         guard cluster.current?.leader?.name == me, postgres.status.isPrimary else {
             // A promotion selects the synchronous standbys, and the new primary continues from that state.
@@ -116,7 +121,7 @@ final class SyncReplicationManager {
         return outcome
     }
 
-    /// Writes and logs one step. Returns false if the DCS must be read again before the next step.
+    /// Writes `/sync` and logs the change. Returns false if the DCS must be read again before the next change.
     private func publish(
         _ state: SyncState, replacing old: SyncState, because cause: SynchronousReplication.SyncWriteReason,
         isolation: isolated any Actor = #isolation
@@ -137,7 +142,7 @@ final class SyncReplicationManager {
 
     // MARK: synchronous_standby_names
 
-    /// Reverts the parameter to the operator's value. Returns false on failure.
+    /// Reverts `synchronous_standby_names` to the value that the operator has configured. Returns false on failure.
     func restoreConfiguredStandbyNames() async -> Bool {
         lastLoggedStandbyNames = nil
         do throws(JobFailure) {
@@ -150,9 +155,10 @@ final class SyncReplicationManager {
         }
     }
 
-    /// Sets the names that the first commits after a promotion must wait for.
+    /// Sets `synchronous_standby_names` to the standbys that the first commits after a promotion must wait for.
     func applyForPromotion(_ names: SynchronousNames) async throws(JobFailure) {
-        // In strict mode the promotion cannot proceed without the names, so a slow server gets more time.
+        // In strict mode the promotion cannot proceed until `synchronous_standby_names` is set, so a slow server gets
+        // more time.
         let timeout = settings.isSynchronousModeStrict ? max(settings.retryTimeout, Timeouts.query) : Timeouts.query
         do throws(JobFailure) {
             try await synchronous.setSynchronousNames(.managedByAgent(names.settingValue), by: now + timeout)
@@ -196,17 +202,19 @@ final class SyncReplicationManager {
         log.info("Assigning synchronous standby status to [\(list.map { "'\($0)'" }.joined(separator: ", "))]")
     }
 
-    /// Sets the names on a standby in advance of a promotion. Commits become synchronous only after the checkpointer has read the
-    /// names, which can take minutes. No names are set if no standby would remain, because commits would hang for just as long.
-    /// No names are set in maintenance mode either, because no agent would maintain them after a manual promotion.
+    /// Sets `synchronous_standby_names` on a standby in advance of a promotion. Commits become synchronous only after
+    /// the checkpointer has read the setting, which can take minutes. The setting stays empty if no standby would
+    /// remain after the promotion, because commits would hang for just as long. It also stays empty in maintenance
+    /// mode, because no agent would maintain it after a manual promotion.
     private func presetStandbyNamesForPromotion() async {
         guard jobs.isIdle, let standby = postgres.status.running, !standby.isPrimary, standby.loginRefusal == nil,
             let state = cluster.current
         else { return }
         var names = SynchronousStandbyNamesSource.configuredByOperator
         if settings.managesSynchronousStandbys {
-            // Only a synchronous standby can be promoted. `/sync` is briefly empty after a failover, so the other standbys keep
-            // their names instead of changing them twice.
+            // Only a synchronous standby can be promoted. The other standbys keep their current
+            // `synchronous_standby_names`, because `/sync` is briefly empty after a failover and they would otherwise
+            // change the setting twice.
             guard settings.isPaused || state.sync.hasStandby(me) else { return }
             let terms = Promotion.SynchronousReplicationInputs(
                 me: me, settings: settings, sync: state.sync, supportsQuorumCommit: standby.version >= 100_000)
@@ -220,8 +228,9 @@ final class SyncReplicationManager {
 
     // MARK: Starting a primary
 
-    /// Sets the names so that the first commits meet the guarantee of `/sync`. In priority mode they wait for all listed standbys,
-    /// and in quorum mode for the number of listed standbys minus the quorum.
+    /// Sets `synchronous_standby_names` before a primary starts, so that its first commits meet the guarantee of
+    /// `/sync`. In priority mode commits wait for all listed standbys, and in quorum mode for the number of listed
+    /// standbys minus the quorum.
     func prepareForPrimaryStart(isolation: isolated any Actor = #isolation) async {
         guard settings.managesSynchronousStandbys else { return }
         let names = await rewriteSyncKeyToBlockDelayedWrites().map(requiredStandbyNames) ?? standbyNamesOfAllCandidates
@@ -230,8 +239,9 @@ final class SyncReplicationManager {
         } catch { log.error("synchronous_standby_names could not be prepared: \(error)") }
     }
 
-    /// Rewrites `/sync` and returns its content, or nil if the DCS does not respond. A delayed write by this agent or a previous
-    /// one could otherwise still list a standby that commits do not wait for. The new version makes that write fail.
+    /// Rewrites `/sync` and returns its content, or nil if the DCS does not respond. The new version of the key makes
+    /// any delayed write by this or a previous agent process fail. Such a write could otherwise list a standby that
+    /// commits do not wait for.
     private func rewriteSyncKeyToBlockDelayedWrites(isolation: isolated any Actor = #isolation) async -> SyncState? {
         var current = cluster.current?.sync ?? .none
         for _ in 0..<3 {
@@ -256,13 +266,16 @@ final class SyncReplicationManager {
             ? standbyNamesWhenNoneIsListed : .first(listed.count - sync.quorum, of: listed)
     }
 
-    /// Every member that `/sync` might list. These names are used until the DCS responds.
+    /// A `synchronous_standby_names` value with every member that `/sync` might list. It is used until the DCS
+    /// responds.
     private var standbyNamesOfAllCandidates: SynchronousNames {
         let others = (cluster.current?.members ?? []).filter { $0.name != me && $0.tags.canBeSynchronous }.map(\.name)
         return others.isEmpty ? standbyNamesWhenNoneIsListed : .waitingForAll(of: others)
     }
 
-    private var standbyNamesWhenNoneIsListed: SynchronousNames { settings.isSynchronousModeStrict ? .anyStandby : .noStandby }
+    private var standbyNamesWhenNoneIsListed: SynchronousNames {
+        settings.isSynchronousModeStrict ? .anyStandby : .noStandby
+    }
 }
 
 extension SynchronousReplication.SyncWriteReason {

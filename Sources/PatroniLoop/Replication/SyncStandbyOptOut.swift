@@ -37,8 +37,9 @@ final class SyncStandbyOptOut {
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
-    /// Publishes the tag through `publishMember` and waits for the leader to choose another standby, for at most twice
-    /// `loop_wait`. Nothing is requested when the agent exits in maintenance mode, because PostgreSQL keeps running.
+    /// Publishes the tag `nosync` through `publishMember` and waits for the leader to choose another synchronous
+    /// standby, for at most twice `loop_wait`. Nothing is requested when the agent exits in maintenance mode, because
+    /// PostgreSQL keeps running.
     func request(publishMember: (_ deadline: Moment) async -> WriteOutcome) async {
         guard settings.managesSynchronousStandbys, !(settings.isPaused && requests.isShuttingDown),
             config.local.tags.canBeSynchronous, postgres.status.running != nil,

@@ -55,7 +55,8 @@ final class WALReceiverMonitor {
         }
     }
 
-    /// Queries the upstream server in the background, because an unresponsive server must not delay the cycle.
+    /// If the WAL receiver is stalled, queries the upstream server for the cause. The query runs in the background,
+    /// because an unresponsive server must not delay the HA cycle.
     func diagnoseIfStalled(upstream: @autoclosure () -> Upstream, isolation: isolated any Actor = #isolation) {
         guard jobs.isIdle, !isDiagnosing, cluster.current?.isLeaderLockFree == false,
             state.beginDiagnosisIfDue(at: now, every: settings.loopWait)

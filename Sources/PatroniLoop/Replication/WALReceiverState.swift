@@ -3,18 +3,20 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// A receiver that connects and fails briefly appears to be streaming, so streaming counts only after it has lasted.
+/// Tracks whether a standby's WAL receiver is streaming or stalled. A receiver that connects and then fails appears to
+/// be streaming for a moment, so a stall ends only after streaming has lasted for `minimumStreamingTime`.
 struct WALReceiverState {
     /// How often the agent wakes a stalled receiver before it relies on PostgreSQL's own retry interval.
     static let maximumWakeUps = 12
-    /// A failing receiver never streams for this long.
+    /// How long a receiver must stream before a stall counts as over. A receiver that connects and then fails never
+    /// streams for this long.
     static let minimumStreamingTime: Duration = .seconds(1)
 
     /// Since when no WAL has arrived. Nil while the standby is streaming, and on a server that is not a standby.
     private(set) var stalledSince: Moment?
     private var streamingSince: Moment?
     private var remainingWakeUps = 0
-    /// The result of the last diagnosis.
+    /// Why the upstream server sends no WAL, according to the last diagnosis.
     private(set) var streamingObstacle: StreamingFailure?
     private var diagnosedAt: Moment?
 
@@ -55,7 +57,8 @@ struct WALReceiverState {
 
     /// Returns true, and records the attempt, if the receiver has been stalled and undiagnosed for `interval`.
     mutating func beginDiagnosisIfDue(at now: Moment, every interval: Duration) -> Bool {
-        // The upstream server logs every attempt, and WAL that has been removed does not come back.
+        // Diagnose less often if the required WAL has been removed. That WAL does not come back, and the upstream
+        // server logs every attempt.
         let retryInterval = if case .walRemoved = streamingObstacle { max(interval, .seconds(60)) } else { interval }
         guard let stalledSince, now - stalledSince >= interval, diagnosedAt.map({ now - $0 >= retryInterval }) ?? true
         else { return false }

@@ -8,7 +8,8 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// Serves requests directly from the ports if possible, and forwards the rest to the agent.
+/// Serves REST API requests directly from the DCS, PostgreSQL or the other members if possible, and forwards the rest
+/// to the agent.
 package struct AgentBackend: APIBackend {
     private let agent: Agent
     private let ports: AgentPorts
@@ -20,10 +21,12 @@ package struct AgentBackend: APIBackend {
 
     private var dcsRequestDeadline: Moment { ports.time.now + ports.status.current.settings.retryTimeout }
 
-    /// Bypasses the agent, so that health checks cannot slow down the HA loop.
+    /// Queries the status of PostgreSQL without going through the agent, so that health checks cannot slow down the HA
+    /// loop.
     package func readPostgresStatus() async -> ServerStatusQueryResult {
         let timeline = ports.status.current.cluster?.leaderMember?.timeline
-        return await ports.server.monitor.readStatusForRESTAPI(leaderTimeline: timeline, by: ports.time.now + Timeouts.query)
+        return await ports.server.monitor.readStatusForRESTAPI(
+            leaderTimeline: timeline, by: ports.time.now + Timeouts.query)
     }
 
     package func probeWrite(_ kind: WriteProbeKind) async -> WriteReport? {
@@ -42,7 +45,8 @@ package struct AgentBackend: APIBackend {
 
     package func explain(_ setting: String) async -> SettingExplanation? {
         let keeper = await agent.configuration
-        let local = await offPool(by: dcsRequestDeadline, time: ports.time) { keeper.loader.fileAndEnvironmentValues() } ?? nil
+        let local =
+            await offPool(by: dcsRequestDeadline, time: ports.time) { keeper.loader.fileAndEnvironmentValues() } ?? nil
         var sources = SettingSources(
             dynamic: keeper.dynamic, file: local?.file ?? keeper.localTree, environment: local?.environment ?? [:])
         sources.appliedLocalConfiguration = keeper.localTree
@@ -54,7 +58,9 @@ package struct AgentBackend: APIBackend {
         return SettingExplanation(setting, sources)
     }
 
-    package func readCluster() async throws(DCSError) -> Cluster { try await ports.dcs.readCluster(by: dcsRequestDeadline) }
+    package func readCluster() async throws(DCSError) -> Cluster {
+        try await ports.dcs.readCluster(by: dcsRequestDeadline)
+    }
 
     package func writeConfiguration(_ values: JSONObject, ifVersion: KeyVersion?) async -> WriteOutcome {
         await ports.dcs.writeConfiguration(values, ifVersion: ifVersion, by: dcsRequestDeadline)

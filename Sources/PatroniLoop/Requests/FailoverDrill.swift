@@ -12,7 +12,7 @@ final class FailoverDrill {
     /// If no replica has taken over this long after the lease has expired, this member rejoins. A drill must not become an outage.
     private static let takeoverTimeout: Duration = .seconds(15)
 
-    /// The latest end of the running drill.
+    /// The time by which the running drill ends at the latest, or nil if no drill is running.
     private var deadline: Moment?
 
     private let config: ActiveConfiguration

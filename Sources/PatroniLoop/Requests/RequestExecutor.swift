@@ -65,7 +65,8 @@ final class RequestExecutor {
                 at: dueTime, request: request, postmasterStartTime: postgres.status.running?.postmasterStartTime))
     }
 
-    /// Returns why a reinitialization must not delete the data, so that the operator receives the reason. The job checks again.
+    /// Returns why a reinitialization must not delete this member's data, or nil. The check runs before the job starts,
+    /// so that the operator receives the reason in the response. The job repeats the check.
     func reasonToKeepData(force: Bool, fromLeader: Bool) async -> String? {
         switch observations.evaluate(.reinitialize(force: force, fromLeader: fromLeader)) {
         case .startJob(.reinitialize(let source), _): await deletionCheck.reasonToKeepData(cloningFrom: source)
@@ -92,7 +93,8 @@ final class RequestExecutor {
 
     /// Executes all queued requests. It is called right after a cycle, while the cached state is fresh.
     func handlePending(isolation: isolated any Actor = #isolation) async {
-        // An operator might request a restart as soon as the previous one has been reported as finished.
+        // Collect a finished job first, because an operator might request a restart as soon as the previous restart has
+        // been reported as finished.
         if !requests.isEmpty { jobRunner.collectFinishedJob() }
         // Requests wait for a short internal job instead of being refused. The end of that job starts a cycle.
         if isRunningShortJob, !requests.isClosed { return }

@@ -30,7 +30,7 @@ final class RequestQueue {
     private(set) var isReloadRequested = false
     /// Whether the agent must exit after the current cycle.
     private(set) var isShuttingDown = false
-    /// Whether the last cycle has ended.
+    /// Whether the queue refuses new requests, because the agent has run its final HA cycle and is exiting.
     private(set) var isClosed = false
 
     private let wakeUp: WakeUpSignal
@@ -112,7 +112,7 @@ final class RequestQueue {
         let observation = observation()
         switch scheduled.dueState(observation) {
         case .notYetDue:
-            // The end of a job or of maintenance mode starts a cycle.
+            // No timer is needed during a job or in maintenance mode, because the end of either starts a cycle.
             if observation.settings.isPaused || observation.job != nil { return nil }
             return max(scheduled.at.time - time.wallTime, .milliseconds(100))
         case .alreadyRestarted: log.info("the scheduled restart is dropped: PostgreSQL was restarted meanwhile")

@@ -7,9 +7,12 @@ struct CycleLogFilter {
 
     /// Returns true, and remembers the line, if it should be logged. With `deduplicates`, a routine line is never repeated
     /// (CFG-065, CFG-336).
-    mutating func recordIfShouldLog(_ line: String, isRoutine: Bool, at now: Moment, loopWait: Duration, deduplicates: Bool) -> Bool
-    {
-        if let lastLogged, lastLogged.line == line, isRoutine && deduplicates || now - lastLogged.at < loopWait / 2 { return false }
+    mutating func recordIfShouldLog(
+        _ line: String, isRoutine: Bool, at now: Moment, loopWait: Duration, deduplicates: Bool
+    ) -> Bool {
+        if let lastLogged, lastLogged.line == line, isRoutine && deduplicates || now - lastLogged.at < loopWait / 2 {
+            return false
+        }
         lastLogged = (line, now)
         return true
     }

@@ -48,7 +48,8 @@ final class CycleReporter {
         let deduplicates = config.local.log.deduplicatesHACycleLogLines && log.logLevel == .info
         guard
             filter.recordIfShouldLog(
-                line, isRoutine: reason.isLoggedAsNoAction, at: now, loopWait: settings.loopWait, deduplicates: deduplicates)
+                line, isRoutine: reason.isLoggedAsNoAction, at: now, loopWait: settings.loopWait,
+                deduplicates: deduplicates)
         else { return }
         // The lock owner is not logged while the cluster is stable (HA-345).
         if !reason.isLoggedAsNoAction {

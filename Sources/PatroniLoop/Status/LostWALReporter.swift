@@ -32,7 +32,8 @@ final class LostWALReporter {
     private var me: MemberName { config.memberName }
     private var now: Moment { time.now }
 
-    /// Loads the loss that a previous agent process has found. The REST API reports it, but no notification is sent.
+    /// Loads the newest record of discarded WAL that a previous agent process has saved. The REST API reports that
+    /// record, but no notification is sent.
     func loadInBackground(isolation: isolated any Actor = #isolation) {
         Task {
             _ = isolation
@@ -41,7 +42,8 @@ final class LostWALReporter {
         }
     }
 
-    /// Checks for a new loss in the background, if `job` might have discarded WAL or established that none was lost.
+    /// Checks in the background for a new record of discarded WAL, if `job` might have discarded WAL or established
+    /// that none was lost.
     func checkForLostWAL(after job: Job, duration: Duration, isolation: isolated any Actor = #isolation) {
         switch job {
         case .rewind, .reinitialize, .reinitializeFromLeader, .checkDivergence, .start: break
@@ -59,7 +61,8 @@ final class LostWALReporter {
     }
 
     private func report(_ loss: DivergedWAL, jobStart: WallTime) {
-        // A known loss changes when its table names are resolved, which is not reported again.
+        // The record of discarded WAL changes when its table names are resolved. That change is not reported as a new
+        // loss.
         let isNew = loss.discardedAt >= jobStart && board.lostWAL?.isSame(as: loss) != true
         board.recordLostWAL(loss)
         board.publishSnapshot()

@@ -44,7 +44,8 @@ final class MemberStatus {
         return memory.role
     }
 
-    /// The server's status with the timeline that this member has in common with the cluster.
+    /// The server's status as reported to other members. If `sharedTimeline` is set, it replaces the server's own
+    /// timeline.
     var serverStatus: ServerStatus { postgres.status.reporting(sharedTimeline: sharedTimeline) }
 
     /// The last common timeline, if this member and the cluster have each begun a different timeline with the same number.
@@ -54,8 +55,8 @@ final class MemberStatus {
             in: cluster.current, me: me, ownHistoryRow: postgres.latest.timelineOrigin)?.timeline
     }
 
-    /// The member key is refreshed during long jobs, but the WAL positions of a server that is being stopped or cloned are
-    /// meaningless (HA-400, DCS-022).
+    /// Whether this member's LSNs can be published. The member key is refreshed during long jobs too, but the LSNs of a
+    /// server that is being stopped or cloned are meaningless (HA-400, DCS-022).
     var hasMeaningfulLSNs: Bool {
         switch jobs.current?.job {
         case nil, .promote, .follow, .checkDivergence: true
@@ -65,7 +66,8 @@ final class MemberStatus {
 
     private var isCustomBootstrap: Bool { config.local.bootstrap?.usesCustomMethod == true }
 
-    /// A custom bootstrap method, such as a restore from a backup, has states of its own (HA-059, HA-061).
+    /// The member state to report during a bootstrap. A custom bootstrap method, such as a restore from a backup, has
+    /// states of its own (HA-059, HA-061).
     private var bootstrapState: MemberState {
         guard isCustomBootstrap else { return .initializing }
         return postgres.status == .stopped ? .runningCustomBootstrap : .startingAfterCustomBootstrap

@@ -75,8 +75,10 @@ final class StatusBoard {
             pendingRestartReason: server.parametersPendingRestart.isEmpty ? nil : server.parametersPendingRestart,
             scheduledRestart: requests.scheduledRestart, cluster: cluster.current, settings: settings,
             dcsLastSeen: cluster.lastReadAt?.secondsSince1970 ?? 0, failsafeMembers: failsafe.failsafeKeyContent,
-            failsafeActiveUntil: [lease.current.failsafeAgreedUntil, lease.current.failsafePromise?.until].compactMap { $0 }
-                .max(),
+            failsafeActiveUntil: [lease.current.failsafeAgreedUntil, lease.current.failsafePromise?.until].compactMap {
+                $0
+            }
+            .max(),
             tags: Tags(config.local.tags.valuesForMemberKey), leadershipExpiresAt: lease.expiry,
             nextCycleDueAt: rateLimiter.lastCycleStart + settings.loopWait,
             hasWatchdogFailed: leaseGuard.stepDownReason != nil)
@@ -84,7 +86,8 @@ final class StatusBoard {
         snapshot.conditions = server.conditions
         snapshot.slotProblems = server.slotProblems
         snapshot.sealedFailoverCounts = sealedFailoverCounts
-        // The leader's own member key in the cached cluster state is up to two cycles old.
+        // Add the unresponsive members to this leader's entry directly, because its member key in the cached cluster
+        // state is up to two cycles old.
         if let names = heartbeatFailures.persistentlyFailingMembers,
             let own = cluster.current?.members.firstIndex(where: { $0.name == me })
         {

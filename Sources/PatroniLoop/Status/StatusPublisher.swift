@@ -110,7 +110,9 @@ final class StatusPublisher {
         member.fencingMechanisms = leaseGuard.statusSummary
         member.sealedFailoverStatus = seals.publishedState
         member.upgradeProtocolVersion = MajorUpgrade.protocolVersion
-        if lease.isValid { member.sealedFailoverStatus?.unresponsiveMembers = heartbeatFailures.persistentlyFailingMembers }
+        if lease.isValid {
+            member.sealedFailoverStatus?.unresponsiveMembers = heartbeatFailures.persistentlyFailingMembers
+        }
         member.pendingRestart = !server.parametersPendingRestart.isEmpty
         member.pendingRestartReason = server.parametersPendingRestart.isEmpty ? nil : server.parametersPendingRestart
         member.scheduledRestart = requests.scheduledRestart?.memberKeyJSON
@@ -126,8 +128,8 @@ final class StatusPublisher {
         return member
     }
 
-    /// Publishes the tag `nosync` and waits briefly until the leader has chosen another synchronous standby. The tag remains until
-    /// ``endSyncOptOut()`` is called.
+    /// Publishes the tag `nosync` and waits briefly until the leader has chosen another synchronous standby. The tag
+    /// remains until ``endSyncStandbyOptOut()`` is called.
     func beginSyncStandbyOptOut() async {
         await syncOptOut.request { deadline in await duplicates.write(memberKeyContent, by: deadline) }
     }
@@ -169,7 +171,8 @@ final class StatusPublisher {
         guard let timeline = postgres.status.running?.timeline,
             var history = await monitor.history(of: timeline, by: now + Timeouts.query)
         else { return }
-        history.merge(stored, leader: me, beganNewestTimeline: memory.current.ownTimeline == .createdByOwnPromotion(timeline))
+        history.merge(
+            stored, leader: me, beganNewestTimeline: memory.current.ownTimeline == .createdByOwnPromotion(timeline))
         history.addPlaceholderForSkippedTimelines(before: timeline)
         history.keepNewest(settings.maximumHistoryRows)
         _ = await dcs.writeHistory(history, over: stored, by: lease.dcsRequestDeadline())
@@ -183,7 +186,8 @@ final class StatusPublisher {
                 ? postgres.status.running?.position : nil)
     }
 
-    /// Publishes the members that must accept this leader in failsafe mode. Other members are not allowed to take over (HA-212).
+    /// Writes the `failsafe` key, which lists the members that must accept this leader in failsafe mode. A member that
+    /// is not listed is not allowed to take over (HA-212).
     private func publishFailsafeKey(by deadline: Moment) async {
         guard let members = failsafe.beginKeyUpdate() else { return }
         // The lease file is written first, because the next agent process must also query every member that the key might list.

@@ -87,11 +87,13 @@ package struct StatusSnapshot: Sendable, Hashable {
     package init(
         name: MemberName, scope: String, patroniVersion: String, state: MemberState = .stopped,
         role: MemberRole = .uninitialized, server: ServerStatus = .stopped, serverObservedAt: Moment,
-        lastTimelineSharedWithCluster: Timeline? = nil, walSenders: [WalSender] = [], systemIdentifier: SystemIdentifier? = nil,
+        lastTimelineSharedWithCluster: Timeline? = nil, walSenders: [WalSender] = [],
+        systemIdentifier: SystemIdentifier? = nil,
         pendingRestartReason: JSONObject? = nil, scheduledRestart: ScheduledRestart? = nil, cluster: Cluster? = nil,
         settings: ClusterSettings = ClusterSettings(), dcsLastSeen: Int64 = 0,
         failsafeMembers: [MemberName: String]? = [:], failsafeActiveUntil: Moment? = nil, tags: Tags = Tags(),
-        leadershipExpiresAt: Moment? = nil, nextCycleDueAt: Moment, hasWatchdogFailed: Bool = false, logQueueSize: Int = 0,
+        leadershipExpiresAt: Moment? = nil, nextCycleDueAt: Moment, hasWatchdogFailed: Bool = false,
+        logQueueSize: Int = 0,
         logRecordsLost: Int = 0
     ) {
         self.name = name

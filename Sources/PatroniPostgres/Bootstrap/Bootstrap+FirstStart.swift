@@ -17,7 +17,7 @@ extension Bootstrap {
         return desired
     }
 
-    /// Writes the configuration of a normal primary. Call this after ``BootstrapUsers/create(_:hook:by:)``.
+    /// Writes the configuration of a normal primary. Call this after ``BootstrapUsers/createRoles(on:postBootstrapScript:by:)``.
     ///
     /// The caller must then reload the server, or restart it if `hba_file` names a different file or hot standby was
     /// off. The caller must also close connections that were opened without a password.

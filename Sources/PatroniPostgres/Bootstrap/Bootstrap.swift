@@ -83,7 +83,7 @@ struct Bootstrap: Sendable {
     /// Runs the bootstrap method. The data directory must be empty. After a failure, the caller must move the data
     /// directory aside (HA-055). Cancelling the task terminates initdb or the custom command.
     ///
-    /// - Returns: Whether the method has already completed the recovery. Assign this value to ``isRecovered`` for the
+    /// - Returns: Whether the method has already completed the recovery. Assign this value to ``hasMethodCompletedRecovery`` for the
     ///   first start.
     @discardableResult
     func run(by deadline: Moment = .distantFuture) async throws(BootstrapError) -> Bool {

@@ -41,7 +41,8 @@ struct Bootstrapper {
     func bootstrap(_ settings: BootstrapSettings) async throws(JobFailure) {
         let initialSettings = instance.settings
         try await writer.withBootstrapInProgress { () async throws(JobFailure) in try await createCluster(settings) }
-        // A reload during the bootstrap was not written to the files.
+        // If the agent's configuration was reloaded during the bootstrap, the new settings have not been written to
+        // PostgreSQL's files yet. Apply them now.
         if instance.settings != initialSettings { await configuration.reconcile(force: true) }
     }
 
@@ -61,7 +62,8 @@ struct Bootstrapper {
         if await offPool({ [directory = instance.settings.dataDirectory] in
             IncompleteDataDirectory.isAbandoned(directory)
         }) {
-            // The unfinished clone belongs to a cluster that apparently no longer exists, and initdb needs an empty directory.
+            // Move an abandoned partial clone aside, because initdb needs an empty directory. The cluster that was
+            // being cloned apparently no longer exists.
             await setAsideFailedBootstrap()
         }
         let isRecovered = try await runBootstrapMethod(
@@ -71,12 +73,14 @@ struct Bootstrapper {
         let bootstrap = Bootstrap(
             server: server, settings: settings, binaries: instance.binaries, hasMethodCompletedRecovery: isRecovered)
         var pending = PendingRestart()
-        let parameters = await launcher.raiseParametersForExistingSlots(ServerParameters.desired(server), pendingRestart: &pending)
+        let parameters = await launcher.raiseParametersForExistingSlots(
+            ServerParameters.desired(server), pendingRestart: &pending)
         try await launcher.launch(server, bootstrap.firstStartConfiguration(parameters), timeout: .seconds(3600))
         try await waitForEndOfRecovery()
         do throws(BootstrapError) {
             try await BootstrapUsers(server: server, binaries: instance.binaries).createRoles(
-                on: instance.settings.localConnection(.patroni), postBootstrapScript: settings.postBootstrapCommand, by: .distantFuture)
+                on: instance.settings.localConnection(.patroni), postBootstrapScript: settings.postBootstrapCommand,
+                by: .distantFuture)
             // In a restored database, Citus is already set up.
             if !bootstrap.plan.isCustom { try await CitusSetup(instance.settings)?.run(by: .distantFuture) }
         } catch { throw JobFailure(error.description) }
@@ -88,7 +92,8 @@ struct Bootstrapper {
     private func runBootstrapMethod(_ bootstrap: Bootstrap) async throws(JobFailure) -> Bool {
         try await tracker.withDiscoverySuspended { () async throws(JobFailure) -> Bool in
             do throws(BootstrapError) { return try await bootstrap.run() } catch {
-                await ScriptStartedServer.find(in: instance.settings.dataDirectory, binaries: instance.binaries)?.shutDownImmediately()
+                await ScriptStartedServer.find(in: instance.settings.dataDirectory, binaries: instance.binaries)?
+                    .shutDownImmediately()
                 throw JobFailure(error.description)
             }
         }
@@ -101,13 +106,17 @@ struct Bootstrapper {
             guard tracker.isRunning else {
                 let server = try await instance.server()
                 throw await launcher.diagnoseFailedStart(
-                    ServerParameters.launchConfiguration(server, writer.writtenParameters), server, status: nil, previousLogList: nil)
+                    ServerParameters.launchConfiguration(server, writer.writtenParameters), server, status: nil,
+                    previousLogList: nil)
             }
             do throws(SQLError) {
-                if try await connections.statusInspector.queryRunningServer(by: time.now + .seconds(2)).isPrimary { return }
+                if try await connections.statusInspector.queryRunningServer(by: time.now + .seconds(2)).isPrimary {
+                    return
+                }
             } catch  where error.description != lastError {
                 lastError = error.description
-                // Rejections are normal while PostgreSQL starts, but each distinct error is logged once in case it persists.
+                // Log each distinct connection error once. Errors are normal while PostgreSQL starts, but one of them
+                // might persist.
                 log.info("waiting for the new PostgreSQL to accept writes: \(lastError)")
             } catch {}
             await time.sleep(until: time.now + .milliseconds(50))
@@ -115,7 +124,8 @@ struct Bootstrapper {
         throw JobFailure("called off")
     }
 
-    /// Replaces the temporary configuration of the first start (HA-062).
+    /// Replaces the temporary configuration that PostgreSQL used for its first start after the bootstrap with the
+    /// regular configuration (HA-062).
     private func applyRegularConfiguration(_ bootstrap: Bootstrap, _ server: LocalServer) async throws(JobFailure) {
         let parameters = ServerParameters.desired(server)
         let change: ConfigurationChange
@@ -147,7 +157,8 @@ struct Bootstrapper {
     }
 
     func canCloneWithoutLeader() async -> Bool {
-        // The result does not depend on the version, which is unknown without a data directory.
+        // Pass 0 as the PostgreSQL version. The version is unknown without a data directory, and it does not affect the
+        // result.
         ReplicaCreation(
             instance.server(version: 0), instance.binaries, in: instance.cluster.standbyCluster, logger: log, time: time
         ).worksWithoutSourceMember
@@ -170,7 +181,8 @@ struct Bootstrapper {
             try await instance.server(), relaying, in: instance.cluster.standbyCluster, logger: log, time: time)
         do throws(ReplicaCreationError) { _ = try await copy(creation) } catch { throw JobFailure(error.description) }
         do throws(PostmasterError) {
-            try await ScriptStartedServer.find(in: instance.settings.dataDirectory, binaries: instance.binaries)?.shutDown()
+            try await ScriptStartedServer.find(in: instance.settings.dataDirectory, binaries: instance.binaries)?
+                .shutDown()
         } catch { throw JobFailure(error.description) }
         instance.invalidateVersion()
         writer.forgetWrittenRecoverySettings()

@@ -74,7 +74,8 @@ struct PointInTimeRecovery: Sendable {
         guard postmaster.process.exitStatus == 0 else {
             let failure = FailedStartDiagnoser(
                 launch: launch, binaries: binaries, version: server.version / 10000,
-                currentLogfilesStampBeforeStart: await FailedStartDiagnoser.currentLogfilesStamp(in: launch.dataDirectory))
+                currentLogfilesStampBeforeStart: await FailedStartDiagnoser.currentLogfilesStamp(
+                    in: launch.dataDirectory))
             throw JobFailure(await failure.message(status: postmaster.process.exitStatus, by: time.now + .seconds(3)))
         }
     }

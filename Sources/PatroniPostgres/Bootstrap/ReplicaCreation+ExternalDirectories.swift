@@ -53,7 +53,9 @@ extension ReplicaCreation {
     }
 
     /// Returns the local paths of the source server's tablespaces, or an empty array if the source cannot be queried.
-    package func localTablespacePaths(of source: ServerAddress, baseBackupArguments arguments: [String]) async -> [String] {
+    package func localTablespacePaths(of source: ServerAddress, baseBackupArguments arguments: [String]) async
+        -> [String]
+    {
         let query = "SELECT pg_catalog.pg_tablespace_location(oid) FROM pg_catalog.pg_tablespace"
         let deadline = time.now + .seconds(5)
         for user in [server.rewindUser, server.settings.replication] {
@@ -70,7 +72,8 @@ extension ReplicaCreation {
     }
 
     /// Applies `--tablespace-mapping=OLD=NEW` to a location. An equals sign in a path is escaped with a backslash.
-    package static func mappedTablespaceLocation(of location: String, baseBackupArguments arguments: [String]) -> String {
+    package static func mappedTablespaceLocation(of location: String, baseBackupArguments arguments: [String]) -> String
+    {
         for argument in arguments where argument.hasPrefix("--tablespace-mapping=") {
             var names = [""]
             var rest = argument.dropFirst("--tablespace-mapping=".count)

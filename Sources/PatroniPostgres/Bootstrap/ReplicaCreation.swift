@@ -53,7 +53,8 @@ package struct ReplicaCreation: Sendable {
     var worksWithoutSourceMember: Bool { methods.contains(where: worksWithoutSourceMember) }
 
     private func worksWithoutSourceMember(_ method: String) -> Bool {
-        method != "basebackup" && server.settings.replicaMethodSections[method]?["no_leader"].flatMap(Tags.parseBoolean) == true
+        method != "basebackup"
+            && server.settings.replicaMethodSections[method]?["no_leader"].flatMap(Tags.parseBoolean) == true
     }
 
     /// Tries the methods in order and returns the name of the first that succeeds. If `source` is nil, only methods
@@ -84,14 +85,16 @@ package struct ReplicaCreation: Sendable {
         if methods.isEmpty { methods = ["basebackup"] }
         if connection == nil { methods = methods.filter(worksWithoutSourceMember) }
         guard !methods.isEmpty else { throw .noSourceAvailable }
-        let environment = await ServerConfiguration(server).writePassfileAndReturnEnvironment(for: connection ?? ConnectionString())
+        let environment = await ServerConfiguration(server).writePassfileAndReturnEnvironment(
+            for: connection ?? ConnectionString())
         let text = connection?.withoutPassword().text(version: server.version) ?? ""
         var failures: [String] = []
         while !methods.isEmpty {
             let method = methods.removeFirst()
             var failure =
                 method == "basebackup"
-                ? try await runBaseBackup(from: address, connectionString: text, environment: environment) : try await runCustomMethod(method, connectionString: text, environment: environment)
+                ? try await runBaseBackup(from: address, connectionString: text, environment: environment)
+                : try await runCustomMethod(method, connectionString: text, environment: environment)
             if failure == nil, method != "basebackup", let version = await dataVersionIfOlderThanBinaries() {
                 failure = "\(method) restored a backup of PostgreSQL \(version)"
                 logger.error("\(failure ?? ""), which is from before a major upgrade")

@@ -6,10 +6,12 @@ import PatroniClusterModel
 /// primary's row is never removed. Rows can be added or removed only while the metadata of all primaries is in sync,
 /// which is not the case in a transaction that has changed a node's address.
 enum CitusNodeChanges {
-    /// Returns the changes to apply. If `isHidden` is true, the primary gets an unreachable address, so that statements
-    /// block until the transaction ends (HA-333). `hasMoved` is true if the open transaction has already moved a node.
+    /// Returns the `pg_dist_node` changes to apply. If `makesPrimaryUnreachable` is true, the primary gets an
+    /// unreachable address, so that statements block until the transaction ends (HA-333). `transactionHasMovedNode` is
+    /// true if the open transaction has already changed a node's address.
     static func changes(
-        from table: [CitusNodeRow], to desired: CitusTopology, makesPrimaryUnreachable: Bool = false, transactionHasMovedNode: Bool = false
+        from table: [CitusNodeRow], to desired: CitusTopology, makesPrimaryUnreachable: Bool = false,
+        transactionHasMovedNode: Bool = false
     ) -> [CitusNodeChange] {
         let rows = table.filter { $0.group == desired.group }.sorted { $0.id < $1.id }
         guard let primary = rows.first(where: \.isPrimary) else {
@@ -25,7 +27,8 @@ enum CitusNodeChanges {
         var changes: [CitusNodeChange] = []
         if primary.address != target {
             if let index = unusedRows.firstIndex(where: { $0.address == target }) {
-                changes += reassignPromotedStandbyRow(primary: primary, promoted: unusedRows.remove(at: index), missingStandbys: &missing)
+                changes += reassignPromotedStandbyRow(
+                    primary: primary, promoted: unusedRows.remove(at: index), missingStandbys: &missing)
             }
             changes.append(.updateAddress(id: primary.id, to: target))
         }
@@ -50,7 +53,8 @@ enum CitusNodeChanges {
         } else if !missing.isEmpty {
             return [.updateAddress(id: promoted.id, to: missing.removeFirst())]
         }
-        let makesRoom: [CitusNodeChange] = primary.address == old ? [.updateAddress(id: primary.id, to: old.withUnresolvableHost)] : []
+        let makesRoom: [CitusNodeChange] =
+            primary.address == old ? [.updateAddress(id: primary.id, to: old.withUnresolvableHost)] : []
         return makesRoom + [.updateAddress(id: promoted.id, to: old)]
     }
 }

@@ -20,8 +20,8 @@ actor CitusNodeManager: CitusNodeTable {
     private var alarm: Alarm?
     /// The callers that are waiting for a `pg_dist_node` update to be applied, keyed by the ID of the update.
     private var waiters: [Int: CheckedContinuation<Void, Never>] = [:]
-    /// Incremented when this server stops being the primary. The results of work started in an earlier generation are
-    /// ignored.
+    /// The number of times that this server has stopped being the primary. The result of an update is ignored if this
+    /// number changed while the update ran.
     private var demotionCount = 0
     /// The most recent error. It is kept so that an error that recurs in every periodic update is logged only once.
     private var lastError = ""
@@ -117,7 +117,8 @@ actor CitusNodeManager: CitusNodeTable {
         let isOpen = queue.transaction != nil
         let rows = try await connection.query(CitusNodeRow.query, by: deadline).compactMap(CitusNodeRow.init)
         let changes = CitusNodeChanges.changes(
-            from: rows, to: update.desired, makesPrimaryUnreachable: update.makesPrimaryUnreachable, transactionHasMovedNode: isOpen)
+            from: rows, to: update.desired, makesPrimaryUnreachable: update.makesPrimaryUnreachable,
+            transactionHasMovedNode: isOpen)
         if changes.isEmpty, !isOpen { return false }
         if !isOpen { try await connection.execute("BEGIN", by: deadline) }
         for change in changes {
@@ -160,7 +161,8 @@ extension SQLError {
     /// switchover of the coordinator. The next primary reconciles `pg_dist_node` again.
     var indicatesDemotion: Bool {
         switch self {
-        case .connectionLost, .cancelled, .cannotConnect(.noServerListening, _), .cannotConnect(.startingOrStopping, _): true
+        case .connectionLost, .cancelled, .cannotConnect(.noServerListening, _), .cannotConnect(.startingOrStopping, _):
+            true
         // SQLSTATE 25006 is read_only_sql_transaction.
         case .server(let problem): problem.sqlState == "25006"
         case .cannotConnect, .timedOut: false

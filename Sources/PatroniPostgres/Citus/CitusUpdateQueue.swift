@@ -54,7 +54,9 @@ struct CitusUpdateQueue: Sendable {
     mutating func reconcile(_ all: [CitusTopology], readAt seen: Moment) {
         for desired in all where transaction?.group != desired.group {
             if let noticed = lastNotificationTimeByGroup[desired.group], noticed >= seen { continue }
-            if updates.contains(where: { $0.desired.group == desired.group && $0.switchoverNotification != nil }) { continue }
+            if updates.contains(where: { $0.desired.group == desired.group && $0.switchoverNotification != nil }) {
+                continue
+            }
             _ = add(desired, nil)
         }
     }
@@ -74,7 +76,9 @@ struct CitusUpdateQueue: Sendable {
     /// transaction are applied. Otherwise the update for the coordinator's group comes first.
     func nextStep(at now: Moment) -> Step {
         if let transaction {
-            if let update = updates.first(where: { $0.desired.group == transaction.group }) { return .applyUpdate(update) }
+            if let update = updates.first(where: { $0.desired.group == transaction.group }) {
+                return .applyUpdate(update)
+            }
             return now >= transaction.deadline ? .rollBack : .wait(until: transaction.deadline)
         }
         let first = updates.first { $0.desired.group == CitusGroup.coordinator } ?? updates.first
@@ -86,7 +90,9 @@ struct CitusUpdateQueue: Sendable {
         updates.removeAll { $0.id == update.id }
         transaction =
             isOpen
-            ? OpenTransaction(group: update.desired.group, deadline: now + (update.switchoverNotification?.clientPauseTimeout ?? .zero)) : nil
+            ? OpenTransaction(
+                group: update.desired.group,
+                deadline: now + (update.switchoverNotification?.clientPauseTimeout ?? .zero)) : nil
     }
 
     /// Records that the agent or the server rolled back the transaction.

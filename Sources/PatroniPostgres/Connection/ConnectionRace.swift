@@ -31,7 +31,9 @@ struct ConnectionRace {
     /// response. Throws if all attempts have failed.
     mutating func startDueAttempts(at now: Moment, by deadline: Moment) throws(SQLError) -> Moment {
         while runningAttempts.isEmpty || now >= nextAttemptTime, let next = unstartedAttempts.popFirst() {
-            guard let handle = LibpqHandle.startConnecting(next) else { throw .cannotConnect(.other, message: "out of memory") }
+            guard let handle = LibpqHandle.startConnecting(next) else {
+                throw .cannotConnect(.other, message: "out of memory")
+            }
             // Verbose mode adds the SQLSTATE to the message, which is the only way to obtain it before the connection
             // is established.
             PQsetErrorVerbosity(handle.pgConn, PQERRORS_VERBOSE)

@@ -91,7 +91,8 @@ final class LibpqHandle {
         }
         let hints: [(String, SQLError.ConnectFailure)] = [
             ("Connection refused", .noServerListening), ("No such file or directory", .noServerListening),
-            ("password", .authenticationFailed), ("authentication", .authenticationFailed), ("timeout expired", .timedOut),
+            ("password", .authenticationFailed), ("authentication", .authenticationFailed),
+            ("timeout expired", .timedOut),
         ]
         return .cannotConnect(hints.first { text.contains($0.0) }?.1 ?? .other, message: text)
     }

@@ -39,8 +39,8 @@ extension PostgresSettings {
 }
 
 extension Postmaster {
-    /// Returns the listen settings in `postmaster.pid` if they differ from `wanted`, and otherwise nil. They can differ
-    /// if a previous agent process started PostgreSQL before the settings were changed.
+    /// Returns the listen settings in `postmaster.pid` if they differ from `desired`, and otherwise nil. They can
+    /// differ if a previous agent process started PostgreSQL before the settings were changed.
     package func listenSettings(differingFrom desired: ListenSettings, by deadline: Moment) async -> ListenSettings? {
         await pidFile(by: deadline)?.listenSettings(differingFrom: desired)
     }

@@ -1,5 +1,5 @@
-// One connection to PostgreSQL. Except for opening a client session, every wait is a poll(2) with the caller's deadline,
-// on a thread of the connection's own, so that a stopped server holds up nothing else.
+// One connection to PostgreSQL. Each connection has a dedicated thread, so that a hung server blocks nothing else. The
+// thread waits in poll(2) until the caller's deadline, except while it opens a client session.
 
 import CLibpq
 import Glibc
@@ -122,7 +122,9 @@ package actor SQLConnection {
 
     /// Runs a command that starts a replication stream, reads only the start of the stream and closes the connection.
     /// Throws the server's error if the server sends one instead of data.
-    nonisolated func probeReplicationStream(_ command: String, for timeout: Duration, by deadline: Moment) async throws(SQLError) {
+    nonisolated func probeReplicationStream(_ command: String, for timeout: Duration, by deadline: Moment)
+        async throws(SQLError)
+    {
         try await runCancellably { connection throws(SQLError) in
             try connection.readStartOfStream(command: command, dataTimeout: timeout, by: deadline)
         }
@@ -137,7 +139,8 @@ package actor SQLConnection {
 
     private func configureSession(_ parameters: ConnectionString, _ deadline: Moment) throws(SQLError) {
         let encoding = PQparameterStatus(handle?.pgConn, "server_encoding").map { String(cString: $0) }
-        let session = SessionParameters(version: serverVersion, encoding: encoding, pgOptionsValue: parameters["options"])
+        let session = SessionParameters(
+            version: serverVersion, encoding: encoding, pgOptionsValue: parameters["options"])
         self.session = session
         try run(script: session.setStatementsSQL, deadline)
     }
@@ -296,7 +299,9 @@ extension SQLConnection {
         }
     }
 
-    private func readResults(from handle: LibpqHandle, statement what: String, by deadline: Moment) throws(SQLError) -> SQLResult {
+    private func readResults(from handle: LibpqHandle, statement what: String, by deadline: Moment) throws(SQLError)
+        -> SQLResult
+    {
         var last = SQLResult()
         var failure: SQLError?
         var deadline = deadline
@@ -335,7 +340,9 @@ extension SQLConnection {
         return last
     }
 
-    fileprivate func readStartOfStream(command: String, dataTimeout timeout: Duration, by deadline: Moment) throws(SQLError) {
+    fileprivate func readStartOfStream(command: String, dataTimeout timeout: Duration, by deadline: Moment)
+        throws(SQLError)
+    {
         guard isOpen, let handle else { throw .alreadyClosed }
         defer { self.handle = nil }
         guard PQsendQuery(handle.pgConn, command) == 1 else { throw .connectionLost(handle.lastErrorMessage) }

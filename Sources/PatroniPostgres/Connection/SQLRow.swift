@@ -30,7 +30,7 @@ package struct SQLRow: Sendable, Hashable {
         return bytes
     }
 
-    /// Decodes a column produced by ``epochMicroseconds(_:)``.
+    /// Decodes a column produced by ``epochMicrosecondsSQL(_:)``.
     package func time(_ name: String) -> WallTime? { int(name).map { WallTime(microseconds: $0) } }
 
     /// Returns SQL that converts a timestamptz to microseconds since 1970, independent of the time zone and date style.

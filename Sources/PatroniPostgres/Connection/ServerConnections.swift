@@ -4,7 +4,8 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 
-/// Owns three persistent connections, so that slow work on one cannot delay the others, and the address at which they connect.
+/// Owns the agent's three persistent connections to the local server, and the address to which they connect. The
+/// connections are separate, so that slow work on one cannot delay the others.
 @PostgresActor
 package final class ServerConnections {
     private let instance: LocalInstance
@@ -36,7 +37,9 @@ package final class ServerConnections {
     }
 
     /// The parameters for a superuser connection without a statement timeout.
-    package var maintenanceConnectionString: ConnectionString { settings.localConnection(.patroni, statementTimeout: false) }
+    package var maintenanceConnectionString: ConnectionString {
+        settings.localConnection(.patroni, statementTimeout: false)
+    }
 
     /// Applies the current settings to future connections. If `runningAddress` is nil, they use the configured address.
     func reconfigure(runningAddress: ListenSettings?) async {
@@ -57,14 +60,17 @@ package final class ServerConnections {
 
     /// Returns the maintenance connection, and opens it first if necessary.
     func maintenanceConnection(by deadline: Moment) async throws(SQLError) -> SQLConnection {
-        if let cachedMaintenanceConnection, await cachedMaintenanceConnection.isOpen { return cachedMaintenanceConnection }
+        if let cachedMaintenanceConnection, await cachedMaintenanceConnection.isOpen {
+            return cachedMaintenanceConnection
+        }
         let opened = try await maintenanceLogin.connect(maintenanceConnectionString, by: deadline)
         cachedMaintenanceConnection = opened
         return opened
     }
 
-    /// Runs `body` on the maintenance connection, and runs it again if the connection turns out to be closed. Omitting the check
-    /// beforehand saves a thread switch in every cycle, but `body` must be idempotent.
+    /// Runs `body` on the maintenance connection. If the connection turns out to be closed, `body` runs again on a new
+    /// connection, so `body` must be idempotent. The connection is not checked beforehand, which saves a thread switch
+    /// in every HA cycle.
     func withMaintenanceConnection<Value>(
         by deadline: Moment, _ body: (SQLConnection) async throws(SQLError) -> Value
     ) async throws(SQLError) -> Value {

@@ -135,7 +135,9 @@ extension ConnectionString {
             if login.count == 2 { result["password"] = percentDecode(login[1]) }
             rest = rest[rest.index(after: at)...]
         }
-        let addresses = rest.split(separator: ",").compactMap { Endpoint.splitHostAndPort(String($0), defaultPort: 5432) }
+        let addresses = rest.split(separator: ",").compactMap {
+            Endpoint.splitHostAndPort(String($0), defaultPort: 5432)
+        }
         if !addresses.isEmpty {
             result["host"] = addresses.map(\.host).joined(separator: ",")
             result["port"] = addresses.map { String($0.port) }.joined(separator: ",")

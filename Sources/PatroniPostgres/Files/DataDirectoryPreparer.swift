@@ -41,8 +41,9 @@ struct DataDirectoryPreparer {
         }
     }
 
-    /// Removes empty lock files from socket directories that the agent does not configure. Finding those directories runs the
-    /// `postgres` binary, so it is done only after a failed start.
+    /// Removes empty lock files from the socket directories that PostgreSQL uses if the agent does not set
+    /// `unix_socket_directories`. Call this only after a failed start, because finding those directories requires
+    /// running the `postgres` binary.
     func removeEmptyLockFilesInDefaultDirectories(_ server: LocalServer) async {
         let values = OfflineSettingsReader(files: server.files, binaries: instance.binaries)
         await removeEmptyLockFiles(

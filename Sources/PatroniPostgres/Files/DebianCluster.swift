@@ -25,7 +25,9 @@ package struct DebianCluster: Sendable, Equatable {
         """
 
     /// Returns the clusters whose data directory is `dataDirectory` or contains it.
-    package static func clusters(containing dataDirectory: FilePath, root: FilePath = defaultRoot) async -> [DebianCluster] {
+    package static func clusters(containing dataDirectory: FilePath, root: FilePath = defaultRoot) async
+        -> [DebianCluster]
+    {
         var found: [DebianCluster] = []
         for (version, name) in await offPool({ registeredClusters(in: root) }) {
             let result = try? await ProgramRun(

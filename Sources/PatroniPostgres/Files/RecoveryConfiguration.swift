@@ -56,7 +56,8 @@ enum RecoveryConfiguration {
     private static func following(
         _ address: ServerAddress, slot: String?, _ parameters: Parameters, _ server: LocalServer
     ) -> RecoverySettings {
-        var settings = RecoverySettings(upstream: walReceiverConnection(to: address, for: server), parameters: parameters)
+        var settings = RecoverySettings(
+            upstream: walReceiverConnection(to: address, for: server), parameters: parameters)
         if let slot { settings.parameters["primary_slot_name"] = slot }
         return settings
     }
@@ -70,7 +71,9 @@ enum RecoveryConfiguration {
     ]
 
     /// Returns the recovery settings that do not depend on the upstream.
-    private static func upstreamIndependentParameters(_ server: LocalServer, _ standbyCluster: StandbyClusterSource?) -> Parameters {
+    private static func upstreamIndependentParameters(_ server: LocalServer, _ standbyCluster: StandbyClusterSource?)
+        -> Parameters
+    {
         var parameters = ServerParameters.recoveryConfiguration(server).filter { name in
             let name = name.lowercased()
             return !name.hasPrefix("recovery_target") && name != "primary_conninfo" && name != "primary_slot_name"

@@ -92,9 +92,10 @@ package struct ServerConfiguration: Sendable {
         return (text, warnings)
     }
 
-    /// Updates all files to match `wanted` and returns which ones changed. Files that already match are not rewritten.
+    /// Updates all files to match `desired` and returns which ones changed. Files that already match are not rewritten.
     func apply(_ desired: DesiredConfiguration) async throws(FileError) -> ConfigurationChange {
-        try await changeFileUnlessJobCancelled(files.mainConfigurationFile) { () throws(FileError) -> ConfigurationChange in
+        try await changeFileUnlessJobCancelled(files.mainConfigurationFile) {
+            () throws(FileError) -> ConfigurationChange in
             try applyBlocking(desired)
         }
     }
@@ -113,7 +114,8 @@ package struct ServerConfiguration: Sendable {
             effective.settings.passfile = passfile.path
             if let warning = passfile.warning { change.warnings.append(warning) }
         }
-        let (text, warnings) = ServerConfiguration(effective, serverSupportedSettingNames: serverSupportedSettingNames).text(desired)
+        let (text, warnings) = ServerConfiguration(effective, serverSupportedSettingNames: serverSupportedSettingNames)
+            .text(desired)
         change.warnings += warnings
         record(.configuration, try writer.writeIfChanged(files.mainConfigurationFile, text))
         if !desired.keepsExistingRecoverySettings {
@@ -155,7 +157,9 @@ package struct ServerConfiguration: Sendable {
         let access = authenticationFileContents(DesiredConfiguration(parameters: parameters))
         return try await changeFileUnlessJobCancelled(files.hostBasedAuthentication) { () throws(FileError) -> Bool in
             var isWritten = false
-            if let text = access.hostBased, try writer.writeIfChanged(files.hostBasedAuthentication, text) { isWritten = true }
+            if let text = access.hostBased, try writer.writeIfChanged(files.hostBasedAuthentication, text) {
+                isWritten = true
+            }
             if let text = access.identityMap, try writer.writeIfChanged(files.identityMap, text) { isWritten = true }
             return isWritten
         }
@@ -183,7 +187,7 @@ package struct ServerConfiguration: Sendable {
         return written == nil ? ["PGPASSWORD": password] : ["PGPASSFILE": path.string]
     }
 
-    /// Reads the passfile named in the running configuration, for ``RunningRecovery``.
+    /// Reads the passfile named in the running configuration, for ``RunningRecoverySettings``.
     func readPassfile(_ path: FilePath) async -> String? {
         await offPool { () -> String? in try? FileReading.text(path) }
     }

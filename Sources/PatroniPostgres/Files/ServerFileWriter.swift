@@ -8,7 +8,8 @@ import SystemPackage
 
 /// A file that the agent writes for the server.
 enum ConfigurationFile: String, Sendable, Hashable, CaseIterable {
-    case configuration, hostBasedAuthentication, identityMap, autoConf = "automaticConfiguration", signalFile = "signal", passfile
+    case configuration, hostBasedAuthentication, identityMap, autoConf = "automaticConfiguration", signalFile =
+        "signal", passfile
 }
 
 package struct ServerFileWriter: Sendable {
@@ -69,7 +70,8 @@ package struct ServerFileWriter: Sendable {
             if path != files.mainConfigurationFile { return try copy(path, to: files.baseConfiguration) }
             return try DurableFile.move(path, to: files.baseConfiguration)
         }
-        throw FileError("find the server's own settings, as initdb writes them, at", files.mainConfigurationFile, .notFound)
+        throw FileError(
+            "find the server's own settings, as initdb writes them, at", files.mainConfigurationFile, .notFound)
     }
 
     /// If the agent runs as root, gives the file the owner of its directory, because the server runs as a different

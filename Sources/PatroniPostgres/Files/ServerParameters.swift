@@ -14,8 +14,9 @@ package enum ServerParameters {
     ]
 
     /// Returns all desired parameters for `server`. They have not yet been validated against the rules for its version.
-    package static func desired(_ server: LocalServer, synchronous: SynchronousStandbyNamesSource = .configuredByOperator) -> Parameters
-    {
+    package static func desired(
+        _ server: LocalServer, synchronous: SynchronousStandbyNamesSource = .configuredByOperator
+    ) -> Parameters {
         let settings = server.settings
         var result = Parameters(settings.parameters).merging(Parameters(settings.agentControlledParameters))
         result["cluster_name"] = server.scope

@@ -50,7 +50,8 @@ final class FencerGuard: Sendable {
             if fencer?.hasExited == true { return "the fencer is gone" }
             if let postmasterLookupError { return "no fencer: \(postmasterLookupError)" }
             guard isServerUnfenceable, let postmaster else { return nil }
-            return "no fencer: \(Fencer.reasonCannotKill(postmaster) ?? "it can't see PostgreSQL (pid \(postmaster.pid))")"
+            return
+                "no fencer: \(Fencer.reasonCannotKill(postmaster) ?? "it can't see PostgreSQL (pid \(postmaster.pid))")"
         }
     }
 
@@ -87,7 +88,9 @@ final class FencerGuard: Sendable {
             state.isEnabled = isPending
             if isPending {
                 start(&state)
-                if let limit = state.writesAllowedUntil { state.fencer?.setDeadline(limit.end.map { $0 - Fencing.marginBeforeLeaseExpiry }) }
+                if let limit = state.writesAllowedUntil {
+                    state.fencer?.setDeadline(limit.end.map { $0 - Fencing.marginBeforeLeaseExpiry })
+                }
             } else {
                 state.unreportedKill = state.fencer?.lastKill ?? state.unreportedKill
                 state.fencer.take()?.terminate()

@@ -62,7 +62,9 @@ struct WatchdogController {
 
     private mutating func sendKeepalivesToUnstoppableDevices(at now: Moment) -> Moment? {
         guard let shortest = unstoppableDevices.map(\.timeoutSeconds).min() else { return nil }
-        if let nextUnstoppableDeviceKeepalive, now < nextUnstoppableDeviceKeepalive { return nextUnstoppableDeviceKeepalive }
+        if let nextUnstoppableDeviceKeepalive, now < nextUnstoppableDeviceKeepalive {
+            return nextUnstoppableDeviceKeepalive
+        }
         for device in unstoppableDevices {
             do throws(FileError) { try device.keepAlive() } catch { log.error("This machine will be reset: \(error)") }
         }

@@ -51,7 +51,9 @@ actor WatchdogGuard {
     }
 
     nonisolated func applySettings(_ watchdog: WatchdogSettings, _ settings: ClusterSettings) {
-        sharedState.withLock { $0.target = DesiredWatchdogState(watchdog, settings, leaseExpiry: $0.target.leaseExpiry) }
+        sharedState.withLock {
+            $0.target = DesiredWatchdogState(watchdog, settings, leaseExpiry: $0.target.leaseExpiry)
+        }
         scheduleUpdate()
     }
 

@@ -12,7 +12,7 @@ final class APIStatusReader: Sendable {
     /// How long to wait after a rejected connection, because each attempt adds a line to the server log.
     private static let delayAfterRejectedLogin: Duration = .seconds(5)
 
-    /// The HA loop's observations share this cache.
+    /// The cached end of the WAL that a restarted replica has on disk. The REST API and the HA loop share this cache.
     let unreplayedWAL: UnreplayedWALScanner
     private let connection: ServerInspector
     private let time: any TimeSource
@@ -25,11 +25,14 @@ final class APIStatusReader: Sendable {
         time = base.time
     }
 
-    /// If the server rejects the connection, the result has no status and the caller uses the HA loop's last observation.
+    /// Queries the status of PostgreSQL. If PostgreSQL rejects the connection, the result has no status, and the caller
+    /// uses the HA loop's last observation instead.
     func read(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerStatusQueryResult {
         let requestedAt = time.now
         let unknown = ServerStatusQueryResult(status: nil, requestedAt: requestedAt)
-        if let rejection = lastRejection.withLock({ $0 }), requestedAt - rejection < Self.delayAfterRejectedLogin { return unknown }
+        if let rejection = lastRejection.withLock({ $0 }), requestedAt - rejection < Self.delayAfterRejectedLogin {
+            return unknown
+        }
         do throws(SQLError) {
             let server = try await connection.queryRunningServer(leaderTimeline: leaderTimeline, by: deadline)
             let senders = (try? await connection.walSenders(by: deadline)) ?? []

@@ -85,7 +85,9 @@ package struct ControlDataReader: Sendable {
     }
 
     /// Returns all labels and values that pg_controldata prints, in order (HA-082).
-    package func pgControldataOutput(by deadline: Moment) async throws(ControlDataError) -> [(label: String, value: String)] {
+    package func pgControldataOutput(by deadline: Moment) async throws(ControlDataError) -> [(
+        label: String, value: String
+    )] {
         let result: ProgramResult
         do throws(ProgramError) {
             result = try await binaries.run(.controlData, [dataDirectory.string], english: true, by: deadline)
@@ -103,7 +105,8 @@ package struct ControlDataReader: Sendable {
     }
 
     private func readWithPgControldata(by deadline: Moment) async throws(ControlDataError) -> ControlData {
-        let lines = Dictionary(try await pgControldataOutput(by: deadline).map { ($0.label, $0.value) }, uniquingKeysWith: { $1 })
+        let lines = Dictionary(
+            try await pgControldataOutput(by: deadline).map { ($0.label, $0.value) }, uniquingKeysWith: { $1 })
         guard let data = ControlData(controlDataLines: lines) else {
             throw ControlDataError("pg_controldata printed no system identifier or an unknown cluster state")
         }

@@ -47,21 +47,29 @@ enum ControlFile {
         let version = UInt32(truncatingIfNeeded: littleEndianInteger(in: bytes, offset: Offset.version, byteCount: 4))
         guard let layout = layouts[version] else { return .failure(.unknownVersion(version)) }
         guard bytes.count >= layout.checksum + 4 else { return .failure(.malformed) }
-        guard UInt64(WALChecksum.of(bytes, count: layout.checksum)) == littleEndianInteger(in: bytes, offset: layout.checksum, byteCount: 4) else {
+        guard
+            UInt64(WALChecksum.of(bytes, count: layout.checksum))
+                == littleEndianInteger(in: bytes, offset: layout.checksum, byteCount: 4)
+        else {
             return .failure(.wrongChecksum)
         }
         let state = Int(littleEndianInteger(in: bytes, offset: Offset.state, byteCount: 4))
         guard states.indices.contains(state),
-            let identifier = SystemIdentifier(String(littleEndianInteger(in: bytes, offset: Offset.systemIdentifier, byteCount: 8)))
+            let identifier = SystemIdentifier(
+                String(littleEndianInteger(in: bytes, offset: Offset.systemIdentifier, byteCount: 8)))
         else { return .failure(.malformed) }
-        func timeline(_ offset: Int) -> Timeline? { Timeline(number: Int64(littleEndianInteger(in: bytes, offset: offset, byteCount: 4))) }
+        func timeline(_ offset: Int) -> Timeline? {
+            Timeline(number: Int64(littleEndianInteger(in: bytes, offset: offset, byteCount: 4)))
+        }
         return .success(
             ControlData(
                 systemIdentifier: identifier, state: states[state], timeline: timeline(Offset.checkpointTimeline),
                 checkpoint: LSN(littleEndianInteger(in: bytes, offset: Offset.checkpoint, byteCount: 8)),
-                minimumRecoveryEnd: LSN(littleEndianInteger(in: bytes, offset: layout.minimumRecoveryEnd, byteCount: 8)),
+                minimumRecoveryEnd: LSN(
+                    littleEndianInteger(in: bytes, offset: layout.minimumRecoveryEnd, byteCount: 8)),
                 minimumRecoveryTimeline: timeline(layout.minimumRecoveryTimeline),
-                allowsRewind: bytes[layout.walLogHints] != 0 || littleEndianInteger(in: bytes, offset: layout.dataChecksums, byteCount: 4) != 0))
+                allowsRewind: bytes[layout.walLogHints] != 0
+                    || littleEndianInteger(in: bytes, offset: layout.dataChecksums, byteCount: 4) != 0))
     }
 
     private static func littleEndianInteger(in bytes: [UInt8], offset: Int, byteCount count: Int) -> UInt64 {

@@ -35,7 +35,8 @@ extension ServerInspector {
         return ParameterReading(
             name: name, value: value, context: row["context"] ?? "",
             source: isSessionOverride ? (files.isEmpty ? "default" : "configuration file") : row["source"] ?? "",
-            isPendingRestart: row.bool("pending_restart"), defaultValue: shown(row["boot_val"]), configurationFileEntries: files,
+            isPendingRestart: row.bool("pending_restart"), defaultValue: shown(row["boot_val"]),
+            configurationFileEntries: files,
             roleAndDatabaseOverrides: exceptions.map { "\($0[0] ?? ""): \($0[1] ?? "")" })
     }
 }

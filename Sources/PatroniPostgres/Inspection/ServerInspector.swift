@@ -124,7 +124,9 @@ actor ServerInspector {
     /// Tests whether a primary with unflushed WAL can still write. Returns the problem, or nil if it can write or has
     /// nothing to flush.
     private func checkWALFlush(by deadline: Moment) async -> String? {
-        guard let walFlushStallDuration, walFlushStallDuration >= FlushStallDetector.stallDurationBeforeWriteTest else { return nil }
+        guard let walFlushStallDuration, walFlushStallDuration >= FlushStallDetector.stallDurationBeforeWriteTest else {
+            return nil
+        }
         do throws(SQLError) {
             let connection = try await SQLConnection.open(settings.localConnection(purpose), by: deadline, time: time)
             // This write uses a local commit, because it tests storage and not replication.
@@ -136,7 +138,8 @@ actor ServerInspector {
             return nil
         } catch {
             guard case .timedOut = error else { return nil }
-            return "it answers, but nothing that it writes has reached the disk for \(walFlushStallDuration.wholeSeconds) s"
+            return
+                "it answers, but nothing that it writes has reached the disk for \(walFlushStallDuration.wholeSeconds) s"
         }
     }
 

@@ -30,9 +30,12 @@ final class ServerMonitor {
     private let liveness: LivenessMonitor
     private let dataSize: DatabaseSizeCache
 
-    /// The last successful status query, which stands in for details that are unavailable while the server rejects the agent.
+    /// The result of the last successful status query. While PostgreSQL rejects the agent's login, this result supplies
+    /// the details that cannot be queried.
     private var lastSuccessfulStatus: (pid: Int32, server: RunningServer)?
-    /// True until a search finds no process of an earlier agent in the data directory. Any later process belongs to this agent.
+    /// Whether a tool that the previous agent process started might still be working on the data directory. The value
+    /// is true until a search finds no such tool, because any tool that appears later belongs to the current agent
+    /// process.
     private var mightHaveOrphanedTools = true
     private var cachedTimelineStart: (timeline: Timeline, postmasterStart: WallTime?, row: TimelineHistory.Row)?
 
@@ -67,7 +70,8 @@ final class ServerMonitor {
         // A server that might be running is never reported as stopped.
         let response =
             if let error = tracker.postmasterLookupError { ServerStatus.unresponsive(error) } else {
-                await connections.statusInspector.status(of: tracker.postmaster, leaderTimeline: leaderTimeline, by: deadline)
+                await connections.statusInspector.status(
+                    of: tracker.postmaster, leaderTimeline: leaderTimeline, by: deadline)
             }
         let status = await apiReader.unreplayedWAL.addingEndOfLocalWAL(
             to: recoverStatusIfLoginRejected(response, by: deadline), by: deadline)
@@ -81,10 +85,12 @@ final class ServerMonitor {
         }
         archiver.archiveHistoryFilesIfNeeded(for: status.running)
         var observation = ServerObservation(
-            directory: directory, status: status, slotLSNs: slots.slotLSNs, logicalSlotsToCopy: slots.logicalSlotsToCopy,
+            directory: directory, status: status, slotLSNs: slots.slotLSNs,
+            logicalSlotsToCopy: slots.logicalSlotsToCopy,
             parametersPendingRestart: restarts.pending.json ?? [:],
             timelineOrigin: await timelineStart(of: status.running, by: deadline),
-            connectAddress: connections.runningAddress?.connectAddress, stagedUpgradedClusterID: upgrade.stagedClusterIdentifier)
+            connectAddress: connections.runningAddress?.connectAddress,
+            stagedUpgradedClusterID: upgrade.stagedClusterIdentifier)
         observation.hasPreUpgradeDataCopy = upgrade.hasOldClusterCopyToDelete
         observation.hasPromotionRequest = await promotion.updatePendingRequest(for: status, by: deadline)
         observation.isSuspended = tracker.postmaster?.isSuspended == true
@@ -93,7 +99,8 @@ final class ServerMonitor {
         return observation
     }
 
-    /// Reports the data directory as inaccessible while an upgrade or a process of an earlier agent is changing it.
+    /// Classifies the contents of the data directory. The directory is reported as inaccessible while a major upgrade,
+    /// or a tool that the previous agent process started, is changing it.
     private func inspectDataDirectory(by deadline: Moment) async -> DataDirectoryState {
         if let reason = upgrade.dataDirectoryObstacle { return .inaccessible(reason) }
         if mightHaveOrphanedTools, tracker.postmaster == nil {
@@ -106,8 +113,8 @@ final class ServerMonitor {
         return await instance.controlDataReader.inspect(by: deadline)
     }
 
-    /// If the server rejected the status query, determines its status by other means and restores the access files. A running
-    /// server keeps its role even though the agent cannot connect.
+    /// If PostgreSQL rejected the agent's login, determines its status by other means and rewrites `pg_hba.conf` and
+    /// `pg_ident.conf`. A running server keeps its role even though the agent cannot connect.
     private func recoverStatusIfLoginRejected(_ response: ServerStatus, by deadline: Moment) async -> ServerStatus {
         guard let postmaster = tracker.runningPostmaster, response != .stopped else { return response }
         if let running = response.running {
@@ -125,13 +132,15 @@ final class ServerMonitor {
             await configuration.rewriteAuthenticationFilesOnce()
             return .running(server)
         }
-        // A server that is starting or stopping is not expected to listen.
+        // Do not treat the refused connection as a problem, because a server that is starting or stopping is not
+        // expected to listen.
         if response == .starting { return response }
         await configuration.rewriteAuthenticationFilesOnce()
         return .unresponsive(refusal.description)
     }
 
-    /// Returns the point at which the running server's timeline began. That point never changes, so the file is read once.
+    /// Returns the timeline history row at which the running server's timeline began. The row never changes, so the
+    /// history file is read only once.
     private func timelineStart(of running: RunningServer?, by deadline: Moment) async -> TimelineHistory.Row? {
         guard let running, let timeline = running.timeline, timeline > Timeline(1) else { return nil }
         if let cached = cachedTimelineStart, cached.timeline == timeline,
@@ -148,16 +157,20 @@ final class ServerMonitor {
     private func conditions(by deadline: Moment) async -> ServerDiagnosticConditions {
         var conditions = ServerDiagnosticConditions()
         let files = ServerFiles(instance.settings)
-        // After the deadline the volume might be hung, and one more call would block one more thread.
+        // Check for a full volume only if the deadline has not passed. After the deadline the volume might be hung, and
+        // the check would block another thread.
         if time.now < deadline {
-            conditions.directoryOnFullVolume = await offPool(by: deadline) { FullVolume.directoryOnFullVolume(among: files)?.string } ?? nil
+            conditions.directoryOnFullVolume =
+                await offPool(by: deadline) { FullVolume.directoryOnFullVolume(among: files)?.string } ?? nil
         }
         conditions.recoveryMinApplyDelay = await connections.statusInspector.applyDelay
         conditions.rewindObstacle = rewinder.rewindRetryReason
         return conditions
     }
 
-    nonisolated func readStatusForRESTAPI(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerStatusQueryResult {
+    nonisolated func readStatusForRESTAPI(leaderTimeline: Timeline?, by deadline: Moment) async
+        -> ServerStatusQueryResult
+    {
         await apiReader.read(leaderTimeline: leaderTimeline, by: deadline)
     }
 
@@ -168,7 +181,8 @@ final class ServerMonitor {
         let parameters = connections.settings.localConnection(.heartbeat)
         return await liveness.checkLiveness(postmaster, by: deadline) {
             [connection = connections.statusInspector, time] deadline in
-            // The existing connection works if logins are slow, and a new one works if only the agent's backend is stuck.
+            // Run the query on both the existing connection and a new one. The existing connection works even if logins
+            // are slow, and a new connection works even if the agent's backend is stuck.
             async let existing = try? connection.query(StatusQuery.statement, by: deadline)
             let new = try? await SQLConnection.queryOnce(
                 parameters, StatusQuery.statement.sql, by: deadline, time: time)
@@ -189,8 +203,9 @@ final class ServerMonitor {
         return report
     }
 
-    /// A server that is starting or rejects the credentials is reachable. If the connection attempt gets no response, a new
-    /// message to the local WAL receiver also counts.
+    /// Returns whether the member's PostgreSQL server responds. A server that is starting or rejects the credentials
+    /// counts as reachable. If the connection attempt gets no response, the server still counts as reachable if the
+    /// local WAL receiver has received a message since the attempt began.
     func isReachable(_ member: Member, by deadline: Moment) async -> Bool {
         guard let endpoint = member.endpoint else { return false }
         let start = time.now
@@ -201,7 +216,8 @@ final class ServerMonitor {
             return true
         } catch {
             switch error {
-            case .cannotConnect(.noServerListening, _), .cannotConnect(.timedOut, _), .cannotConnect(.other, _), .timedOut,
+            case .cannotConnect(.noServerListening, _), .cannotConnect(.timedOut, _), .cannotConnect(.other, _),
+                .timedOut,
                 .connectionLost, .cancelled:
                 return await hasWALReceiverReceivedMessage(since: start, by: deadline)
             case .cannotConnect, .server: return true
@@ -209,7 +225,8 @@ final class ServerMonitor {
         }
     }
 
-    /// A message from before `start` does not count, because it might be the last one that a failed node sent.
+    /// Returns whether the local WAL receiver has received a message after the time `start`. An earlier message does
+    /// not count, because it might be the last one that a failed node sent.
     private func hasWALReceiverReceivedMessage(since start: Moment, by deadline: Moment) async -> Bool {
         let sql = """
             SELECT extract(epoch FROM pg_catalog.clock_timestamp() - last_msg_receipt_time) AS age

@@ -45,9 +45,13 @@ extension ActivitySample {
         }
         // After a storage failure, sessions can still read from memory and wait for locks, so neither counts as
         // activity.
-        let isBlockedOnStorage = pairs.contains { $0.new.state == "D" && $0.new.voluntaryContextSwitches == $0.old.voluntaryContextSwitches }
+        let isBlockedOnStorage = pairs.contains {
+            $0.new.state == "D" && $0.new.voluntaryContextSwitches == $0.old.voluntaryContextSwitches
+        }
         if failure == .storageFault || isBlockedOnStorage { return nil }
-        if failure == .lockTimeout || pairs.contains(where: \.new.isLoginWaitingForLock) { return .agentSessionWaitingForLock }
+        if failure == .lockTimeout || pairs.contains(where: \.new.isLoginWaitingForLock) {
+            return .agentSessionWaitingForLock
+        }
         if pairs.contains(where: { $0.new.hasWorked(since: $0.old, interval: sampledAt - earlier.sampledAt) }) {
             return .sessionsWorking
         }
@@ -84,6 +88,7 @@ extension ActivitySample.Process {
         guard ServerProcess(pid: 0, title: title).isClientBackend else { return false }
         if cpuTime - old.cpuTime >= max(.milliseconds(30), interval / 20) { return true }
         // With update_process_title off, the title ends with the client's address: `[local]` or `10.0.0.7(4711)`.
-        return voluntaryContextSwitches > old.voluntaryContextSwitches && [" idle", " idle in transaction", "]", ")"].contains(where: title.hasSuffix)
+        return voluntaryContextSwitches > old.voluntaryContextSwitches
+            && [" idle", " idle in transaction", "]", ")"].contains(where: title.hasSuffix)
     }
 }

@@ -20,9 +20,10 @@ final class ConfigurationManager {
     private let restarts: PendingRestartTracker
     private let apiReader: APIStatusReader
 
-    /// Whether the server's parameters have yet to be read, because it was adopted or rejected the agent's connection.
+    /// Whether the running server's parameters still have to be read and compared with the desired ones. The comparison
+    /// is deferred if the agent found PostgreSQL already running, or if PostgreSQL rejected the agent's login.
     private var needsParameterComparison = false
-    /// Whether the access files have been written since the server last accepted a connection.
+    /// Whether `pg_hba.conf` and `pg_ident.conf` have been written since PostgreSQL last accepted the agent's login.
     private var hasRewrittenAuthenticationFiles = false
 
     init(_ base: BaseComponents, restarts: PendingRestartTracker, apiReader: APIStatusReader) {
@@ -59,7 +60,8 @@ final class ConfigurationManager {
     /// Brings the running server in line with the desired parameters. If `force` is true, the files are rewritten and reloaded
     /// even if no parameter differs.
     func reconcile(force: Bool) async {
-        guard !writer.isBootstrapping, let postmaster = tracker.runningPostmaster, let server = try? await instance.server()
+        guard !writer.isBootstrapping, let postmaster = tracker.runningPostmaster,
+            let server = try? await instance.server()
         else { return }
         let desired = writer.desiredParameters(server)
         do throws(SQLError) {
@@ -82,8 +84,9 @@ final class ConfigurationManager {
         }
     }
 
-    /// Performs a comparison that had to wait until the server accepted connections. The parameters of an adopted server were not
-    /// written by this agent, so they are read from the server first (HA-018).
+    /// Compares the running and the desired parameters, if that comparison had to wait until PostgreSQL accepted
+    /// connections. The running parameters are read first, because the current agent process did not write them if it
+    /// found PostgreSQL already running (HA-018).
     func reconcileIfDeferred(by deadline: Moment) async {
         guard needsParameterComparison else { return }
         needsParameterComparison = false
@@ -110,22 +113,26 @@ final class ConfigurationManager {
 
     // MARK: rejected connections
 
-    /// Records a successful status query, so that the next rejection restores the access files again.
+    /// Records that PostgreSQL accepted the agent's login, so that the next rejected login causes `pg_hba.conf` and
+    /// `pg_ident.conf` to be rewritten again.
     func recordAcceptedConnection() { hasRewrittenAuthenticationFiles = false }
 
-    /// Rewrites the access files once for each period in which the server rejects the agent. An operator might have edited them,
-    /// or an earlier agent might have exited before it wrote the current rules.
+    /// Rewrites `pg_hba.conf` and `pg_ident.conf` once for each period in which PostgreSQL rejects the agent's login.
+    /// An operator might have edited the files, or the previous agent process might have exited before it wrote the
+    /// current rules.
     func rewriteAuthenticationFilesOnce() async {
         if hasRewrittenAuthenticationFiles { return }
         hasRewrittenAuthenticationFiles = true
         await writer.writeAuthenticationFiles()
     }
 
-    /// Writes new parameters for a server that rejects the agent's connection. The synchronous standbys and the upstream of an
-    /// adopted server are unknown, so in that case only the access files are written.
+    /// Writes new parameters while PostgreSQL rejects the agent's login. If the agent found PostgreSQL already running,
+    /// its synchronous standbys and upstream are unknown, so only `pg_hba.conf` and `pg_ident.conf` are written.
     private func writeWithoutComparison(_ desired: Parameters, _ server: LocalServer) async {
         let isReplica = await ServerConfiguration(server).hasStandbySignal()
-        if writer.writtenParameters.isEmpty || isReplica && writer.writtenRecoverySettings == nil { return await writer.writeAuthenticationFiles() }
+        if writer.writtenParameters.isEmpty || isReplica && writer.writtenRecoverySettings == nil {
+            return await writer.writeAuthenticationFiles()
+        }
         await writer.writeAndReload(desired, server)
         needsParameterComparison = true
         log.info("PostgreSQL refuses this agent's login: its configuration is written and loaded without one")

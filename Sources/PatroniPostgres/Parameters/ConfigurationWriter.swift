@@ -18,13 +18,15 @@ package final class ConfigurationWriter {
     private let time: any TimeSource
     private let log: Logger
 
-    /// The parameters in the files. The value is empty if they are unknown.
+    /// The parameters that PostgreSQL's configuration files currently contain. The value is empty if they are unknown.
     private(set) var writtenParameters = Parameters() { didSet { writeCount += 1 } }
-    /// The recovery settings in the files, or nil if they are unknown or the server is a primary.
+    /// The recovery settings that the configuration files currently contain, or nil if they are unknown or the server
+    /// is a primary.
     private(set) var writtenRecoverySettings: RecoverySettings?
     /// Whether the agent found the server running and has not rewritten its recovery settings since.
     private(set) var wasServerFoundRunning = false
-    /// Whether a bootstrap is in progress. The bootstrap owns the files, and connects without a password (CFG-276).
+    /// Whether a bootstrap is in progress. During a bootstrap, only the bootstrap code writes the configuration files,
+    /// and the agent connects without a password (CFG-276).
     private(set) var isBootstrapping = false
     private var writeCount = 0
     /// Determines whether the agent or the operator sets `synchronous_standby_names`.
@@ -42,7 +44,8 @@ package final class ConfigurationWriter {
         self.log = log
     }
 
-    /// Increases whenever the settings or the written parameters are replaced.
+    /// A counter that increases whenever the agent's PostgreSQL settings or the parameters in the configuration files
+    /// are replaced.
     var revision: Int { instance.settingsRevision + writeCount }
 
     // MARK: desired contents
@@ -51,11 +54,14 @@ package final class ConfigurationWriter {
         ServerParameters.desired(server, synchronous: synchronousNames)
     }
 
-    /// Returns the parameters in the files. On a replica they can be higher than the configured values (CFG-250).
+    /// Returns the parameters that the configuration files contain or, if they are unknown, must contain. On a replica,
+    /// the values can be higher than the configured ones (CFG-250).
     func effectiveParameters(_ server: LocalServer) async -> Parameters {
         if !writtenParameters.isEmpty { return writtenParameters }
         let desired = desiredParameters(server)
-        guard let report = try? await instance.controlDataReader.pgControldataOutput(by: time.now + .seconds(5)) else { return desired }
+        guard let report = try? await instance.controlDataReader.pgControldataOutput(by: time.now + .seconds(5)) else {
+            return desired
+        }
         let lines = Dictionary(report.map { ($0.label, $0.value) }, uniquingKeysWith: { $1 })
         return ServerParameters.raisedToPrimaryValues(desired, controlData: lines).parameters
     }
@@ -64,7 +70,8 @@ package final class ConfigurationWriter {
         let cluster = instance.cluster
         return switch upstream {
         case .remote(let remote):
-            RecoveryConfiguration.following(remote: remote, server, useSlots: cluster.useSlots, first: preferredUpstreamHost)
+            RecoveryConfiguration.following(
+                remote: remote, server, useSlots: cluster.useSlots, first: preferredUpstreamHost)
         case .member, .nobody:
             RecoveryConfiguration.following(
                 upstream.member, server, useSlots: cluster.useSlots, in: cluster.standbyCluster)
@@ -76,16 +83,16 @@ package final class ConfigurationWriter {
         await offPool { RecoveryTarget.pending(in: server.files) }
     }
 
-    /// Uses `names` from the next write on.
+    /// Sets the `synchronous_standby_names` value that later writes of the configuration files use.
     func setSynchronousNamesForNextWrite(_ names: SynchronousStandbyNamesSource) { synchronousNames = names }
 
-    /// Drops the synchronous standbys before a replica starts. After a promotion it would otherwise wait for outdated standbys
-    /// (HA-197).
+    /// Clears the agent's list of synchronous standbys before a replica starts. Otherwise the replica would wait for
+    /// outdated standbys after a promotion (HA-197).
     func resetSynchronousNames() {
         synchronousNames = instance.cluster.managesSynchronousStandbys ? .managedByAgent(nil) : .configuredByOperator
     }
 
-    /// Lists `host` first in the recovery settings from the next write on.
+    /// Makes later writes of the configuration files list `host` first in `primary_conninfo`.
     func prefer(host: ServerAddress) { preferredUpstreamHost = host }
 
     // MARK: writing
@@ -94,10 +101,13 @@ package final class ConfigurationWriter {
     func write(_ configuration: DesiredConfiguration, _ server: LocalServer) async throws(JobFailure) {
         var desired = configuration
         desired.enforcesHotStandbyFeedback = enforcesHotStandbyFeedback
-        // A point-in-time recovery that an operator started manually must be able to finish.
+        // Keep the existing recovery settings if a recovery target is pending, so that a point-in-time recovery that an
+        // operator started manually can finish.
         if !isBootstrapping, await pendingRecoveryTarget(server) != nil { desired.keepsExistingRecoverySettings = true }
         do throws(FileError) {
-            let change = try await ServerConfiguration(server, serverSupportedSettingNames: await supportedParameterNames()).apply(desired)
+            let change = try await ServerConfiguration(
+                server, serverSupportedSettingNames: await supportedParameterNames()
+            ).apply(desired)
             for warning in change.warnings { log.warning("\(warning)") }
         } catch { throw JobFailure(error.description) }
         writtenRecoverySettings = desired.recovery
@@ -106,7 +116,8 @@ package final class ConfigurationWriter {
 
     /// Writes `parameters` with the current recovery settings and reloads the server. Failures are logged.
     func writeAndReload(_ parameters: Parameters, _ server: LocalServer) async {
-        // The recovery settings of an adopted replica are unknown until the next cycle compares and writes them.
+        // Write nothing if the server is a replica whose recovery settings are unknown, because the agent found it
+        // already running. The next HA cycle compares and writes those settings.
         if await ServerConfiguration(server).hasStandbySignal(), writtenRecoverySettings == nil { return }
         let desired = DesiredConfiguration(parameters: parameters, recovery: writtenRecoverySettings)
         do throws(JobFailure) { try await write(desired, server) } catch {
@@ -120,7 +131,8 @@ package final class ConfigurationWriter {
     func changeUpstream(to upstream: Upstream) async throws(JobFailure) {
         let server = try await instance.server()
         let recovery = recoverySettings(for: upstream, server)
-        // The parameters that were read from an adopted server lack every change that is pending a restart.
+        // If the agent found PostgreSQL already running, discard the parameters that were read from it, because they
+        // lack every change that is pending a restart.
         if wasServerFoundRunning { writtenParameters = Parameters() }
         var desired = DesiredConfiguration(parameters: await effectiveParameters(server), recovery: recovery)
         desired.keepsExistingRecoverySettings = false
@@ -172,7 +184,7 @@ package final class ConfigurationWriter {
         try await write(withoutArchive, server)
         writtenParameters = parameters
         try tracker.reload()
-        // The startup process must read the new settings before it receives the promotion request.
+        // Pause briefly, so that the startup process reads the new settings before it receives the promotion request.
         await time.sleep(until: time.now + .milliseconds(200))
         return parameters
     }
@@ -211,13 +223,15 @@ package final class ConfigurationWriter {
 
     func recordLaunch() { wasServerFoundRunning = false }
 
-    /// Records that the running server uses files that this agent did not write.
+    /// Records that the agent found PostgreSQL already running, with configuration files that the current agent process
+    /// did not write.
     func recordServerFoundRunning() {
         wasServerFoundRunning = true
         writtenRecoverySettings = nil
     }
 
-    /// Records the parameters of an adopted server. Its synchronous standbys remain in effect until the HA loop changes them.
+    /// Records the parameters of a server that the agent found already running. The server's synchronous standbys
+    /// remain in effect until the HA loop changes them.
     func recordRunningParameters(_ parameters: Parameters, of server: LocalServer) {
         writtenParameters = parameters
         let key = Self.synchronousNamesParameter
@@ -228,15 +242,19 @@ package final class ConfigurationWriter {
     /// Records that the running server already uses `settings`.
     func recordRunningRecoverySettings(_ settings: RecoverySettings) { writtenRecoverySettings = settings }
 
-    /// Call this method after the server has been stopped, promoted or cloned.
+    /// Marks the recovery settings in the configuration files as unknown. Call this method after the server has been
+    /// stopped, promoted or cloned.
     func forgetWrittenRecoverySettings() { writtenRecoverySettings = nil }
 
-    /// Call this method after `pg_rewind`, which replaces the files with those of its source.
+    /// Marks the contents of the configuration files as unknown. Call this method after `pg_rewind`, which replaces the
+    /// files with those of its source.
     func forgetWrittenConfiguration() {
         writtenRecoverySettings = nil
         writtenParameters = Parameters()
     }
 
-    /// Call this method after the major version has changed.
-    package func discardVersionDependentState() { (cachedSupportedParameterNames, writtenRecoverySettings) = (nil, nil) }
+    /// Discards the cached parameter names and recovery settings. Call this method after the major version has changed.
+    package func discardVersionDependentState() {
+        (cachedSupportedParameterNames, writtenRecoverySettings) = (nil, nil)
+    }
 }

@@ -36,7 +36,8 @@ struct BaseUnit: Sendable, Equatable {
             return shown >= 1 && abs(shown.rounded() / shown - 1) <= 1e-8
         }
         guard let fitting else { return ParameterNumber.formattedWithoutUnit(value * multiple) + unit.rawValue }
-        return ParameterNumber.formattedWithoutUnit((total / fitting.sizeInBytesOrMicroseconds).rounded()) + fitting.rawValue
+        return ParameterNumber.formattedWithoutUnit((total / fitting.sizeInBytesOrMicroseconds).rounded())
+            + fitting.rawValue
     }
 }
 

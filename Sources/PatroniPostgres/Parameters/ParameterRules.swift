@@ -7,7 +7,9 @@ enum ParameterRules {
     private static let recoveryRulesByName = groupedByName(ParameterRule.recoverySettings)
 
     /// Recovery settings that only older versions had. They are never written as ordinary settings (CFG-254).
-    private static let obsoleteRecoverySettingNames: Set<String> = ["pause_at_recovery_target", "standby_mode", "trigger_file"]
+    private static let obsoleteRecoverySettingNames: Set<String> = [
+        "pause_at_recovery_target", "standby_mode", "trigger_file",
+    ]
 
     private static func groupedByName(_ rules: [ParameterRule]) -> [String: [ParameterRule]] {
         Dictionary(grouping: rules) { $0.name.lowercased() }
@@ -45,7 +47,9 @@ enum ParameterRules {
 
     /// Validates a recovery setting before it is written.
     static func checkRecoverySetting(name: String, value: String, version: Int) -> CheckedParameter {
-        check(name: name, value: value, against: recoveryRulesByName[name.lowercased()] ?? [], version: version) { _ in false }
+        check(name: name, value: value, against: recoveryRulesByName[name.lowercased()] ?? [], version: version) { _ in
+            false
+        }
     }
 
     private static func check(

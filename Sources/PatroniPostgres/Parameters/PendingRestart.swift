@@ -97,7 +97,8 @@ struct ParameterDifference: Sendable, Hashable {
         guard row.context != "internal" else { return }
         let isEqual =
             row.name == "wal_buffers"
-            ? Self.effectiveWALBuffers(for: value, runningParameters: rows) == Self.effectiveWALBuffers(for: row.setting, runningParameters: rows)
+            ? Self.effectiveWALBuffers(for: value, runningParameters: rows)
+                == Self.effectiveWALBuffers(for: row.setting, runningParameters: rows)
             : ParameterText.areEqual(row.setting, value, type: row.type, unit: row.unit)
         if !isEqual {
             needsReload = true
@@ -131,7 +132,9 @@ struct ParameterDifference: Sendable, Hashable {
 
     /// Resolves `wal_buffers`. The value -1 means 1/32 of `shared_buffers`, but at least 8 pages and at most one
     /// segment (CFG-281).
-    private static func effectiveWALBuffers(for value: String, runningParameters rows: [String: RunningParameter]) -> Double? {
+    private static func effectiveWALBuffers(for value: String, runningParameters rows: [String: RunningParameter])
+        -> Double?
+    {
         let number = ParameterNumber.real(value, unit: rows["wal_buffers"]?.unit)
         guard number == -1 else { return number }
         let pageSize = rows["wal_block_size"].flatMap { Double($0.setting) } ?? 8192

@@ -21,11 +21,13 @@ final class PendingRestartTracker {
     private let log: Logger
 
     private(set) var pending = PendingRestart()
-    /// The number of reloads by this agent. A query result is discarded if this number changed while the query ran.
+    /// The number of times that the agent has reloaded PostgreSQL. The result of a query for pending restarts is
+    /// discarded if this number changed while the query ran.
     private var reloadCount = 0
-    /// The `pg_conf_load_time()` of the status connection at the last reload that was evaluated.
+    /// The value of `pg_conf_load_time()` on the status connection when the pending restarts were last refreshed.
     private var statusConnectionConfLoadTime: WallTime?
-    /// The same value for the maintenance connection, which the postmaster can signal slightly later.
+    /// The value of `pg_conf_load_time()` on the maintenance connection when the pending restarts were last refreshed.
+    /// The postmaster can signal this connection's backend slightly later than that of the status connection.
     private var maintenanceConnectionConfLoadTime: String?
     private var isCheckingExternalReload = false
 
@@ -39,10 +41,12 @@ final class PendingRestartTracker {
         log = base.log
     }
 
-    /// Replaces the pending changes with the result of a start or of a comparison with the running server.
+    /// Replaces the parameter changes that are pending a restart. The new value comes from a server start or from a
+    /// comparison with the running server.
     func replace(with pending: PendingRestart) { self.pending = pending }
 
-    /// Queries the pending changes in the background, once the server has had time to process a reload by this agent.
+    /// Queries in the background which parameter changes are pending a restart. The query waits one second, so that
+    /// PostgreSQL has time to process the reload that the agent has just requested.
     func refreshAfterReload(_ server: LocalServer, _ postmaster: Postmaster) {
         reloadCount += 1
         let count = reloadCount
@@ -65,8 +69,9 @@ final class PendingRestartTracker {
         }
     }
 
-    /// Queries the pending changes if `loadTime`, from the status query, shows a new reload. The query runs in the background,
-    /// because the maintenance connection might be busy.
+    /// Queries which parameter changes are pending a restart, if `loadTime` from the status query shows that PostgreSQL
+    /// has reloaded its configuration. The query runs in the background, because the maintenance connection might be
+    /// busy.
     func refreshIfReloaded(at loadTime: WallTime?) {
         if loadTime == statusConnectionConfLoadTime || isCheckingExternalReload || writer.isBootstrapping { return }
         guard let postmaster = tracker.runningPostmaster else { return }
@@ -82,15 +87,18 @@ final class PendingRestartTracker {
         do throws(SQLError) {
             let connection = try await connections.maintenanceConnection(by: deadline)
             let sessionLoadTime = try await connection.query(Self.loadTimeQuery, by: deadline).first?[0]
-            guard sessionLoadTime != maintenanceConnectionConfLoadTime, let server = try? await instance.server() else { return }
+            guard sessionLoadTime != maintenanceConnectionConfLoadTime, let server = try? await instance.server() else {
+                return
+            }
             var found = try await RunningSettings.pendingRestart(
                 OfflineSettingsReader(files: server.files, binaries: instance.binaries), connection, by: deadline)
             guard isQueryResultStillValid(reloadCount: count, postmaster) else { return }
             (statusConnectionConfLoadTime, maintenanceConnectionConfLoadTime) = (loadTime, sessionLoadTime)
-            // The server cannot report a parameter that the agent raised above its configured value, because the files contain
-            // the raised value.
+            // Keep the pending changes of parameters that the agent raised above their configured values. PostgreSQL
+            // cannot report these changes, because the configuration files contain the raised values.
             let desired = writer.desiredParameters(server)
-            for (name, change) in pending.changes where found[name] == nil && writer.writtenParameters[name] != desired[name] {
+            for (name, change) in pending.changes
+            where found[name] == nil && writer.writtenParameters[name] != desired[name] {
                 found[name] = change
             }
             guard found != pending else { return }

@@ -52,7 +52,8 @@ enum RunningSettings {
             SELECT name, pg_catalog.current_setting(name) FROM pg_catalog.pg_settings
             WHERE source IN ('command line', 'environment variable') OR sourcefile IN ($1, pg_catalog.current_setting('config_file'))
             OR pg_catalog.lower(name) = ANY($2::text[])
-            """, [server.files.mainConfigurationFile.string, arrayLiteral(ServerParameters.commandLineParameterNames)], by: deadline)
+            """, [server.files.mainConfigurationFile.string, arrayLiteral(ServerParameters.commandLineParameterNames)],
+            by: deadline)
         return Parameters(rows.compactMap { row in row[0].map { ($0, row[1] ?? "") } })
             .filter { !ParameterRules.isRecoverySetting($0) }
     }

@@ -8,7 +8,8 @@ package enum BinDirectoryLocator {
     /// another user. This call blocks.
     package static func directory(ofServerIn dataDirectory: FilePath) -> FilePath? {
         guard let file = PostmasterFile.read(dataDirectory),
-            case .postmaster(let pid) = file.identifyPIDOwner(in: dataDirectory, programName: PostgresProgram.postgres.rawValue)
+            case .postmaster(let pid) = file.identifyPIDOwner(
+                in: dataDirectory, programName: PostgresProgram.postgres.rawValue)
         else { return nil }
         // If the executable is hidden, the command line shows the path with which the server was started.
         let program = ProcessTable.executable(of: pid) ?? ProcessTable.commandLine(of: pid).first.map { FilePath($0) }

@@ -87,7 +87,9 @@ package struct Postmaster: Sendable {
             case .inconclusive(let reason): throw PostmasterError("PostgreSQL was not started: \(reason)")
             case .noProcess, .reusedByUnrelatedProcess, nil: break
             }
-            let environment = launch.environmentWithoutAgentVariables.merging(environmentToIgnoreStalePID(in: directory, programName: name)) {
+            let environment = launch.environmentWithoutAgentVariables.merging(
+                environmentToIgnoreStalePID(in: directory, programName: name)
+            ) {
                 $1
             }
             if let refusal = permission.reasonToAbort(at: time.now, asPrimary: asPrimary) {

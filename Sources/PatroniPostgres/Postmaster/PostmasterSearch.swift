@@ -29,11 +29,14 @@ extension Postmaster {
         let fileDeadline = time.now + (deadline - time.now) / 2
         var owner = await offPool(by: fileDeadline, time: time) { () -> PidOwner in
             do throws(FileError) {
-                return try PostmasterFile.readIfPresent(dataDirectory)?.identifyPIDOwner(in: dataDirectory, programName: name)
+                return try PostmasterFile.readIfPresent(dataDirectory)?.identifyPIDOwner(
+                    in: dataDirectory, programName: name)
                     ?? .noProcess
             } catch { return .searchProcessTable(dataDirectory) }
         }
-        if owner == nil { owner = await offPool(by: deadline, time: time) { PidOwner.searchProcessTable(dataDirectory) } }
+        if owner == nil {
+            owner = await offPool(by: deadline, time: time) { PidOwner.searchProcessTable(dataDirectory) }
+        }
         switch owner {
         case .postmaster(let pid):
             let process = await offPool { ProcessHandle(pid: pid) }
@@ -129,7 +132,9 @@ extension PostmasterFile {
     /// Identifies a process whose executable and working directory are hidden. This applies to other users' processes,
     /// and to binaries with file capabilities even for their own user.
     private func ownerOfHiddenProcess(_ entry: ProcessEntry, _ dataDirectory: FilePath) -> PidOwner {
-        if let lead = secondsFromRecordedToActualStart(of: entry), abs(lead) <= Self.startTimeToleranceSeconds { return .postmaster(pid) }
+        if let lead = secondsFromRecordedToActualStart(of: entry), abs(lead) <= Self.startTimeToleranceSeconds {
+            return .postmaster(pid)
+        }
         guard hasServerChildren else { return .reusedByUnrelatedProcess(isElsewhere: false) }
         switch PidOwner.dataDirectoryArgument(ProcessTable.commandLine(of: pid)) {
         case dataDirectory.string: return .postmaster(pid)

@@ -23,7 +23,7 @@ package final class PostmasterTracker {
     private(set) var postmasterLookupError: String? {
         didSet { if postmasterLookupError != oldValue { fencer?.setPostmasterLookupError(postmasterLookupError) } }
     }
-    /// When a postmaster last exited. A completed stop resets the value to nil.
+    /// When a postmaster last exited. The value is reset to nil after the agent itself has stopped PostgreSQL.
     private(set) var lastExitTime: Moment?
     private var isDiscoverySuspended = false
 
@@ -60,8 +60,8 @@ package final class PostmasterTracker {
         return postmaster
     }
 
-    /// Runs `body`, which starts a server process of its own, and prevents ``discover(by:)`` from adopting that process. If
-    /// `condition` is false, discovery stays enabled.
+    /// Runs `body` while ``discover(by:)`` is disabled, so that a server process that `body` starts is not mistaken for
+    /// the member's postmaster. If `condition` is false, discovery stays enabled.
     package func withDiscoverySuspended<Value, Failure>(
         if condition: Bool = true, _ body: @PostgresActor () async throws(Failure) -> Value
     ) async throws(Failure) -> Value {

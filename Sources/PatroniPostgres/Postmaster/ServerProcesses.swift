@@ -89,7 +89,9 @@ extension Postmaster {
         await offPool {
             // Only children of this postmaster are signalled, because a PID can be reused after it was observed.
             for child in ProcessTable.children(of: pid) where pids.contains(child.pid) {
-                guard let handle = ProcessHandle(pid: child.pid), handle.startTicksSinceBoot == child.startTicksSinceBoot else {
+                guard let handle = ProcessHandle(pid: child.pid),
+                    handle.startTicksSinceBoot == child.startTicksSinceBoot
+                else {
                     continue
                 }
                 _ = try? handle.send(SIGTERM)

@@ -30,8 +30,9 @@ struct ReplicationManager {
         self.controller = controller
     }
 
-    /// Recovery settings that this agent wrote and reloaded are assumed to be in effect. Only an adopted server is queried (HA-254,
-    /// HA-260).
+    /// Returns whether the replica needs a reload or a restart to follow `upstream`. Recovery settings that the agent
+    /// wrote and reloaded are assumed to be in effect. PostgreSQL is queried only if the agent found it already running
+    /// (HA-254, HA-260).
     func compareRecoverySettings(with upstream: Upstream, by deadline: Moment) async -> RecoverySettingsStatus {
         guard let server = try? await instance.server() else { return .upToDate }
         let desired = writer.recoverySettings(for: upstream, server)
@@ -69,16 +70,20 @@ struct ReplicationManager {
         try await controller.start(.standby(upstream), timeout: instance.settings.startTimeout)
     }
 
-    /// PostgreSQL pauses replay by itself only if its settings are lower than the WAL requires, so any other pause is an
-    /// operator's and is kept. The running values are queried, because the files might already contain higher ones (HA-137).
+    /// Resumes WAL replay if PostgreSQL paused it because its settings are lower than the WAL requires. Any other pause
+    /// was requested by an operator and is kept. The settings are queried from the running server, because the files
+    /// might already contain higher values (HA-137).
     func resumeReplay(by deadline: Moment) async {
         guard let report = try? await instance.controlDataReader.pgControldataOutput(by: deadline) else { return }
         let lines = Dictionary(report.map { ($0.label, $0.value) }, uniquingKeysWith: { $1 })
         do throws(SQLError) {
             let connection = try await connections.maintenanceConnection(by: deadline)
-            let rows = try await RunningSettings.read(ServerParameters.namesOfLimitsThatMustCoverPrimary, connection, by: deadline)
+            let rows = try await RunningSettings.read(
+                ServerParameters.namesOfLimitsThatMustCoverPrimary, connection, by: deadline)
             let running = Parameters(rows.map { ($0.name, $0.setting) })
-            guard ServerParameters.raisedToPrimaryValues(running, controlData: lines).parameters != running else { return }
+            guard ServerParameters.raisedToPrimaryValues(running, controlData: lines).parameters != running else {
+                return
+            }
             log.info("Resuming paused WAL replay for PostgreSQL 14+")
             _ = try await connection.query("SELECT pg_catalog.pg_wal_replay_resume()", by: deadline)
         } catch { log.warning("the replay could not be resumed: \(error)") }
@@ -88,8 +93,9 @@ struct ReplicationManager {
 
     func reconnectWALReceiverNow() async { try? tracker.postmaster?.wakeStartupProcess() }
 
-    /// The receiver flushes the WAL that it has received before it exits. It is signalled directly, because it might be blocked on
-    /// a dead connection. The startup process is signalled repeatedly, because it can overlook the new settings.
+    /// Stops the WAL receiver, which flushes the received WAL before it exits. The receiver is signalled directly,
+    /// because it might be blocked on a dead connection. The startup process is signalled repeatedly, because it can
+    /// miss the new settings.
     func stopWALReceiver(by deadline: Moment) async throws(JobFailure) {
         try await follow(.nobody, restart: false)
         while time.now < deadline {
@@ -104,7 +110,8 @@ struct ReplicationManager {
     func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamingFailure? {
         if await preferRespondingHost(of: upstream, by: deadline) { return nil }
         guard let server = try? await instance.server(),
-            let running = try? await connections.statusInspector.queryRunningServer(by: deadline), let standby = running.standby,
+            let running = try? await connections.statusInspector.queryRunningServer(by: deadline),
+            let standby = running.standby,
             let timeline = running.timeline, let size = await connections.walSegmentSize(by: deadline)
         else { return nil }
         let recovery = writer.recoverySettings(for: upstream, server)

@@ -26,8 +26,8 @@ final class ArchiveManager {
         log = base.log
     }
 
-    /// Archives missing history files in the background, once for each primary and timeline. The primary can be one that this
-    /// agent promoted or one that it adopted.
+    /// Archives missing timeline history files in the background, once for each postmaster and timeline of a primary.
+    /// It does not matter whether the agent promoted the primary or found it already running.
     func archiveHistoryFilesIfNeeded(for running: RunningServer?) {
         guard let running, let postmaster = tracker.postmaster else { return }
         guard running.isPrimary, let timeline = running.timeline, timeline > Timeline(1) else {
@@ -70,7 +70,9 @@ final class ArchiveManager {
             throw JobFailure("there is no archive_command any more")
         }
         let archiving = OfflineWALArchiver(files: server.files, binaries: instance.binaries, logger: log)
-        if let problem = await archiving.archive(file: segment, command: command, by: deadline) { throw JobFailure(problem) }
+        if let problem = await archiving.archive(file: segment, command: command, by: deadline) {
+            throw JobFailure(problem)
+        }
     }
 }
 

@@ -14,14 +14,16 @@ extension Rewind {
     /// The files must be removed because a starting server follows the newest timeline in `pg_wal`, regardless of its
     /// control data. pg_rewind does not remove them, because that WAL was never replayed.
     func removeWALNotInLeaderHistory(
-        after local: LocalWALEnd, leaderTimeline: Timeline, leaderHistory history: TimelineHistory?, leader: ServerAddress,
+        after local: LocalWALEnd, leaderTimeline: Timeline, leaderHistory history: TimelineHistory?,
+        leader: ServerAddress,
         by deadline: Moment
     ) async {
         let wal = server.files.walDirectory
         let found = await offPool { HistoryFile.newest(in: wal) }
         guard let (newest, own) = found, newest > local.timeline else { return }
         let pieces = DivergenceCheck.unreplayedTimelineRanges(
-            after: local, newestLocalTimeline: newest, ownHistory: own, leaderTimeline: leaderTimeline, leaderHistory: history)
+            after: local, newestLocalTimeline: newest, ownHistory: own, leaderTimeline: leaderTimeline,
+            leaderHistory: history)
         for piece in pieces ?? [] {
             let response = await compareWAL(of: piece, ours: [newest], theirs: [leaderTimeline], leader, by: deadline)
             guard case .different = response else { continue }

@@ -17,7 +17,8 @@ package struct DivergencePoint: Sendable, Hashable {
     package var minimumLocalWALEnd: LSN
 
     package init(
-        timeline: Timeline, lsn: LSN, localTimelines: [Timeline], systemIdentifier: SystemIdentifier, minimumLocalWALEnd: LSN
+        timeline: Timeline, lsn: LSN, localTimelines: [Timeline], systemIdentifier: SystemIdentifier,
+        minimumLocalWALEnd: LSN
     ) {
         self.timeline = timeline
         self.lsn = lsn
@@ -36,7 +37,9 @@ package enum DivergencePointSearchResult: Sendable, Hashable {
 
 extension Rewind {
     /// Finds the point at which this server diverged from the leader. The server must be stopped.
-    package func findDivergencePoint(from leader: ServerAddress, by deadline: Moment) async -> DivergencePointSearchResult {
+    package func findDivergencePoint(from leader: ServerAddress, by deadline: Moment) async
+        -> DivergencePointSearchResult
+    {
         let control: ControlData
         do throws(ControlDataError) { control = try await controlDataReader.read(by: deadline) } catch {
             return .unknown("\(error)")

@@ -44,7 +44,9 @@ package struct Rewind: Sendable {
         _ local: LocalWALEnd, isStopped: Bool = false, against leader: ServerAddress, by deadline: Moment
     ) async -> DivergenceVerdict {
         logger.info("Local \(local)")
-        if let problem = await rewindSourceProblem(with: leader, mayRefuse: true, by: deadline) { return .unknown(problem) }
+        if let problem = await rewindSourceProblem(with: leader, mayRefuse: true, by: deadline) {
+            return .unknown(problem)
+        }
         let identity: SystemIdentity
         var history: TimelineHistory?
         do throws(SQLError) {
@@ -86,7 +88,8 @@ package struct Rewind: Sendable {
             verdict = DivergenceCheck.refine(verdict, withByteComparison: bytes, of: part)
         }
         if isStopped, verdict == .notDiverged {
-            await removeWALNotInLeaderHistory(after: local, leaderTimeline: identity.timeline, leaderHistory: history, leader: leader, by: deadline)
+            await removeWALNotInLeaderHistory(
+                after: local, leaderTimeline: identity.timeline, leaderHistory: history, leader: leader, by: deadline)
         }
         guard case .dependsOnCheckpointEnd(let switchpoint) = verdict,
             case .formerPrimary(let timeline, let checkpoint) = local
@@ -122,7 +125,8 @@ package struct Rewind: Sendable {
             let connection = try await SQLConnection.open(sourceConnection(leader), by: deadline, time: time)
             let found = await WALComparator(walDirectory: server.files.walDirectory, leader: connection)
                 .compare(
-                    part, laterLocalTimelines: ours.filter { $0 > part.timeline }, laterLeaderTimelines: theirs.filter { $0 > part.timeline },
+                    part, laterLocalTimelines: ours.filter { $0 > part.timeline },
+                    laterLeaderTimelines: theirs.filter { $0 > part.timeline },
                     by: deadline)
             await connection.close()
             if case .unknown(let reason) = found {
@@ -265,7 +269,9 @@ package struct Rewind: Sendable {
         let failure: String
         var wasKilled = false
         do throws(ProgramError) {
-            let result = try await runPgRewind(arguments: pgRewindArguments(source: text, restoreCommand: restore), environment: environment, restoreCommand: restore, by: deadline)
+            let result = try await runPgRewind(
+                arguments: pgRewindArguments(source: text, restoreCommand: restore), environment: environment,
+                restoreCommand: restore, by: deadline)
             if result.isSuccess {
                 if Self.reportsSameTimeline(result.output + result.errorOutput) {
                     return await sameTimelineOutcome(for: leader)
@@ -358,7 +364,9 @@ package struct Rewind: Sendable {
     /// The timeout for fetching one segment, which might come from a slow remote archive.
     private static let restoreTimeout: Duration = .seconds(600)
 
-    private func fetchSegment(_ segment: String, restoreCommand restore: String, by deadline: Moment) async throws(ProgramError) -> Bool {
+    private func fetchSegment(_ segment: String, restoreCommand restore: String, by deadline: Moment)
+        async throws(ProgramError) -> Bool
+    {
         let line = ArchiveCommand.expand(
             restore, path: server.files.walDirectory.appending(segment).string, file: segment)
         guard let words = ParsedCommand(line) else { return false }

@@ -39,7 +39,9 @@ final class Rewinder {
     // MARK: detecting divergence
 
     func divergence(from leader: Member) async -> Divergence {
-        guard let endpoint = leader.endpoint else { return .comparisonFailed("\(leader.name) has not said where it is") }
+        guard let endpoint = leader.endpoint else {
+            return .comparisonFailed("\(leader.name) has not said where it is")
+        }
         return await divergence(from: ServerAddress(endpoint), called: leader.name.text)
     }
 
@@ -60,7 +62,8 @@ final class Rewinder {
             position, isStopped: isStopped, against: leader, by: time.now + .seconds(10))
         {
         case .notDiverged:
-            // A former primary also records the outcome of a failover in which nothing was lost.
+            // Check a stopped former primary for lost WAL even though it has not diverged, so that a failover without
+            // data loss is also recorded.
             if isStopped, case .formerPrimary = position {
                 await lostWAL.preserveLostWAL(comparedWith: leader, called: name)
             }
@@ -77,7 +80,8 @@ final class Rewinder {
         }
     }
 
-    /// Runs crash recovery first if the server has crashed, because only recovery finds the end of its WAL (HA-077, HA-235).
+    /// Returns the end of the local WAL, and whether the server is stopped. If the server has crashed, crash recovery
+    /// runs first, because only recovery finds the end of the WAL (HA-077, HA-235).
     private func findEndOfWAL(_ rewind: Rewind) async -> (LocalWALEnd, isStopped: Bool)? {
         if let running = try? await connections.statusInspector.queryRunningServer(by: time.now + .seconds(2)) {
             return LocalWALEnd(running).map { ($0, isStopped: false) }
@@ -93,7 +97,8 @@ final class Rewinder {
         return recovered.flatMap { LocalWALEnd($0) }.map { ($0, isStopped: true) }
     }
 
-    /// Stops a replica that waits for the rest of a ``TornRecord``, and erases the record. The HA loop starts the replica again.
+    /// If the replica is blocked waiting for the rest of an incomplete WAL record (``TornRecord``), stops the replica
+    /// and erases the record. The HA loop starts the replica again.
     private func eraseTornRecord(_ server: LocalServer, leader: ServerAddress) async {
         let deadline = time.now + .seconds(5)
         guard let running = try? await connections.statusInspector.queryRunningServer(by: deadline),
@@ -102,14 +107,15 @@ final class Rewinder {
             let record = await TornRecord.find(
                 on: running, segmentSize: size, leader: instance.settings.replicationConnection(to: leader),
                 by: deadline, time: time),
-            // restore_command can bring the record back, and that must not cause a restart loop.
+            // Do not erase the same record twice. `restore_command` can fetch the record again, which would otherwise
+            // cause a restart loop.
             record != lastErasedTornRecord
         else { return }
         log.warning("restarting PostgreSQL to discard the incomplete WAL record at \(record.lsn)")
         do throws(JobFailure) { try await controller.stop(.fast, by: time.now + .seconds(60)) } catch {
             return log.error("\(error)")
         }
-        // Replay must not have passed the record between the query and the shutdown.
+        // Erase the record only if replay did not pass it between the status query and the shutdown.
         guard let control = try? await instance.controlDataReader.read(by: time.now + .seconds(2)),
             control.state == .shutDownInRecovery, (control.minimumRecoveryEnd ?? .zero) <= record.lsn
         else { return }
@@ -141,7 +147,8 @@ final class Rewinder {
         var outcome: RewindOutcome
         if needsCheckpoint, let problem = await rewind.ensureCheckpoint(on: source) {
             outcome = .postponed("Can not use remote_member for rewind: \(problem)")
-        } else if waitsForDiskSpace, let path = await offPool({ FullVolume.directoryOnFullVolume(among: server.files) }) {
+        } else if waitsForDiskSpace, let path = await offPool({ FullVolume.directoryOnFullVolume(among: server.files) })
+        {
             outcome = .postponed("the volume of \"\(path)\" is full")
         } else {
             await preparer.removeEmptyLockFiles()
@@ -150,7 +157,8 @@ final class Rewinder {
             }
             writer.forgetWrittenConfiguration()
         }
-        // Only another run can finish a partial rewind. If that run lacks WAL, its failure is final.
+        // If pg_rewind failed because the volume is full, allow a retry, because only another run can finish a partial
+        // rewind. If the retry fails because WAL is missing, that failure is final.
         if waitsForDiskSpace, case .failed(let reason, _) = outcome, FullVolume.isOutOfSpaceError(in: reason) {
             outcome = .failed(reason, isFinal: false)
         }
@@ -162,7 +170,9 @@ final class Rewinder {
         return outcome
     }
 
-    /// False if a failed rewind is allowed to delete the data directory, because that frees the space without an operator.
+    /// Whether a rewind on a full volume waits until space is freed. It does not wait if the configuration allows the
+    /// data directory to be deleted after a failed rewind or a divergence, because the deletion frees the space without
+    /// an operator.
     private var waitsForDiskSpace: Bool {
         !instance.cluster.removeDataDirectoryOnRewindFailure && !instance.cluster.removeDataDirectoryOnDivergedTimelines
     }

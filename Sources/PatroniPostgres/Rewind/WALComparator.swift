@@ -49,9 +49,8 @@ struct WALComparator {
         SELECT pg_catalog.encode(pg_catalog.pg_read_binary_file($1, $2::bigint, $3::bigint, true), 'hex') AS bytes
         """
 
-    /// Compares samples of the WAL in `part` on the local server and the leader. `ours` and `theirs` list the later
-    /// timelines of the local server and the leader. A segment is also looked up under those timeline IDs, because a
-    /// new timeline starts with a copy of its parent's last segment.
+    /// Compares samples of the WAL in `part` on the local server and the leader. A segment is also looked up under the
+    /// IDs of each server's later timelines, because a new timeline starts with a copy of its parent's last segment.
     func compare(
         _ part: TimelineRange, laterLocalTimelines: [Timeline], laterLeaderTimelines: [Timeline], by deadline: Moment
     ) async -> WALComparison {
@@ -62,9 +61,11 @@ struct WALComparator {
             }
             var result = WALComparison.unknown("the WAL of timeline \(part.timeline) is gone")
             for range in WALRange.samples(from: part.begin, to: part.end, segmentSize: UInt64(size)) {
-                guard let own = await readLocal(range, [part.timeline] + laterLocalTimelines, UInt64(size), by: deadline),
+                guard
+                    let own = await readLocal(range, [part.timeline] + laterLocalTimelines, UInt64(size), by: deadline),
                     own.contains(where: { $0 != 0 }),
-                    let other = try await readRemote(range, [part.timeline] + laterLeaderTimelines, UInt64(size), by: deadline)
+                    let other = try await readRemote(
+                        range, [part.timeline] + laterLeaderTimelines, UInt64(size), by: deadline)
                 else { continue }
                 if own != other { return .different(at: range.start) }
                 result = .equal
@@ -94,7 +95,8 @@ struct WALComparator {
             let rows = try await leader.query(
                 Self.readFileQuery,
                 [
-                    "pg_wal/" + range.segmentFileName(on: timeline, segmentSize: segment), "\(range.offsetInSegment(segmentSize: segment))",
+                    "pg_wal/" + range.segmentFileName(on: timeline, segmentSize: segment),
+                    "\(range.offsetInSegment(segmentSize: segment))",
                     "\(range.count)",
                 ], by: deadline)
             if let found = rows.first?.hexDecodedBytes("bytes"), found.count == range.count { return found }

@@ -5,7 +5,8 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 
-/// References to the components that all others build on, including those in other modules. This value has no mutable state.
+/// The shared components, such as the connections and the configuration writer, on which the other PostgreSQL
+/// components depend, including those in other modules. This value only holds references and has no mutable state.
 @PostgresActor
 package struct BaseComponents {
     package let time: any TimeSource
@@ -21,7 +22,8 @@ package struct BaseComponents {
     let cycleTrigger: AsyncStream<Void>.Continuation
     let cycleTriggerStream: AsyncStream<Void>
 
-    /// - Parameter programs: Replaces the binaries that `configuration` specifies, for example to run them as another user.
+    /// - Parameter binaries: Replaces the binaries that `configuration` specifies, for example to run them as another
+    ///   user.
     package init(
         _ configuration: AgentConfiguration, cluster: ClusterSettings, time: any TimeSource, logger: Logger,
         guards: LeaseGuards? = nil, binaries: PostgresBinaries? = nil

@@ -1,4 +1,5 @@
-// The protocols through which the server components call modules above this one.
+// The protocols through which the PostgreSQL components call higher-level modules, such as those for lost WAL and major
+// upgrades.
 
 import PatroniClusterModel
 
@@ -13,10 +14,11 @@ package protocol LostWALRecording: Sendable {
     func serverWasPromoted()
 }
 
-/// The state of a major upgrade, as far as it affects an observation of the server.
+/// The part of a major upgrade's state that the HA loop needs when it observes the local server.
 @PostgresActor
 package protocol UpgradeStateReporting: Sendable {
-    /// The identifier of a complete new cluster that has not replaced the data directory yet.
+    /// The system identifier of the upgraded cluster, if that cluster is complete but has not replaced the data
+    /// directory yet.
     var stagedClusterIdentifier: SystemIdentifier? { get }
     /// Why neither the old nor the new data directory can be used, or nil if the data directory is usable.
     var dataDirectoryObstacle: String? { get }

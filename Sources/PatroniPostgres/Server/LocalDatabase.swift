@@ -45,7 +45,7 @@ package struct LocalDatabase: Sendable {
         self.synchronous = synchronous
     }
 
-    /// Returns the node table that a Citus coordinator keeps in `database`.
+    /// Returns the manager of `pg_dist_node` in the Citus coordinator's database `database`.
     package func citusNodes(in database: String, logger: Logger) -> any CitusNodeTable {
         CitusNodeManager(time: base.time, logger: logger) {
             [connections = base.connections] deadline throws(SQLError) in

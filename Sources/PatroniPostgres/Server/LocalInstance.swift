@@ -6,7 +6,8 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// Describes the local server according to the current configuration. A reload can change the description at any suspension point.
+/// The current settings, binaries and version of the local PostgreSQL server. A configuration reload can change these
+/// values at any `await`.
 @PostgresActor
 package final class LocalInstance {
     package let name: MemberName
@@ -66,10 +67,10 @@ package final class LocalInstance {
         settingsRevision += 1
     }
 
-    /// Takes the version from a running server, which also reports the minor version.
+    /// Stores the version that the running server reports, which includes the minor version.
     func recordVersion(of running: RunningServer) { version = running.version }
 
-    /// Takes the version from the installed binaries, because the data directory does not exist yet.
+    /// Stores the major version of the installed binaries. Call this method if the data directory does not exist yet.
     func readVersionFromBinaries() async throws(JobFailure) {
         let result: ProgramResult
         do throws(ProgramError) {
@@ -86,6 +87,7 @@ package final class LocalInstance {
         version = major * 10000
     }
 
-    /// Call this method after the data directory has been created, replaced or removed.
+    /// Discards the cached PostgreSQL version. Call this method after the data directory has been created, replaced or
+    /// removed.
     package func invalidateVersion() { version = nil }
 }

@@ -8,7 +8,7 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// The entry point for every change to the server's processes.
+/// The entry point for starting, stopping, promoting and suspending the local PostgreSQL server.
 @PostgresActor
 struct PostmasterController {
     private let instance: LocalInstance
@@ -80,7 +80,8 @@ struct PostmasterController {
 
     func checkpoint(by deadline: Moment) async throws(JobFailure) {
         do throws(SQLError) {
-            try await SQLConnection.queryOnce(connections.maintenanceConnectionString, "CHECKPOINT", by: deadline, time: time)
+            try await SQLConnection.queryOnce(
+                connections.maintenanceConnectionString, "CHECKPOINT", by: deadline, time: time)
         } catch { throw JobFailure(error.description) }
     }
 

@@ -10,7 +10,8 @@ import PatroniPorts
 import PatroniSupport
 import SystemPackage
 
-/// Owns the ``PromotionMarker``, and stops a server whose promotion completes too late.
+/// Promotes PostgreSQL and maintains the ``PromotionMarker`` file. If the promotion does not complete before its
+/// deadline or before the leader's lease expires, PostgreSQL is stopped.
 @PostgresActor
 final class PromotionManager {
     private let instance: LocalInstance
@@ -61,7 +62,8 @@ final class PromotionManager {
                 "Logical replication slots that might be unsafe to use after promote: \(unverified.joined(separator: ", "))"
             )
         }
-        // The wait runs in a separate task, because cancelling the job does not revoke the request and its result is needed.
+        // Wait for the promotion in a separate task, so that cancelling the job does not interrupt the wait. A
+        // promotion request cannot be withdrawn, so its result is needed in any case.
         let isPrimary = await Task { await waitForPromotion(of: postmaster, by: deadline) }.value
         try await shutdown.stopPrimaryIfLeaseExpiredOrCancelled(postmaster, acceptsWrites: isPrimary)
         hasExitedDuringPromotion = !isPrimary && postmaster.hasExited
@@ -74,14 +76,17 @@ final class PromotionManager {
         if hasExitedDuringPromotion {
             throw JobFailure("PostgreSQL ended during the promotion; the server's log tells why")
         }
-        // This case occurs when the agent exits in maintenance mode. The server completes the promotion by itself.
+        // The job is cancelled here if the agent exits in maintenance mode. PostgreSQL then completes the promotion by
+        // itself.
         if JobToken.current.isCancelled { throw JobFailure("called off during the promotion") }
         // The server must be stopped, because the promotion could complete after another member has become the leader.
-        try await shutdown.shutDown(postmaster, .immediate, by: time.now + ShutdownSupervisor.latePrimaryShutdownTimeout)
+        try await shutdown.shutDown(
+            postmaster, .immediate, by: time.now + ShutdownSupervisor.latePrimaryShutdownTimeout)
         throw JobFailure("PostgreSQL was not promoted in time, and was stopped")
     }
 
-    /// Brings the marker in line with the observed `status`. Returns whether the server might still act on a promotion request.
+    /// Removes the promotion marker file if `status` shows that the server is stopped or is a primary. Returns whether
+    /// the server might still act on a promotion request.
     func updatePendingRequest(for status: ServerStatus, by deadline: Moment) async -> Bool {
         // Always remove the marker file if the server is stopped, because a base backup can contain the marker file of
         // its source server.
@@ -95,8 +100,8 @@ final class PromotionManager {
         return hasPromotionMarker == true
     }
 
-    /// Returns whether the server accepts writes by `deadline`. The startup process can overlook the request for five seconds, so
-    /// it is signalled repeatedly.
+    /// Returns whether the server accepts writes by `deadline`. The startup process is signalled repeatedly, because it
+    /// can otherwise miss the promotion request for five seconds.
     private func waitForPromotion(of postmaster: Postmaster, by deadline: Moment) async -> Bool {
         var nextSignal = time.now + .milliseconds(100)
         while time.now < deadline, !postmaster.hasExited {
@@ -114,7 +119,8 @@ final class PromotionManager {
         return false
     }
 
-    /// If the server rejects the agent's connection, the result comes from `pg_control`, which changes at the same moment.
+    /// Returns whether PostgreSQL has become a primary. If it rejects the agent's login, the result comes from
+    /// `pg_control`, whose state changes at the same moment as the role.
     private func acceptsWrites() async -> Bool {
         do throws(SQLError) {
             return try await connections.statusInspector.queryRunningServer(by: time.now + .seconds(2)).isPrimary
@@ -123,7 +129,7 @@ final class PromotionManager {
             if (try? await instance.controlDataReader.read(by: time.now + .seconds(1)))?.state == .inProduction {
                 return true
             }
-            // The pause limits the number of rejections in the server log.
+            // Pause before the caller retries, to limit the number of rejected logins in the server log.
             await time.sleep(until: time.now + .milliseconds(200))
             return false
         }
@@ -135,7 +141,8 @@ final class PromotionManager {
         let wal = try await instance.server().files.walDirectory
         do throws(FileError) {
             try await changeFileUnlessJobCancelled(wal) { () throws(FileError) in
-                try SkippedTimelines.writePlaceholders(for: claim.skippedTimelines, parentTimeline: claim.currentTimeline, in: wal)
+                try SkippedTimelines.writePlaceholders(
+                    for: claim.skippedTimelines, parentTimeline: claim.currentTimeline, in: wal)
             }
         } catch { throw JobFailure("the numbers of other timelines could not be left out: \(error)") }
         log.info("Promoting to timeline \(claim.newTimeline): up to \(last) they were given to other promotions")

@@ -83,7 +83,9 @@ struct ServerLauncher {
         configuration.recordLaunch()
         log.info("postmaster pid=\(started.pid)")
         let outcome = await started.waitUntilReady(by: time.now + timeout, asPrimary: asPrimary)
-        if asPrimary { try await shutdown.stopPrimaryIfLeaseExpiredOrCancelled(started, acceptsWrites: outcome == .ready) }
+        if asPrimary {
+            try await shutdown.stopPrimaryIfLeaseExpiredOrCancelled(started, acceptsWrites: outcome == .ready)
+        }
         switch outcome {
         case .ready: await backUpConfigurationFiles(parameters, server)
         case .stillStarting:
@@ -100,7 +102,7 @@ struct ServerLauncher {
 
     /// Returns a failure that explains why the postmaster exited.
     ///
-    /// - Parameter previousLogList: The result of ``PostmasterFailure/logListStamp(in:)`` before the start.
+    /// - Parameter previousLogList: The result of ``FailedStartDiagnoser/currentLogfilesStamp(in:)`` before the start.
     func diagnoseFailedStart(
         _ launch: PostmasterLaunch, _ server: LocalServer, status: Int32?, previousLogList: FileStamp?
     ) async -> JobFailure {
@@ -109,16 +111,20 @@ struct ServerLauncher {
             let failure = FailedStartDiagnoser(
                 launch: launch, binaries: instance.binaries, version: server.version / 10000,
                 currentLogfilesStampBeforeStart: previousLogList)
-            // The deadline is short, because a leader that cannot start releases the leader lock only afterwards.
+            // Keep the deadline short, because a leader whose PostgreSQL cannot start releases the leader lock only
+            // after this diagnosis.
             return JobFailure(await failure.message(status: status, by: time.now + .seconds(3)))
         }
     }
 
-    /// Raises the parameters that the existing slots require, and adds the postponed changes to `pending`.
+    /// Raises `wal_level` and `max_replication_slots` to the values that the existing replication slots require, and
+    /// records the configured values in `pending` as pending a restart.
     ///
-    /// PostgreSQL does not start if its parameters are too low for its slots, so a single change of the dynamic configuration could
-    /// otherwise prevent every member from starting.
-    func raiseParametersForExistingSlots(_ parameters: Parameters, pendingRestart pending: inout PendingRestart) async -> Parameters {
+    /// PostgreSQL does not start if these parameters are too low for its slots, so a single change of the dynamic
+    /// configuration could otherwise prevent every member from starting.
+    func raiseParametersForExistingSlots(_ parameters: Parameters, pendingRestart pending: inout PendingRestart) async
+        -> Parameters
+    {
         let directory = instance.settings.dataDirectory
         let version = instance.version ?? 0
         let slots = await offPool { SlotsOnDisk(directory) }
@@ -164,7 +170,8 @@ struct ServerLauncher {
                 try await PointInTimeRecovery(server: server, binaries: instance.binaries, time: time).run(to: target)
             } catch { throw JobFailure("could not recover to \(target): \(error)") }
             log.warning("point-in-time recovery is complete; PostgreSQL continues on a new timeline")
-            // The next write of the configuration would also remove the recovery settings, but with a misleading warning.
+            // Remove the recovery settings from postgresql.auto.conf now. The next write of the configuration would
+            // also remove them, but with a misleading warning.
             _ = await offPool { try? ServerFileWriter(files: server.files).removeRecoverySettingsFromAutoConf() }
         }
     }

@@ -11,7 +11,8 @@ import PatroniSupport
 /// Escalates from the requested shutdown mode to an immediate shutdown, and from there to SIGKILL.
 @PostgresActor
 struct ShutdownSupervisor {
-    /// How long a primary that opened too late has to obey an immediate shutdown before it is killed.
+    /// How long an immediate shutdown can take before PostgreSQL is killed, if the server became a primary too late,
+    /// for example after the leader's lease expired.
     static let latePrimaryShutdownTimeout: Duration = .seconds(1)
     private static let pollInterval: Duration = .milliseconds(250)
 
@@ -25,7 +26,7 @@ struct ShutdownSupervisor {
         log = base.log
     }
 
-    /// Returns when the server has exited or can never run again.
+    /// Shuts PostgreSQL down. Returns when the server has exited, or when it has been killed and can never run again.
     func shutDown(_ server: Postmaster, _ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {
         if try signal(server, mode) { return }
         guard mode == .immediate else { return try await waitForExit(of: server, mode, by: deadline) }
@@ -37,9 +38,11 @@ struct ShutdownSupervisor {
         try await wait.value.get()
     }
 
-    /// Stops a primary and throws if the job's permission has expired, because another member might be the leader.
+    /// Stops a newly started or promoted primary and throws if the leader's lease has expired, because another member
+    /// might be the leader by now.
     ///
-    /// A cancelled job also stops a primary that is not open yet, because the HA loop can only manage a primary that it observes.
+    /// If the job was cancelled, a primary that does not accept writes yet is also stopped, because the HA loop can
+    /// manage only a primary that it observes.
     func stopPrimaryIfLeaseExpiredOrCancelled(_ primary: Postmaster, acceptsWrites: Bool) async throws(JobFailure) {
         let permission = JobToken.current
         let isLate = permission.isLeaseExpired(at: time.now) || permission.isCancelled && !acceptsWrites
@@ -59,7 +62,8 @@ struct ShutdownSupervisor {
     }
 
     private func waitForExit(of server: Postmaster, _ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {
-        // The role comes from pg_control, because the recovery settings of an adopted server might be unknown.
+        // Read the role from pg_control, because the recovery settings might be unknown if the agent found PostgreSQL
+        // already running.
         let isPrimary = (try? await instance.controlDataReader.read(by: time.now + .seconds(1)))?.state == .inProduction
         var supervision = StopSupervision(mode, requestedAt: time.now, settings: instance.cluster, isPrimary: isPrimary)
         while !Task.isCancelled, deadline.map({ time.now < $0 }) ?? true {
@@ -92,8 +96,8 @@ struct ShutdownSupervisor {
         do throws(PostmasterError) { return try server.signalStop(mode) } catch { throw JobFailure(error.description) }
     }
 
-    /// A killed process never executes another instruction, so it cannot write or acknowledge anything. The kill therefore
-    /// succeeds even if the process remains blocked in the kernel, for example on an unresponsive disk.
+    /// Kills PostgreSQL. The kill counts as successful even if a process remains blocked in the kernel, for example on
+    /// an unresponsive disk, because a killed process can never write or acknowledge anything again.
     private func kill(_ server: Postmaster) async throws(JobFailure) {
         switch await server.kill(by: time.now + .seconds(3)) {
         case .stopped: break

@@ -36,7 +36,8 @@ struct LogicalSlotCopy: Sendable, Hashable {
         let rows = try await queryLeader(leader, query, about: names, server, by: deadline, time)
         return LogicalSlotCopy(
             slots: rows.compactMap { row in
-                guard let name = row[0], let database = row[1], let plugin = row[2], let state = row.hexDecodedBytes("state")
+                guard let name = row[0], let database = row[1], let plugin = row[2],
+                    let state = row.hexDecodedBytes("state")
                 else { return nil }
                 return Slot(name: name, database: database, plugin: plugin, stateFileContents: state)
             })
@@ -88,7 +89,8 @@ struct LogicalSlotCopy: Sendable, Hashable {
             let temporary = slotDirectory.appendingSuffix(".tmp")
             try FileTree.remove(temporary)
             try GroupAccess.createDirectory(temporary)
-            try AtomicFile.write(temporary.appending("state"), slot.stateFileContents, mode: GroupAccess.fileMode(in: temporary))
+            try AtomicFile.write(
+                temporary.appending("state"), slot.stateFileContents, mode: GroupAccess.fileMode(in: temporary))
             try FileTree.remove(slotDirectory)
             try DurableFile.move(temporary, to: slotDirectory)
         }

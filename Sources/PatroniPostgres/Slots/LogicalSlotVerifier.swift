@@ -24,7 +24,8 @@ final class LogicalSlotVerifier {
         log = base.log
     }
 
-    /// Compares the `catalog_xmin` of each unverified slot with the leader's (HA-275). A stale slot is never considered safe.
+    /// Compares the `catalog_xmin` of each unverified logical slot with the leader's (HA-275). A slot that needs WAL
+    /// which this replica no longer has is never considered safe.
     func verify(_ round: SlotReconciliationResult, _ desired: SlotRequirements, by deadline: Moment) async {
         await compareWithLeader(
             round.catalogXmins.filter { !round.slotsMissingWAL.contains($0.key) }, desired, by: deadline)
@@ -46,7 +47,9 @@ final class LogicalSlotVerifier {
             var onLeader = try await LogicalSlotCopy.catalogXmins(
                 of: unverifiedSlots + [physicalSlot], on: leader, server, by: deadline, time: time)
             let physicalHorizon = onLeader.removeValue(forKey: physicalSlot)
-            for name in readiness.markNewlySafeSlots(physicalSlotCatalogXmin: physicalHorizon, primary: onLeader, local: local) {
+            for name in readiness.markNewlySafeSlots(
+                physicalSlotCatalogXmin: physicalHorizon, primary: onLeader, local: local)
+            {
                 log.info("Logical slot \(name) is safe to be used after a failover")
             }
             unverifiedSlots = readiness.slotsNotYetSafe(among: local.keys)

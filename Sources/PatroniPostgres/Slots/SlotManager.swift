@@ -69,8 +69,9 @@ final class SlotManager {
             slotLSNs = round.slotLSNs
             report(round)
             let missing = (round.slotsToCopy + (await slotsRepairableByCopying(round, desired, by: deadline))).sorted()
-            // A new cycle starts at once, because other members wait for a created slot and this member has to copy a missing
-            // one. Advancing a slot starts no cycle: slots advance constantly, and on a replica never beyond the replayed LSN.
+            // Start a new HA cycle immediately if a slot was created, because other members are waiting for it, or if
+            // the list of slots to copy has changed. Advancing a slot starts no cycle, because slots advance
+            // constantly, and on a replica never beyond the replayed LSN.
             if round.hasCreatedSlot || missing != logicalSlotsToCopy { changes.yield() }
             logicalSlotsToCopy = missing
             configuredLogicalSlots = plan.logical
@@ -95,7 +96,8 @@ final class SlotManager {
             isFollower: !desired.isLeader && !desired.cluster.isLeaderLockFree)
         let review = unmanagedSlots.review(slots, desired: plan, on: server, grace: desired.settings.ttl, at: time.now)
         for warning in review.warnings { log.warning("\(warning)") }
-        // A drop that a warning announces can be due in the next cycle.
+        // Start a new HA cycle immediately after a warning, because the slot that the warning names can be due to be
+        // dropped in that cycle.
         if !review.warnings.isEmpty { changes.yield() }
         return names.subtracting(review.droppableSlots)
     }
@@ -116,8 +118,11 @@ final class SlotManager {
         for slot in round.slotsMissingWAL { problemsBySlotName[slot] = stale }
     }
 
-    /// Returns the stale slots that a new copy would repair. A copy restarts PostgreSQL, so it is made only if it helps.
-    private func slotsRepairableByCopying(_ round: SlotReconciliationResult, _ desired: SlotRequirements, by deadline: Moment)
+    /// Returns the logical slots that lack WAL on this replica and that a new copy from the leader would repair.
+    /// Copying a slot restarts PostgreSQL, so a slot is copied only if that helps.
+    private func slotsRepairableByCopying(
+        _ round: SlotReconciliationResult, _ desired: SlotRequirements, by deadline: Moment
+    )
         async -> [String]
     {
         guard !round.slotsMissingWAL.isEmpty, let leader = desired.cluster.leaderMember?.endpoint,
@@ -180,7 +185,8 @@ final class SlotManager {
             try await controller.start(.standby(upstream), timeout: instance.settings.startTimeout)
         } catch {
             guard !tracker.isRunning, !JobToken.current.isCancelled else { throw error }
-            // A running replica without these slots is preferable to a stopped one.
+            // Remove the copied slots and start again, because a running replica without those slots is better than a
+            // stopped replica.
             log.error("PostgreSQL does not start with the copied logical slots, so it goes on without them: \(error)")
             await offPool { () -> Void in slots.remove(dataDirectory: directory) }
             try await controller.start(.standby(upstream), timeout: instance.settings.startTimeout)

@@ -111,7 +111,8 @@ enum SlotReconciler {
         }
         let spared = await spare?(slots.filter { !ignored.matches($0, isPrimary: isPrimary) }) ?? []
         let actions = SlotPlan.actions(
-            desired: desired, existing: slots, ignored: ignored, isPaused: isPaused, mayDropSlotsHoldingBackVacuum: mayCleanHorizons,
+            desired: desired, existing: slots, ignored: ignored, isPaused: isPaused,
+            mayDropSlotsHoldingBackVacuum: mayCleanHorizons,
             isPrimary: isPrimary, spared: spared)
         for action in actions where !result.slotsMissingWAL.contains(action.slotName) {
             do throws(SQLError) {

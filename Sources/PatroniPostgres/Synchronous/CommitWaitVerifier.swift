@@ -5,11 +5,12 @@ import PatroniPorts
 import PatroniSupport
 import Synchronization
 
-/// A flag in PostgreSQL's shared memory determines whether any commit waits. Only the checkpointer updates the flag, when it
-/// rereads the configuration, and it does not do so during a fast checkpoint or restartpoint, or while it syncs files. Until then,
-/// `SHOW` and `pg_stat_replication` report synchronous standbys although commits are acknowledged without them.
+/// Verifies that PostgreSQL has set the shared memory flag that makes commits wait for synchronous standbys. Only the
+/// checkpointer updates the flag, when it rereads the configuration. It does not do so during a fast checkpoint or
+/// restartpoint, or while it syncs files. Until then, `SHOW` and `pg_stat_replication` report synchronous standbys
+/// although commits are acknowledged without them.
 ///
-/// Once the flag is set, it stays set until the names are empty again.
+/// Once the flag is set, it stays set until `synchronous_standby_names` is empty again.
 @PostgresActor
 struct CommitWaitVerifier {
     /// How long one attempt watches a primary for a waiting commit. The HA loop retries a failed attempt.
@@ -40,10 +41,11 @@ struct CommitWaitVerifier {
         else { throw Self.checkpointerBusyFailure }
     }
 
-    /// Waits until a new session shows `names`, which proves that every server process has been signalled.
+    /// Waits until a new session shows `names` as `synchronous_standby_names`, which proves that every server process
+    /// has been signalled to reload.
     ///
-    /// The postmaster accepts no connection between reading its files and signalling its children, and each child processes the
-    /// signal before it does anything else.
+    /// The postmaster accepts no connection between reading its files and signalling its children, and each child
+    /// processes the signal before it does anything else.
     func waitForReload(names: String?, by deadline: Moment) async {
         let start = time.now
         let waitDeadline = min(deadline, start + .milliseconds(500))
@@ -57,8 +59,9 @@ struct CommitWaitVerifier {
         }
     }
 
-    /// Returns whether a commit was seen waiting, which proves in every version that the flag is set. A nearby standby
-    /// acknowledges within a fraction of a millisecond, so `session` commits repeatedly while another connection polls.
+    /// Returns whether a commit was seen waiting for a standby, which proves in every PostgreSQL version that
+    /// synchronous replication is in effect. A nearby standby acknowledges within a fraction of a millisecond, so
+    /// `session` commits repeatedly while another connection polls.
     private func detectWaitingCommit(on session: SQLConnection, by deadline: Moment) async -> Bool {
         let sql = "SELECT 1 FROM pg_catalog.pg_stat_get_activity(NULL) WHERE wait_event = 'SyncRep' LIMIT 1"
         while time.now < deadline {
@@ -72,14 +75,17 @@ struct CommitWaitVerifier {
         return false
     }
 
-    /// Verifies the flag on a replica, which cannot commit. The checkpointer must be idle both before and after a new reload.
+    /// Verifies that a replica's checkpointer has read `synchronous_standby_names`. A replica cannot run a test commit,
+    /// so the checkpointer must instead be idle both before and after a new reload.
     ///
-    /// Between checkpoints a reload wakes the checkpointer, and during a spread checkpoint it rereads the configuration before each
-    /// 100 ms pause. An earlier reload is not sufficient, because PostgreSQL 15 to 17 can lose a wake-up at the end of a checkpoint.
+    /// Between checkpoints a reload wakes the checkpointer, and during a spread checkpoint it rereads the configuration
+    /// before each 100 ms pause. An earlier reload is not sufficient, because PostgreSQL 15 to 17 can lose a wake-up at
+    /// the end of a checkpoint.
     private func verifyCheckpointerHasReloaded(by deadline: Moment) async throws(JobFailure) {
         guard let before = await checkpointerIdleEvent(by: deadline) else { throw Self.checkpointerBusyFailure }
         try tracker.reload()
-        // The postmaster accepts no connection before it has signalled all of its processes.
+        // Open a new session to confirm the reload. The postmaster accepts no connection until it has signalled all of
+        // its processes.
         guard let shown = await synchronousStandbyNamesInNewSession(by: deadline) else {
             throw JobFailure("could not connect to PostgreSQL to verify the setting")
         }
@@ -110,12 +116,14 @@ struct CommitWaitVerifier {
     }
 }
 
-/// A background commit that waits for a synchronous standby if any commit does, regardless of the configured `synchronous_commit`.
+/// A test commit that runs in the background with `synchronous_commit = on`. It waits for a standby if synchronous
+/// replication is in effect, regardless of the configured `synchronous_commit`.
 private final class TestCommit: Sendable {
     private let inProgressFlag = Mutex(true)
     var isInProgress: Bool { inProgressFlag.withLock { $0 } }
 
-    /// The commit can outlast `deadline` by five seconds, because PostgreSQL logs a warning when a waiting commit is cancelled.
+    /// Starts the commit. It is allowed to run five seconds past `deadline`, because PostgreSQL logs a warning if a
+    /// waiting commit is cancelled.
     init(on session: SQLConnection, by deadline: Moment) {
         let script = """
             BEGIN; SET LOCAL synchronous_commit = on;

@@ -16,9 +16,11 @@ final class SynchronousCommitManager {
     private let log: Logger
     private let verifier: CommitWaitVerifier
 
-    /// The names that were last applied, and the writer's revision at that time. A cycle without changes can skip all work.
+    /// The `synchronous_standby_names` value that was last applied, and the revision of the ``ConfigurationWriter`` at
+    /// that time. If neither has changed, an HA cycle skips the update.
     private var lastAppliedNames: (names: SynchronousStandbyNamesSource, revision: Int)?
-    /// The PID of the postmaster whose commits were verified to wait. Setting empty names resets the value to nil.
+    /// The PID of the postmaster whose commits were verified to wait for a synchronous standby. The value is reset to
+    /// nil when `synchronous_standby_names` no longer requires a standby.
     private(set) var commitWaitVerifiedPID: Int32?
 
     init(_ base: BaseComponents) {
@@ -46,7 +48,9 @@ final class SynchronousCommitManager {
         if isChanged {
             parameters[key] = desired
             await writer.writeAndReload(parameters, server)
-            guard writer.writtenParameters[key] == desired else { throw JobFailure("the settings have not been written yet") }
+            guard writer.writtenParameters[key] == desired else {
+                throw JobFailure("the settings have not been written yet")
+            }
             log.info("synchronous_standby_names = '\(desired ?? "")'")
             await verifier.waitForReload(names: desired, by: deadline)
         }

@@ -32,7 +32,8 @@ struct WriteProbe: Sendable {
             if row.bool("read_only") {
                 report.outcome = .readOnly("default_transaction_read_only")
             } else if row.bool("is_full") {
-                report.outcome = .connectionRefused("all connections are taken (max_connections is \(row["most"] ?? "unknown"))")
+                report.outcome = .connectionRefused(
+                    "all connections are taken (max_connections is \(row["most"] ?? "unknown"))")
                 report.refusalCause = .connectionLimit
             } else if kind == .commit {
                 report.outcome = await write(connection, by: deadline)
@@ -131,9 +132,11 @@ struct WriteProbe: Sendable {
         switch error {
         case .cannotConnect(.timedOut, _), .timedOut, .connectionLost, .cancelled: .timedOut("")
         // Insufficient resources, system errors and internal errors are not specific to the agent's role or database.
-        case .cannotConnect(.rejectedByServer(let state), let message) where ["53", "58", "XX"].contains(where: state.hasPrefix):
+        case .cannotConnect(.rejectedByServer(let state), let message)
+        where ["53", "58", "XX"].contains(where: state.hasPrefix):
             .connectionRefused(message)
-        case .cannotConnect(.authenticationFailed, let message), .cannotConnect(.rejectedByServer, let message): .loginRefused(message)
+        case .cannotConnect(.authenticationFailed, let message), .cannotConnect(.rejectedByServer, let message):
+            .loginRefused(message)
         case .cannotConnect(_, let message): .connectionRefused(message)
         case .server(let response): .connectionRefused(response.message)
         }

@@ -128,7 +128,8 @@ struct EtcdStartCheckCommand: NodeCommand {
         shouldDisplay: false)
 
     func execute() async throws(NodeError) {
-        try Self.requireSafeToStart(NodeLayout(), installedVersion: await EtcdUpgradePath.installedVersion(ToolRunner()))
+        try Self.requireSafeToStart(
+            NodeLayout(), installedVersion: await EtcdUpgradePath.installedVersion(ToolRunner()))
     }
 
     static func requireSafeToStart(_ layout: NodeLayout, installedVersion: String?) throws(NodeError) {
@@ -145,7 +146,8 @@ struct EtcdStartCheckCommand: NodeCommand {
                     + "this node and join it again. Otherwise run \"patroni etcd restore\" on every node.")
         }
         // Downgrades are not checked here, because etcd itself determines whether its data allows one.
-        guard let installedVersion, let path = EtcdUpgradePath.readSaved(in: layout), !path.isDowngrade(to: installedVersion),
+        guard let installedVersion, let path = EtcdUpgradePath.readSaved(in: layout),
+            !path.isDowngrade(to: installedVersion),
             let obstacle = path.blocker(toStarting: installedVersion)
         else { return }
         throw NodeError(

@@ -78,19 +78,24 @@ struct InitCommand: NodeCommand {
             let existing = try NodeRecord.read(host.layout)
             if let existing {
                 try await NodeMembership(host: host, node: existing).requireNotRemoved()
-                let isSame = existing.role == .initialDatabaseNode && existing.scope == cluster && existing.runsEtcd == (dcs == nil)
+                let isSame =
+                    existing.role == .initialDatabaseNode && existing.scope == cluster
+                    && existing.runsEtcd == (dcs == nil)
                 try options.requireSameAsFirstRun(
-                    recordedIn: existing, isSameCommand: isSame && existing.unfinishedSetupPlan?.adoptsExistingServer ?? adopt == adopt)
+                    recordedIn: existing,
+                    isSameCommand: isSame && existing.unfinishedSetupPlan?.adoptsExistingServer ?? adopt == adopt)
                 setup = SetupProcedure(host: host, node: existing)
             } else {
                 let (node, changes) = try await planSetup(on: host, externalDCS: dcs)
-                host.printLine(SetupProcedure.planDescription(node, host.layout) + changes.map { "\n  - \($0)" }.joined())
+                host.printLine(
+                    SetupProcedure.planDescription(node, host.layout) + changes.map { "\n  - \($0)" }.joined())
                 try await host.confirm(unless: yes)
                 setup = SetupProcedure(host: host, node: node)
             }
             let node = try await setup.run()
             host.printLine("To add a node, run this command on it:\n")
-            let entry = try await TokenCommand.issueTokenAndStartJoinService(on: host, reusing: TokenFile(host: host).validTokens.last)
+            let entry = try await TokenCommand.issueTokenAndStartJoinService(
+                on: host, reusing: TokenFile(host: host).validTokens.last)
             host.printLine(
                 "    \(TokenCommand.joinCommandLine(node, entry.token))\n\nThe token is valid until \(TokenCommand.formatted(entry.ends))."
             )
@@ -104,7 +109,8 @@ struct InitCommand: NodeCommand {
             Endpoint.splitHostAndPort(postgres?["connect_address"]?.string ?? "", defaultPort: 5432) ?? ("", 5432)
         let user = postgres?["authentication"]?["superuser"]?["username"]?.string ?? "postgres"
         // An adopted server can have a certificate from another CA.
-        let usesClusterCA = postgres?["parameters"]?["ssl_cert_file"] == .string(layout.memberCertificateAndKeyFile.string)
+        let usesClusterCA =
+            postgres?["parameters"]?["ssl_cert_file"] == .string(layout.memberCertificateAndKeyFile.string)
         let tls = usesClusterCA ? "sslmode=verify-ca sslrootcert=\(layout.caCertificate)" : "sslmode=require"
         return """
 

@@ -75,7 +75,8 @@ struct JoinCommand: NodeCommand {
 
     private func planSetup(on host: Host, from bundle: JoinBundle) async throws(NodeError) -> NodeRecord {
         try NodeRecord.validateName(bundle.scope, describedAs: "the cluster's name")
-        let address = try LocalAddresses.current.chooseAddress(specified: options.address, seenByJoinService: bundle.clientAddress)
+        let address = try LocalAddresses.current.chooseAddress(
+            specified: options.address, seenByJoinService: bundle.clientAddress)
         var new = NodeRecord(
             scope: bundle.scope, name: try options.memberName(), address: address,
             role: witness ? .witness : .joinedDatabaseNode, runsEtcd: !bundle.etcdMembers.isEmpty, stage: .fullMember)
@@ -102,7 +103,9 @@ struct JoinCommand: NodeCommand {
             let binaries = try await preflight.findBinDirectory(
                 version: bundle.postgresVersion, given: options.binDir,
                 hint: peerSettings?["bin_dir"]?.string.map { FilePath($0) })
-            let port = peerSettings?["connect_address"]?.string.flatMap { Endpoint.splitHostAndPort($0, defaultPort: 5432)?.port }
+            let port = peerSettings?["connect_address"]?.string.flatMap {
+                Endpoint.splitHostAndPort($0, defaultPort: 5432)?.port
+            }
             let database = MemberConfigurationBuilder.PostgresInstallation(
                 dataDirectory: options.dataDirectory(scope: new.scope), binDirectory: binaries,
                 port: options.port ?? port ?? 5432)

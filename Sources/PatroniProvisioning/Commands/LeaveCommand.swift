@@ -95,7 +95,8 @@ struct RemoveCommand: NodeCommand {
                 isUnfinished = (try? await LocalMember(host).cluster())?.leaderName?.text != node.name
             }
             guard let etcdStatus, etcdStatus.hasQuorum || !force, !isUnfinished else {
-                return try await removal.continueAsSingleNodeCluster(etcdStatus, acceptsDataLoss: acceptDataLoss, skipsPrompt: yes)
+                return try await removal.continueAsSingleNodeCluster(
+                    etcdStatus, acceptsDataLoss: acceptDataLoss, skipsPrompt: yes)
             }
             let members = try await removal.membersToRemove(in: etcdStatus)
             if members.isEmpty { return host.printLine("Nothing to do: etcd has no such member any more.") }

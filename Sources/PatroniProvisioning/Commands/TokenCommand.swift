@@ -51,7 +51,9 @@ struct TokenCommand: NodeCommand {
     }
 
     /// Creates or reuses a token, and returns when the join service is listening.
-    static func issueTokenAndStartJoinService(on host: Host, lifetime: Duration? = nil, reusing known: TokenFile.Entry? = nil)
+    static func issueTokenAndStartJoinService(
+        on host: Host, lifetime: Duration? = nil, reusing known: TokenFile.Entry? = nil
+    )
         async throws(NodeError) -> TokenFile.Entry
     {
         let entry: TokenFile.Entry

@@ -52,8 +52,10 @@ struct EtcdAdmin: Sendable {
         var fallback: EtcdClusterStatus?
         for seed in seedURLs where seed != excluded {
             do throws(NodeError) {
-                let rows = try await post(to: seed, path: "cluster/member/list", within: .seconds(3))["members"]?.array ?? []
-                let etcdStatus = EtcdClusterStatus(members: await fetchStatus(of: rows.map(EtcdClusterStatus.Member.init)))
+                let rows =
+                    try await post(to: seed, path: "cluster/member/list", within: .seconds(3))["members"]?.array ?? []
+                let etcdStatus = EtcdClusterStatus(
+                    members: await fetchStatus(of: rows.map(EtcdClusterStatus.Member.init)))
                 // Prefer the response of a member that has quorum, because an etcd member that is isolated by a network
                 // partition might have a stale member list.
                 if etcdStatus.hasQuorum { return etcdStatus }
@@ -73,7 +75,10 @@ struct EtcdAdmin: Sendable {
         await withTaskGroup(of: JSON?.self) { group in
             for seed in seedURLs {
                 group.addTask {
-                    guard (try? await post(to: seed, path: "kv/range", body: EtcdMembership.linearizableReadRequestBody, within: .seconds(3))) != nil
+                    guard
+                        (try? await post(
+                            to: seed, path: "kv/range", body: EtcdMembership.linearizableReadRequestBody,
+                            within: .seconds(3))) != nil
                     else { return nil }
                     return try? await post(to: seed, path: "cluster/member/list", within: .seconds(3))
                 }
@@ -151,7 +156,8 @@ struct EtcdAdmin: Sendable {
             hasSnapshot = true
             let body: JSONObject = ["peerURLs": [.string(host.layout.etcdPeerURL(at: address))], "isLearner": true]
             let rows =
-                try await post(to: try healthyVoterURL(in: before), path: "cluster/member/add", body: body)["members"]?.array ?? []
+                try await post(to: try healthyVoterURL(in: before), path: "cluster/member/add", body: body)["members"]?
+                .array ?? []
             return EtcdClusterStatus(members: rows.map(EtcdClusterStatus.Member.init))
         }
     }
@@ -165,13 +171,15 @@ struct EtcdAdmin: Sendable {
             }
             guard member.isHealthy else {
                 let state =
-                    member.status == nil ? "is not responding at \(host.layout.etcdClientURL(at: address))" : "has no leader"
+                    member.status == nil
+                    ? "is not responding at \(host.layout.etcdClientURL(at: address))" : "has no leader"
                 throw NodeError(
                     "etcd on this node \(state)\nHINT: See \"journalctl -u patroni-etcd\". The other nodes must be able "
                         + "to connect to port \(host.layout.ports.etcdPeers) on this node.")
             }
             guard member.isLearner else { return current }
-            try await post(to: try healthyVoterURL(in: current), path: "cluster/member/promote", body: ["ID": .string(member.id)])
+            try await post(
+                to: try healthyVoterURL(in: current), path: "cluster/member/promote", body: ["ID": .string(member.id)])
             throw NodeError("etcd has not yet made this machine a voter")
         }
     }
@@ -188,7 +196,9 @@ struct EtcdAdmin: Sendable {
             if !hasSnapshot { try await EtcdSnapshots(host: host).take(from: other, before: "removal") }
             hasSnapshot = true
             try await transferLeadership(from: member, in: current)
-            if !member.name.isEmpty { try await recordDeparture(ofNode: member.name, hasDeparted: true, etcdURL: other) }
+            if !member.name.isEmpty {
+                try await recordDeparture(ofNode: member.name, hasDeparted: true, etcdURL: other)
+            }
             try await post(to: other, path: "cluster/member/remove", body: ["ID": .string(member.id)])
             return EtcdClusterStatus(members: current.members.filter { $0.id != member.id })
         }
@@ -217,14 +227,16 @@ struct EtcdAdmin: Sendable {
         let range: JSONObject = [
             "key": Self.key("departed/"), "range_end": Self.key("departed0"), "serializable": true,
         ]
-        return (try await post(to: url, path: "kv/range", body: range, within: .seconds(3))["kvs"]?.array ?? []).compactMap { row in
-            let key = String(decoding: row["key"]?.string.flatMap(Base64.decode) ?? [], as: UTF8.self)
-            return key.split(separator: "/").last.map(String.init)
-        }
+        return (try await post(to: url, path: "kv/range", body: range, within: .seconds(3))["kvs"]?.array ?? [])
+            .compactMap { row in
+                let key = String(decoding: row["key"]?.string.flatMap(Base64.decode) ?? [], as: UTF8.self)
+                return key.split(separator: "/").last.map(String.init)
+            }
     }
 
     func recordDeparture(ofNode name: String, hasDeparted: Bool, etcdURL url: String) async throws(NodeError) {
-        try await post(to: url, path: hasDeparted ? "kv/put" : "kv/deleterange", body: ["key": Self.key("departed/\(name)")])
+        try await post(
+            to: url, path: hasDeparted ? "kv/put" : "kv/deleterange", body: ["key": Self.key("departed/\(name)")])
     }
 
     /// Runs `work` while holding the cluster-wide maintenance lock in etcd. Returns false if another node holds the

@@ -61,7 +61,7 @@ struct EtcdClusterStatus: Sendable, Equatable {
     var members: [Member]
 
     var voters: [Member] { members.filter { !$0.isLearner } }
-    /// The labels of the unhealthy voters.
+    /// The display names of the unhealthy voters.
     private var unhealthyVoterNames: [String] { voters.filter { !$0.isHealthy }.map(\.displayName) }
     var hasQuorum: Bool { voters.count(where: \.isHealthy) > voters.count / 2 }
     var isFullyHealthy: Bool { members.allSatisfy { $0.isHealthy && !$0.isLearner } }
@@ -102,7 +102,8 @@ struct EtcdClusterStatus: Sendable, Equatable {
     func blocker(toRemoving member: Member) -> String? {
         let rest = voters.filter { $0.id != member.id }
         if rest.isEmpty {
-            return "\(member.displayName) is the cluster's only machine. Let another one join first; patroni leave --force "
+            return
+                "\(member.displayName) is the cluster's only machine. Let another one join first; patroni leave --force "
                 + "ends the cluster, and keeps PostgreSQL's data"
         }
         guard hasQuorum else {

@@ -22,7 +22,8 @@ struct EtcdEndpointsFile: Sendable {
         let hosts = JSON(strings: new.map { String($0.trimmingPrefix("https://")) })
         let text = "# etcd's voters, kept up to date by patroni-care. This list counts instead of patroni.yml's.\n"
         try OwnedFile.write(
-            layout.etcdEndpointsFile, text + YAML.text(["etcd3": ["hosts": hosts]]), for: .group(of: layout.postgresUser))
+            layout.etcdEndpointsFile, text + YAML.text(["etcd3": ["hosts": hosts]]),
+            for: .group(of: layout.postgresUser))
         return true
     }
 }

@@ -92,18 +92,22 @@ struct EtcdHealth: Sendable {
         for member in clusterStatus.members {
             let remove = "patroni remove \(member.displayName) if it is gone for good."
             if member.isLearner {
-                messages.append("\(member.displayName) has not finished joining etcd. Repeat patroni join there; \(remove)")
+                messages.append(
+                    "\(member.displayName) has not finished joining etcd. Repeat patroni join there; \(remove)")
             } else if member.status == nil {
                 messages.append("etcd on \(member.displayName) does not answer. Look at patroni-etcd there; \(remove)")
             } else if !member.isHealthy {
-                messages.append("etcd on \(member.displayName) knows no leader. Look at its network to the other machines.")
+                messages.append(
+                    "etcd on \(member.displayName) knows no leader. Look at its network to the other machines.")
             } else if let size = member.status?.databaseSizeInUse, size > quota / 5 * 4 {
                 messages.append(
                     "etcd on \(member.displayName) holds \(ByteCount(size).humanReadable), near its quota. Delete keys, or "
                         + "raise ETCD_QUOTA_BACKEND_BYTES in /etc/patroni-etcd/etcd.conf on each machine.")
             }
         }
-        if let localMember, isFragmented, let obstacle = defragmentationSpaceProblem(for: localMember) { messages.append(obstacle) }
+        if let localMember, isFragmented, let obstacle = defragmentationSpaceProblem(for: localMember) {
+            messages.append(obstacle)
+        }
         if clusterStatus.hasAlarm("NOSPACE") {
             messages.append("etcd is full and refuses writes. patroni-care frees what old versions of keys take.")
         }

@@ -18,7 +18,9 @@ struct EtcdMaintenance: Sendable {
         _ = try await admin.withMaintenanceLock(holder: own.name, etcdURL: url) { () throws(NodeError) in
             let current = try await admin.clusterStatus()
             guard current.isFullyHealthy, let own = current.member(at: health.localAddress) else { return }
-            if task == .defragment, let obstacle = health.defragmentationSpaceProblem(for: own) { throw NodeError(obstacle) }
+            if task == .defragment, let obstacle = health.defragmentationSpaceProblem(for: own) {
+                throw NodeError(obstacle)
+            }
             try await admin.transferLeadership(from: own, in: current)
             if task == .restartWithNewBinary {
                 try await EtcdSnapshots(host: host).take(from: url, before: "upgrade")
@@ -66,7 +68,8 @@ struct EtcdMaintenance: Sendable {
             }
         }
         guard problems.isEmpty else { throw NodeError("etcd is still full. " + problems.joined(separator: " ")) }
-        for alarm in try await admin.post(to: url, path: "maintenance/alarm", body: ["action": "GET"])["alarms"]?.array ?? []
+        for alarm in try await admin.post(to: url, path: "maintenance/alarm", body: ["action": "GET"])["alarms"]?.array
+            ?? []
         where alarm["alarm"] == "NOSPACE" {
             let deactivation: JSONObject = [
                 "action": "DEACTIVATE", "alarm": "NOSPACE", "memberID": alarm["memberID"] ?? "0",

@@ -20,7 +20,8 @@ struct EtcdSnapshots: Sendable {
         return try await saveAndRotate(label: label) { file throws(NodeError) in
             try await host.tools.run([
                 "etcdctl", "--endpoints", url, "--cacert", layout.caCertificate.string, "--cert",
-                layout.memberCertificateAndKeyFile.string, "--key", layout.memberCertificateAndKeyFile.string, "snapshot", "save", file.string,
+                layout.memberCertificateAndKeyFile.string, "--key", layout.memberCertificateAndKeyFile.string,
+                "snapshot", "save", file.string,
             ])
         }
     }
@@ -29,7 +30,9 @@ struct EtcdSnapshots: Sendable {
     /// `--skip-hash-check`.
     func copyLocalDatabase(before change: String) async throws(NodeError) {
         _ = try await saveAndRotate(label: "before-\(change)") { file throws(NodeError) in
-            try await host.tools.run(["cp", host.layout.etcdDataDirectory.appending("member/snap/db").string, file.string])
+            try await host.tools.run([
+                "cp", host.layout.etcdDataDirectory.appending("member/snap/db").string, file.string,
+            ])
             try await host.tools.run(["sync", file.string])
         }
     }

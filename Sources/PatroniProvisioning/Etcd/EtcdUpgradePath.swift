@@ -21,7 +21,8 @@ struct EtcdUpgradePath: Sendable, Equatable {
     }
 
     func isDowngrade(to new: String) -> Bool {
-        Self.versionComponents(of: new).prefix(2).lexicographicallyPrecedes(Self.versionComponents(of: localVersion).prefix(2))
+        Self.versionComponents(of: new).prefix(2).lexicographicallyPrecedes(
+            Self.versionComponents(of: localVersion).prefix(2))
     }
 
     /// Returns the reason why `new` cannot be started, followed by advice, or nil if it can.
@@ -50,7 +51,9 @@ struct EtcdUpgradePath: Sendable, Equatable {
 // The maintenance service saves the running etcd versions in a file. etcd's start check reads that file, so that a
 // reboot cannot perform an etcd upgrade that the service has refused.
 extension EtcdUpgradePath {
-    static func versionsFile(_ layout: NodeLayout) -> FilePath { layout.etcdConfigurationDirectory.appending("versions.json") }
+    static func versionsFile(_ layout: NodeLayout) -> FilePath {
+        layout.etcdConfigurationDirectory.appending("versions.json")
+    }
 
     static func readSaved(in layout: NodeLayout) -> EtcdUpgradePath? {
         let json = try? JSON.parse(try FileReading.bytes(versionsFile(layout)))
@@ -58,8 +61,8 @@ extension EtcdUpgradePath {
         return EtcdUpgradePath(localVersion: own, oldestMemberVersion: oldest)
     }
 
-    /// Saves the etcd versions in a file. `isComplete` is true if all members reported their version. Otherwise the
-    /// previously saved oldest version is kept, because an unresponsive member might still run it.
+    /// Saves the etcd versions in a file. If not all members reported their version, the previously saved oldest
+    /// version is kept, because an unresponsive member might still run it.
     func save(in layout: NodeLayout, allMembersReported: Bool) throws(NodeError) {
         var new = self
         let previous = Self.readSaved(in: layout)

@@ -26,7 +26,9 @@ struct MaintenanceKeys: Sendable {
             "key": Self.key(kind, ""), "range_end": .string(Base64.encode(prefix + "0")), "serializable": true,
         ]
         var values: [String: String] = [:]
-        for row in try await admin.post(to: etcdURL, path: "kv/range", body: range, within: .seconds(3))["kvs"]?.array ?? [] {
+        for row in try await admin.post(to: etcdURL, path: "kv/range", body: range, within: .seconds(3))["kvs"]?.array
+            ?? []
+        {
             let node = String(decoding: row["key"].base64Bytes.dropFirst(prefix.utf8.count + 1), as: UTF8.self)
             values[node] = String(decoding: row["value"].base64Bytes, as: UTF8.self)
         }
@@ -34,7 +36,8 @@ struct MaintenanceKeys: Sendable {
     }
 
     func put(_ kind: Kind, forNode node: String, value: String) async throws(NodeError) {
-        try await admin.post(to: etcdURL, path: "kv/put", body: ["key": Self.key(kind, node), "value": .string(Base64.encode(value))])
+        try await admin.post(
+            to: etcdURL, path: "kv/put", body: ["key": Self.key(kind, node), "value": .string(Base64.encode(value))])
     }
 
     func delete(_ kind: Kind, forNode node: String) async throws(NodeError) {

@@ -12,14 +12,19 @@ struct NodeStatus: Sendable, Equatable {
     var witnessAddress: String?
 
     /// Publishes this status if it has changed materially, and returns the status of each member that has one.
-    func publishAndFetchAll(as name: String, among etcdStatus: EtcdClusterStatus, using keys: MaintenanceKeys) async -> [String:
+    func publishAndFetchAll(as name: String, among etcdStatus: EtcdClusterStatus, using keys: MaintenanceKeys) async
+        -> [String:
         NodeStatus]
     {
         var all = ((try? await keys.valuesByNode(.status)) ?? [:]).compactMapValues(NodeStatus.init(jsonText:))
-        if all[name].map(isNearlyEqual(to:)) != true, (try? await keys.put(.status, forNode: name, value: jsonText)) == nil {
+        if all[name].map(isNearlyEqual(to:)) != true,
+            (try? await keys.put(.status, forNode: name, value: jsonText)) == nil
+        {
             // If the new status could not be written, delete an old one that overstates the free space, because a
             // missing value is safer. An etcd that has reached its quota rejects writes but accepts deletions.
-            if let old = all[name], old.etcdFreeDiskBytes > etcdFreeDiskBytes { try? await keys.delete(.status, forNode: name) }
+            if let old = all[name], old.etcdFreeDiskBytes > etcdFreeDiskBytes {
+                try? await keys.delete(.status, forNode: name)
+            }
         }
         all[name] = self
         return all.filter { entry in
@@ -45,7 +50,8 @@ extension NodeStatus {
     init(_ certificates: NodeCertificates) {
         let space = try? FileSystemSpace.at(certificates.host.layout.etcdDataDirectory)
         self.init(
-            etcdFreeDiskBytes: Int64(clamping: space?.availableBytes ?? 0), certificateExpiry: certificates.earliestExpiry,
+            etcdFreeDiskBytes: Int64(clamping: space?.availableBytes ?? 0),
+            certificateExpiry: certificates.earliestExpiry,
             witnessAddress: certificates.node.role == .witness ? certificates.node.address : nil)
     }
 

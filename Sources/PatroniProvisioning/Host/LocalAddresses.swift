@@ -19,8 +19,8 @@ struct LocalAddresses: Sendable {
         return LocalAddresses(all: interfaces(), defaultRouteInterface: outward.map(String.init))
     }
 
-    /// Chooses the node's IP address. `given` is the value of `--address`. `seen` is the address from which the join
-    /// service received this node's request.
+    /// Chooses the node's IP address. The first argument is the value of `--address`. The second is the address from
+    /// which the join service received this node's request.
     func chooseAddress(specified: String?, seenByJoinService: String? = nil) throws(NodeError) -> String {
         let addresses = all.map(\.address)
         let choice = addresses.isEmpty ? "it has none but the loopback" : "it has \(addresses.joinedAsList("and"))"
@@ -32,7 +32,8 @@ struct LocalAddresses: Sendable {
         }
         if let seenByJoinService {
             guard let own = addresses.first(where: { IPAddress($0) == IPAddress(seenByJoinService) }) else {
-                throw NodeError("the cluster sees this machine as \(seenByJoinService), but \(choice): name one with --address")
+                throw NodeError(
+                    "the cluster sees this machine as \(seenByJoinService), but \(choice): name one with --address")
             }
             return own
         }

@@ -12,7 +12,9 @@ struct ToolRunner: Sendable {
     func running(as user: String) -> ToolRunner {
         let home = SystemUser.named(user)?.home ?? "/"
         return ToolRunner(
-            commandPrefix: commandPrefix + ["setpriv", "--reuid", user, "--regid", user, "--init-groups", "env", "HOME=\(home)"])
+            commandPrefix: commandPrefix + [
+                "setpriv", "--reuid", user, "--regid", user, "--init-groups", "env", "HOME=\(home)",
+            ])
     }
 
     /// Runs a command and returns its output. Throws unless it succeeds.

@@ -11,7 +11,9 @@ struct AuthRateLimiter: Sendable {
 
     private var delays: [String: (length: Duration, end: Moment)] = [:]
 
-    func allows(_ address: String, at now: Moment) -> Bool { delays[bucketKey(for: address)].map { now >= $0.end } ?? true }
+    func allows(_ address: String, at now: Moment) -> Bool {
+        delays[bucketKey(for: address)].map { now >= $0.end } ?? true
+    }
 
     mutating func recordFailure(_ address: String, at now: Moment) {
         delays = delays.filter { now - $0.value.end < Self.failureRetention }

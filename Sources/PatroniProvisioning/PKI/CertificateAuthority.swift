@@ -32,7 +32,8 @@ struct CertificateAuthority: Sendable {
         let request = try await SigningRequest(host.tools)
         let period = (WallTime(secondsSince1970: 0), host.time.wallTime + Self.caLifetime)
         let certificate = try await sign(
-            request.requestPEM, subject: "/O=patroni/CN=\(scope)", extensions: extensions, period: period, selfSigningKey: request.privateKeyPEM)
+            request.requestPEM, subject: "/O=patroni/CN=\(scope)", extensions: extensions, period: period,
+            selfSigningKey: request.privateKeyPEM)
         return (certificate, request.privateKeyPEM)
     }
 
@@ -45,7 +46,9 @@ struct CertificateAuthority: Sendable {
     }
 
     /// Returns a new certificate followed by its key.
-    func makeCertificateAndKey(for subject: CertificateSubject, expiringNoEarlierThan expiry: WallTime?) async throws(NodeError) -> String {
+    func makeCertificateAndKey(for subject: CertificateSubject, expiringNoEarlierThan expiry: WallTime?)
+        async throws(NodeError) -> String
+    {
         let request = try await SigningRequest(host.tools)
         return try await sign(request.requestPEM, for: subject, expiringNoEarlierThan: expiry) + request.privateKeyPEM
     }
@@ -61,7 +64,9 @@ struct CertificateAuthority: Sendable {
                 "could not sign a certificate: the clock (\(now.iso8601())) is outside the validity period of the CA")
         }
         let end = min(max(now + Self.certificateLifetime, expiry ?? now), own.end)
-        return try await sign(request, subject: subject.distinguishedName, extensions: subject.extensions, period: (own.start, end), selfSigningKey: nil)
+        return try await sign(
+            request, subject: subject.distinguishedName, extensions: subject.extensions, period: (own.start, end),
+            selfSigningKey: nil)
     }
 
     /// Returns the first certificate in `text` and its SHA-256 hash. Further certificates are discarded, so that they
@@ -77,15 +82,16 @@ struct CertificateAuthority: Sendable {
         return (String(parts[1]), hash.lowercased().filter(\.isHexDigit))
     }
 
-    /// Signs with `openssl ca`, the only OpenSSL 3.0 command that can set the start date. If `ownKey` is given, the
-    /// result is self-signed.
+    /// Signs with `openssl ca`, the only OpenSSL 3.0 command that can set the start date. If a private key is passed,
+    /// the certificate is self-signed with that key.
     private func sign(
         _ request: String, subject: String, extensions: String, period: (start: WallTime, end: WallTime),
         selfSigningKey: String?
     ) async throws(NodeError) -> String {
         try await host.withScratchDirectory { directory throws(NodeError) in
             let files = [
-                "index": "", "openssl.cnf": Self.opensslConfiguration(in: directory, extensions: extensions), "request": request,
+                "index": "", "openssl.cnf": Self.opensslConfiguration(in: directory, extensions: extensions),
+                "request": request,
                 "key": selfSigningKey ?? "",
             ]
             for (name, text) in files { try OwnedFile.write(directory.appending(name), text, for: .owner) }
@@ -97,7 +103,8 @@ struct CertificateAuthority: Sendable {
                 [
                     "openssl", "ca", "-config", directory.appending("openssl.cnf").string, "-batch", "-notext", "-in",
                     directory.appending("request").string,
-                    "-subj", subject, "-startdate", Self.opensslTimestamp(period.start), "-enddate", Self.opensslTimestamp(period.end),
+                    "-subj", subject, "-startdate", Self.opensslTimestamp(period.start), "-enddate",
+                    Self.opensslTimestamp(period.end),
                 ] + signer)
         }
     }
@@ -126,5 +133,7 @@ struct CertificateAuthority: Sendable {
     }
 
     /// Formats a time for OpenSSL, as in `20261225182000Z`.
-    private static func opensslTimestamp(_ time: WallTime) -> String { time.iso8601().filter(\.isNumber).prefix(14) + "Z" }
+    private static func opensslTimestamp(_ time: WallTime) -> String {
+        time.iso8601().filter(\.isNumber).prefix(14) + "Z"
+    }
 }

@@ -34,8 +34,10 @@ struct JoinClient: Sendable {
     /// Adds a key and a certificate for it to the plan of a witness.
     func addingCertificate(to witness: NodeRecord) async throws(NodeError) -> NodeRecord {
         // Nothing needs to be signed if the plan contains the CA key. The join service of an earlier version cannot
-        // sign certificates and sends that key instead. `WitnessRenewal` deletes the key later.
-        guard var plan = witness.unfinishedSetupPlan, plan.pemFiles[SetupPlan.caKeyFileName] == nil else { return witness }
+        // sign certificates and sends that key instead. `WitnessCertificateRenewal` deletes the key later.
+        guard var plan = witness.unfinishedSetupPlan, plan.pemFiles[SetupPlan.caKeyFileName] == nil else {
+            return witness
+        }
         let request = try await SigningRequest(host.tools)
         let body: JSON = [
             "name": .string(witness.name), "address": .string(witness.address), "request": .string(request.requestPEM),
@@ -83,10 +85,12 @@ struct JoinClient: Sendable {
 
     private func send(_ request: HTTPRequest, _ tls: ClientTLSSettings) async throws(NodeError) -> HTTPClientResponse {
         let http = try NodeError.catching {
-            try HTTPTransport(tls: tls, addressOverrides: [CertificateSubject.joinServiceName: endpoint.host], time: host.time)
+            try HTTPTransport(
+                tls: tls, addressOverrides: [CertificateSubject.joinServiceName: endpoint.host], time: host.time)
         }
         let deadline = host.time.now + connectionRetryTimeout
-        return try await retrying(within: AuthRateLimiter.maximumDelay + connectionRetryTimeout) { () throws(NodeError) in
+        return try await retrying(within: AuthRateLimiter.maximumDelay + connectionRetryTimeout) {
+            () throws(NodeError) in
             let response: HTTPClientResponse
             do throws(HTTPFailure) {
                 response = try await http.send(request, by: host.time.now + .seconds(30), maximumBody: 1 << 20)
@@ -94,7 +98,8 @@ struct JoinClient: Sendable {
                 if case .tlsFailed = error {
                     throw NodeError(
                         "could not verify that \(endpoint) is the cluster's join service, so the token's secret was not "
-                            + "sent: \(error)\nHINT: Check the address, and the clocks of both nodes.", isPermanent: true)
+                            + "sent: \(error)\nHINT: Check the address, and the clocks of both nodes.",
+                        isPermanent: true)
                 }
                 throw NodeError(
                     "\(error). The door is open only while a token is valid, and only on the machine that made it: "
@@ -109,7 +114,8 @@ struct JoinClient: Sendable {
                     "\(endpoint) does not know this token, or it has ended: patroni token there prints a new one",
                     isPermanent: true)
             default:
-                throw NodeError("\(endpoint) rejected the join request: \(response.text.prefix(500))", isPermanent: true)
+                throw NodeError(
+                    "\(endpoint) rejected the join request: \(response.text.prefix(500))", isPermanent: true)
             }
         }
     }

@@ -35,7 +35,9 @@ final class JoinServer: RequestHandler {
         let identity = host.layout.joinServiceRuntimeDirectory.appending("service.pem")
         try OwnedFile.createDirectory(host.layout.joinServiceRuntimeDirectory, for: .owner)
         try OwnedFile.write(
-            identity, try await makeCertificateAuthority().makeCertificateAndKey(for: .joinService, expiringNoEarlierThan: nodeCertificateExpiry), for: .owner)
+            identity,
+            try await makeCertificateAuthority().makeCertificateAndKey(
+                for: .joinService, expiringNoEarlierThan: nodeCertificateExpiry), for: .owner)
         let endpoint = Endpoint(host: address, port: host.layout.ports.joinService)
         var options = ServerOptions(
             listen: endpoint, tls: ServerTLSSettings(identity: TLSIdentity(certificateFile: identity)))
@@ -47,7 +49,9 @@ final class JoinServer: RequestHandler {
             throw NodeError("could not listen for join requests on \(endpoint): \(error)")
         }
         opened()
-        while await !validTokens().isEmpty, !Task.isCancelled { await host.time.sleep(until: host.time.now + .seconds(1)) }
+        while await !validTokens().isEmpty, !Task.isCancelled {
+            await host.time.sleep(until: host.time.now + .seconds(1))
+        }
         await server.stop(by: host.time.now + .seconds(5))
     }
 
@@ -81,7 +85,8 @@ final class JoinServer: RequestHandler {
     private func certificate(for request: ServerRequest) async throws(NodeError) -> String {
         let body = try? JSON.parse(request.body)
         let subject = try CertificateSubject(name: body?["name"]?.string ?? "", address: body?["address"]?.string ?? "")
-        let certificate = try await makeCertificateAuthority().sign(body?["request"]?.string ?? "", for: subject, expiringNoEarlierThan: nodeCertificateExpiry)
+        let certificate = try await makeCertificateAuthority().sign(
+            body?["request"]?.string ?? "", for: subject, expiringNoEarlierThan: nodeCertificateExpiry)
         log.info("signed the certificate \(subject.distinguishedName) for \(request.clientAddress)")
         return certificate
     }
@@ -96,7 +101,8 @@ final class JoinServer: RequestHandler {
     private func makeCertificateAuthority() -> CertificateAuthority {
         var host = host
         host.layout.scratchDirectoryOverride =
-            host.layout.joinServiceRuntimeDirectory.appending("scratch-\(scratchDirectoryCounter.add(1, ordering: .relaxed).newValue)")
+            host.layout.joinServiceRuntimeDirectory.appending(
+                "scratch-\(scratchDirectoryCounter.add(1, ordering: .relaxed).newValue)")
         return CertificateAuthority(host: host)
     }
 

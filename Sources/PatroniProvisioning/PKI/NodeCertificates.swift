@@ -15,7 +15,8 @@ struct NodeCertificates: Sendable {
     private var authority: CertificateAuthority { CertificateAuthority(host: host) }
 
     private var files: [(path: FilePath, user: String)] {
-        [(layout.memberCertificateAndKeyFile, layout.postgresUser)] + (node.runsEtcd ? [(layout.etcdCertificateAndKeyFile, layout.etcdUser)] : [])
+        [(layout.memberCertificateAndKeyFile, layout.postgresUser)]
+            + (node.runsEtcd ? [(layout.etcdCertificateAndKeyFile, layout.etcdUser)] : [])
     }
 
     /// The validity period of each certificate, or nil for a file that is missing or unreadable.
@@ -44,7 +45,8 @@ struct NodeCertificates: Sendable {
         let (subject, expiry) = (try CertificateSubject(name: node.name, address: node.address), latestExpiry)
         for (path, user) in files {
             try OwnedFile.write(
-                path, try await authority.makeCertificateAndKey(for: subject, expiringNoEarlierThan: expiry), for: .group(of: user))
+                path, try await authority.makeCertificateAndKey(for: subject, expiringNoEarlierThan: expiry),
+                for: .group(of: user))
         }
     }
 
@@ -52,7 +54,8 @@ struct NodeCertificates: Sendable {
     /// for at least as long as the current certificates.
     func install(_ identity: String) async throws(NodeError) {
         try await host.tools.run(
-            ["openssl", "verify"] + Self.opensslVerifyOptions(name: node.name, address: node.address, layout), input: identity)
+            ["openssl", "verify"] + Self.opensslVerifyOptions(name: node.name, address: node.address, layout),
+            input: identity)
         guard let new = CertificateValidity(pem: identity), new.start <= (try authority.validity().start),
             new.end >= latestExpiry ?? new.end
         else {

@@ -61,7 +61,8 @@ struct AdoptedSettings: Sendable {
             // is not valid UTF-8.
             if new[name] == value, !value.unicodeScalars.contains("\u{FFFD}") { continue }
             if name.lowercased() == "synchronous_standby_names" {
-                changes += try describeSynchronousStandbyNamesChange(value, isSynchronousMode: dynamic?["synchronous_mode"] == true)
+                changes += try describeSynchronousStandbyNamesChange(
+                    value, isSynchronousMode: dynamic?["synchronous_mode"] == true)
             } else if AgentControlledParameter.isControlled(name) {
                 // Do not report that `wal_keep_size` is raised from zero, because zero is PostgreSQL's default and not
                 // the operator's choice.
@@ -77,7 +78,9 @@ struct AdoptedSettings: Sendable {
         return changes + (old["ssl"] == "on" ? [] : ["enable TLS with a certificate of the cluster's CA"])
     }
 
-    private func describeSynchronousStandbyNamesChange(_ value: String, isSynchronousMode: Bool) throws(NodeError) -> [String] {
+    private func describeSynchronousStandbyNamesChange(_ value: String, isSynchronousMode: Bool) throws(NodeError)
+        -> [String]
+    {
         if value.isEmpty { return [] }
         guard isSynchronousMode else {
             throw NodeError(

@@ -96,7 +96,8 @@ struct LocalSQLRunner: Sendable {
     @discardableResult
     func run(_ script: String, in database: String = "postgres") async throws(NodeError) -> String {
         let words = ["psql", "-XAtqw", "-v", "ON_ERROR_STOP=1", "-d", connectionString(database)]
-        return String(try await host.toolsAsPostgresUser.run(words, input: Self.sessionSetup + script).filter { $0 != "\n" })
+        return String(
+            try await host.toolsAsPostgresUser.run(words, input: Self.sessionSetup + script).filter { $0 != "\n" })
     }
 
     /// SQL that resets the session settings that could make the statements fail, such as an existing server's timeouts

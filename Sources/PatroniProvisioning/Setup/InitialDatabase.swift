@@ -16,7 +16,8 @@ struct InitialDatabase: Sendable {
     func create() async throws(NodeError) {
         guard OwnedFile.isEmptyOrMissing(dataDirectory) else { return }
         let (new, binaries, postgres) = (
-            dataDirectory.appendingSuffix(".unfinished"), FilePath(plan.postgresSetting("bin_dir")), host.toolsAsPostgresUser
+            dataDirectory.appendingSuffix(".unfinished"), FilePath(plan.postgresSetting("bin_dir")),
+            host.toolsAsPostgresUser
         )
         let options = (plan.settings["bootstrap"]?["initdb"]?.array ?? []).flatMap { option in
             option.string.map { ["--\($0)"] }
@@ -59,7 +60,8 @@ struct InitialDatabase: Sendable {
             }
         }
         let files = ["postgresql.conf", "postgresql.auto.conf", "pg_hba.conf", "pg_ident.conf"]
-        try await host.toolsAsPostgresUser.run(["touch", "-a", "--"] + files.map { dataDirectory.appending($0).string })
+        try await host.toolsAsPostgresUser.run(
+            ["touch", "-a", "--"] + files.map { dataDirectory.appending($0).string })
     }
 
     /// The SQL that creates the roles, with one statement per line for single-user mode. The names and passwords are

@@ -16,7 +16,8 @@ struct LeaveProcedure {
     /// Whether other etcd members might list this node as a member. That is impossible in two cases: a `join` that has
     /// no certificates yet cannot have changed etcd, and a node with an unfinished `init` is the only etcd member.
     private var mightBeListedByOtherEtcdMembers: Bool {
-        node.runsEtcd && node.unfinishedSetupPlan?.nextStep != .certificates && !(node.role == .initialDatabaseNode && !hasAgent)
+        node.runsEtcd && node.unfinishedSetupPlan?.nextStep != .certificates
+            && !(node.role == .initialDatabaseNode && !hasAgent)
     }
 
     /// Throws if the remaining nodes could not continue without this one. Nothing is changed.
@@ -36,8 +37,8 @@ struct LeaveProcedure {
                 + "leaves all the same, and keeps PostgreSQL's data")
     }
 
-    /// Leaves the cluster. If `alone` is true, there is no switchover and the node is not removed from etcd's
-    /// membership.
+    /// Leaves the cluster. If the cluster is not to be contacted, there is no switchover and the node is not removed
+    /// from etcd's membership.
     mutating func run(withoutContactingCluster: Bool) async throws(NodeError) {
         if !withoutContactingCluster { try await switchOverIfLeader() }
         try await host.services.disableAndStop(Services.maintenance)
@@ -66,7 +67,8 @@ struct LeaveProcedure {
             }
         }
         try OwnedFile.remove(
-            layout.etcdDataDirectory, layout.etcdConfigurationDirectory, layout.etcdEndpointsFile, layout.certificateDirectory,
+            layout.etcdDataDirectory, layout.etcdConfigurationDirectory, layout.etcdEndpointsFile,
+            layout.certificateDirectory,
             layout.caKey,
             layout.tokensFile, FilePath(EtcdReport.path(scope: node.scope)),
             FilePath(EtcdReport.metricsPath(scope: node.scope)),

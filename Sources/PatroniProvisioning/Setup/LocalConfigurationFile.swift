@@ -16,7 +16,9 @@ enum LocalConfigurationFile {
             # What all members share is kept in the store: patronictl -c /etc/patroni edit-config.
 
 
-            """ + keys.map { commentedYAMLLines(for: tree[$0] ?? .null, at: [$0]).joined(separator: "\n") + "\n" }.joined(separator: "\n")
+            """
+                + keys.map { commentedYAMLLines(for: tree[$0] ?? .null, at: [$0]).joined(separator: "\n") + "\n" }
+                .joined(separator: "\n")
     }
 
     /// Renders one entry. The YAML library quotes names and values, so that they remain strings regardless of their

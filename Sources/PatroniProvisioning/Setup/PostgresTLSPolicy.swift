@@ -9,7 +9,7 @@ import SystemPackage
 struct PostgresTLSPolicy: Sendable {
     let layout: NodeLayout
 
-    /// Adds the policy to `settings`. If `isAdopted` is true, the server predates the cluster and keeps its socket
+    /// Adds the policy to `settings`. If `wasServerFoundRunning` is true, the server predates the cluster and keeps its socket
     /// directory and `pg_hba` rules.
     func apply(to settings: inout JSONObject, isAdopted: Bool) {
         let postgres = settings["postgresql"]

@@ -31,11 +31,13 @@ struct QuorumRecovery: Sendable {
         let local = try LocalMember(host).settings
         var configuration = try NodeError.catching { try EffectiveConfiguration(local: local, dynamic: [:]) }
         let prefix = ClusterPath(configuration.agent.clusterID).prefix
-        let cluster = await admin.hasSeenLeader(localEtcdURL) ? try? await readClusterFromLocalEtcd(prefix: prefix) : nil
+        let cluster =
+            await admin.hasSeenLeader(localEtcdURL) ? try? await readClusterFromLocalEtcd(prefix: prefix) : nil
         if let dynamic = cluster?.configuration?.values {
             configuration = (try? EffectiveConfiguration(local: local, dynamic: dynamic)) ?? configuration
         }
-        let risk = SurvivorDataLossRisk(name: name, cluster: cluster, settings: configuration.cluster, voters: etcdVoterCount)
+        let risk = SurvivorDataLossRisk(
+            name: name, cluster: cluster, settings: configuration.cluster, voters: etcdVoterCount)
         return State(cluster: cluster, configuration: configuration, dataLossRisk: risk)
     }
 
@@ -73,12 +75,16 @@ struct QuorumRecovery: Sendable {
         let cluster = try await readClusterFromLocalEtcd(prefix: prefix)
         if cluster.leaderName == name { return }
         if let failsafe = cluster.failsafe, failsafe[name] == nil {
-            try await admin.post(to: localEtcdURL, path: "kv/deleterange", body: ["key": .string(Base64.encode(prefix + ClusterKey.failsafe))])
+            try await admin.post(
+                to: localEtcdURL, path: "kv/deleterange",
+                body: ["key": .string(Base64.encode(prefix + ClusterKey.failsafe))])
         }
         let request = FailoverRequest(leader: nil, candidate: name).json.text()
         try await admin.post(
             to: localEtcdURL, path: "kv/put",
-            body: ["key": .string(Base64.encode(prefix + ClusterKey.failover)), "value": .string(Base64.encode(request))])
+            body: [
+                "key": .string(Base64.encode(prefix + ClusterKey.failover)), "value": .string(Base64.encode(request)),
+            ])
     }
 
     /// Waits until this node is the leader. The former leader's lock must expire first, which takes up to one `ttl`.

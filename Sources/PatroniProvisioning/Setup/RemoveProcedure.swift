@@ -17,7 +17,9 @@ struct RemoveProcedure: Sendable {
         var found: [EtcdClusterStatus.Member] = []
         for name in nodesToRemove {
             guard let member = etcdStatus.members.first(where: { $0.name == name || $0.address == name }) else {
-                if (try? await admin.departedNodeNames(etcdURL: try admin.healthyVoterURL(in: etcdStatus)))?.contains(name) == true {
+                if (try? await admin.departedNodeNames(etcdURL: try admin.healthyVoterURL(in: etcdStatus)))?.contains(
+                    name) == true
+                {
                     continue
                 }
                 throw NodeError(
@@ -26,7 +28,9 @@ struct RemoveProcedure: Sendable {
             if let obstacle = etcdStatus.blocker(toRemoving: member) { throw NodeError(obstacle) }
             // Only a voter must be unreachable. A learner is left over from an abandoned join. It is allowed to be
             // running, because it has no vote and its node has no agent.
-            if !member.isLearner { try await requireUnreachable(address: member.address, displayName: member.displayName) }
+            if !member.isLearner {
+                try await requireUnreachable(address: member.address, displayName: member.displayName)
+            }
             found.append(member)
         }
         return found
@@ -36,7 +40,8 @@ struct RemoveProcedure: Sendable {
         for member in members {
             let rest = try await admin.removeMember(at: member.address)
             host.printLine(
-                "\(member.displayName) is removed; etcd's voters are \(rest.voters.map(\.displayName).joinedAsList("and"))")
+                "\(member.displayName) is removed; etcd's voters are \(rest.voters.map(\.displayName).joinedAsList("and"))"
+            )
         }
     }
 
@@ -89,7 +94,8 @@ struct RemoveProcedure: Sendable {
         try await host.confirm(unless: skipsPrompt)
         if etcdStatus?.hasQuorum != true { try await recovery.restartEtcdAlone() }
         for name in nodesToRemove {
-            try await admin.recordDeparture(ofNode: name, hasDeparted: true, etcdURL: layout.etcdClientURL(at: localNode.address))
+            try await admin.recordDeparture(
+                ofNode: name, hasDeparted: true, etcdURL: layout.etcdClientURL(at: localNode.address))
         }
         host.printLine("etcd is running with \(localNode.name) as its only member")
         await warnOfEarlierReleases(nodesToRemove, etcd: layout.etcdClientURL(at: localNode.address))

@@ -48,12 +48,15 @@ struct SetupPlan: Sendable, Equatable {
             "files": JSON(stringDictionary: pemFiles),
             "etcd": JSON(strings: etcdURLs), "resident": existingServer?.json ?? .null,
             "adopts": .bool(adoptsExistingServer),
-            "ends_idle_etcd": .bool(stopsUnusedDebianEtcd), "superseded_files": JSON(stringDictionary: supersededConfigurationFiles),
+            "ends_idle_etcd": .bool(stopsUnusedDebianEtcd),
+            "superseded_files": JSON(stringDictionary: supersededConfigurationFiles),
         ]
     }
 
     /// Returns a string value from the `postgresql` section.
     func postgresSetting(_ path: String...) -> String { settings.value(at: ["postgresql"] + path[...])?.string ?? "" }
 
-    var postgresPort: Int { Endpoint.splitHostAndPort(postgresSetting("connect_address"), defaultPort: 5432)?.port ?? 5432 }
+    var postgresPort: Int {
+        Endpoint.splitHostAndPort(postgresSetting("connect_address"), defaultPort: 5432)?.port ?? 5432
+    }
 }

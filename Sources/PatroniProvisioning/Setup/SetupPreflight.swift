@@ -22,13 +22,15 @@ struct SetupPreflight: Sendable {
                 throw NodeError("user \"\(layout.etcdUser)\" does not exist\n\(Distribution().hint(toInstall: .etcd))")
             }
             guard OwnedFile.isEmptyOrMissing(layout.etcdDataDirectory) else {
-                throw NodeError("\(layout.etcdDataDirectory) holds data of an earlier etcd: move that folder away first")
+                throw NodeError(
+                    "\(layout.etcdDataDirectory) holds data of an earlier etcd: move that folder away first")
             }
             plan.stopsUnusedDebianEtcd = try await isUnusedDebianEtcdRunning()
             if !plan.stopsUnusedDebianEtcd { ports += [layout.ports.etcdClients, layout.ports.etcdPeers] }
         }
         for port in ports where await Self.isListening(port, at: node.address) {
-            let advice = [layout.ports.etcdClients, layout.ports.etcdPeers].contains(port) && node.role == .initialDatabaseNode
+            let advice =
+                [layout.ports.etcdClients, layout.ports.etcdPeers].contains(port) && node.role == .initialDatabaseNode
             throw NodeError(
                 "another program listens on port \(port) (ss -ltnp shows it): stop it"
                     + (advice ? ", or use that etcd with --etcd" : ""))
@@ -38,7 +40,8 @@ struct SetupPreflight: Sendable {
         plan.existingServer = try await existingServer(on: plan.postgresPort, node)
     }
 
-    /// Throws unless `package` or a replacement provides all of `programs`, which are names in `PATH` or absolute paths.
+    /// Throws unless all of `binaries` are installed. Each is a name in `PATH` or an absolute path. The error suggests
+    /// installing `package`.
     static func requireBinaries(_ binaries: [String], from package: Distribution.Package) throws(NodeError) {
         guard let missing = binaries.first(where: { SystemInfo.findExecutable($0) == nil }) else { return }
         throw NodeError("could not find program \"\(missing)\"\n\(Distribution().hint(toInstall: package))")

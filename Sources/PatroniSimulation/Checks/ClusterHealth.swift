@@ -1,4 +1,4 @@
-// The definition of a healthy cluster, which every history must reach after its faults have ended.
+// The definition of a healthy cluster, which every simulation run must reach after its faults have ended.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -7,7 +7,8 @@ enum ClusterHealth {
     /// Returns why the cluster is unhealthy, or nil if there is a leader and all other members replicate from it.
     static func problem(in world: SimulationWorld) -> String? {
         world.postgresServers.advance(to: world.now)
-        guard let leader = world.dcs.cluster.leader?.name, let primary = world.postgresServers.server(named: leader) else {
+        guard let leader = world.dcs.cluster.leader?.name, let primary = world.postgresServers.server(named: leader)
+        else {
             return "nobody holds the leader key"
         }
         if let problem = leaderProblem(of: primary, named: leader, in: world) { return problem }
@@ -15,7 +16,9 @@ enum ClusterHealth {
             guard member.incarnation != nil else { return "\(member.name)'s agent has ended" }
             guard case .running(let server) = world.postgresServers.status(of: ServerID(member.index)),
                 let standby = server.standby
-            else { return "\(member.name) is no running standby: \(world.postgresServers[ServerID(member.index)].phase)" }
+            else {
+                return "\(member.name) is no running standby: \(world.postgresServers[ServerID(member.index)].phase)"
+            }
             if hasDivergedInArchiveFedCluster(member, from: primary, in: world) { continue }
             guard standby.isStreaming else {
                 return "\(member.name) does not stream: \(server.timeline.map { "timeline \($0)" } ?? "")"
@@ -29,7 +32,8 @@ enum ClusterHealth {
 
     /// Returns why the leader is unhealthy, or nil if it is healthy. The leader must be a primary or, in a standby
     /// cluster, must stream from the other site.
-    private static func leaderProblem(of leader: ServerID, named name: MemberName, in world: SimulationWorld) -> String? {
+    private static func leaderProblem(of leader: ServerID, named name: MemberName, in world: SimulationWorld) -> String?
+    {
         guard let source = world.standbyCluster else {
             guard world.postgresServers.acceptsWrites(on: leader) else { return "\(name) leads, but accepts no writes" }
             return world.postgresServers.canCommit(on: leader) ? nil : "commits on \(name) are never acknowledged"
@@ -45,7 +49,9 @@ enum ClusterHealth {
     /// Returns whether the standby cluster is fed from a WAL archive and the member has WAL that the standby leader
     /// lacks. The member cannot compare its WAL with an archive, so it waits until the operator decides which data to
     /// keep.
-    private static func hasDivergedInArchiveFedCluster(_ member: SimulatedMember, from leader: ServerID, in world: SimulationWorld) -> Bool {
+    private static func hasDivergedInArchiveFedCluster(
+        _ member: SimulatedMember, from leader: ServerID, in world: SimulationWorld
+    ) -> Bool {
         guard world.standbyCluster?.hasRemoteServer == false, let theirs = world.postgresServers[leader].files?.wal,
             let own = world.postgresServers[ServerID(member.index)].files?.wal
         else { return false }

@@ -34,9 +34,11 @@ struct ClusterPromotionCheck {
         isStandbyCluster = world.standbyCluster != nil
         expectedPrimary = nil
         guard was, !isStandbyCluster, let currentLeader, world.now - currentLeader.since > Self.leadershipDetectionTime,
-            let member = world.members.first(where: { $0.name == currentLeader.name }), isFreeOfFaultsAndCommands(member, world),
+            let member = world.members.first(where: { $0.name == currentLeader.name }),
+            isFreeOfFaultsAndCommands(member, world),
             // After a reboot the agent has no lease, and it lets the lock in its name expire.
-            member.incarnation?.lease != Lease.none, leaderLockOutlastsNextCycle(world), !isOnOutdatedTimeline(member, world)
+            member.incarnation?.lease != Lease.none, leaderLockOutlastsNextCycle(world),
+            !isOnOutdatedTimeline(member, world)
         else { return }
         expectedPrimary = (member.index, world.now)
     }
@@ -66,13 +68,15 @@ struct ClusterPromotionCheck {
     }
 
     private func isOnOutdatedTimeline(_ member: SimulatedMember, _ world: SimulationWorld) -> Bool {
-        guard let recorded = world.dcs.cluster.timeline, let log = world.postgresServers[ServerID(member.index)].files?.wal
+        guard let recorded = world.dcs.cluster.timeline,
+            let log = world.postgresServers[ServerID(member.index)].files?.wal
         else { return false }
         return log.timeline < recorded
     }
 
     private func isFreeOfFaultsAndCommands(_ member: SimulatedMember, _ world: SimulationWorld) -> Bool {
-        guard let life = member.incarnation, !life.isDead, !life.isFrozen, !life.isInMaintenanceMode, !life.isShutdownRequested,
+        guard let life = member.incarnation, !life.isDead, !life.isFrozen, !life.isInMaintenanceMode,
+            !life.isShutdownRequested,
             life.operatorJobCount == 0, !member.isDiskStalled, member.tags.isEmpty, world.network.isHealthy,
             !world.dcsFaults.isAnyActive, world.dcs.cluster.failover == nil,
             world.dcs.cluster.configuration?.values["pause"] != true

@@ -62,7 +62,8 @@ struct FrozenLeaderCheck {
             ?? ClusterSettings().maximumLagOnFailover
         return world.members.contains { member in
             let server = world.postgresServers[ServerID(member.index)]
-            guard member.index != leader.index, !member.isReservedForClone, member.tags.isEmpty, server.phase == .standby,
+            guard member.index != leader.index, !member.isReservedForClone, member.tags.isEmpty,
+                server.phase == .standby,
                 let log = server.files?.wal
             else { return false }
             return (cluster.sync.isEmpty || cluster.sync.hasStandby(member.name)) && log.timeline == last.timeline

@@ -1,4 +1,4 @@
-// The invariants that are checked after every step of a history, which is one simulation run.
+// The invariants that are checked after every step of a simulation run.
 
 import PatroniClusterModel
 import PatroniDCSCore
@@ -43,7 +43,9 @@ struct InvariantChecker {
             world.recordViolation(
                 .frozenLeaderStepsDown, "\(leader) keeps the leader key though its PostgreSQL answers nobody")
         }
-        if let problem = clusterPromotionCheck.check(world) { world.recordViolation(.standbyLeaderGetsPromoted, problem) }
+        if let problem = clusterPromotionCheck.check(world) {
+            world.recordViolation(.standbyLeaderGetsPromoted, problem)
+        }
     }
 
     /// Invariant 1: at most one server accepts writes.
@@ -62,7 +64,8 @@ struct InvariantChecker {
             // Count a lease only if it stays valid for another 2% of `ttl`. An agent stops writes shortly before its
             // lease expires, because clocks drift by up to 1%.
             if !isUnsupervised, let incarnation = member.incarnation,
-                incarnation.lease.isValid(at: member.clock.localTime(atGlobal: world.now) + incarnation.dcsTimings.ttl / 50)
+                incarnation.lease.isValid(
+                    at: member.clock.localTime(atGlobal: world.now) + incarnation.dcsTimings.ttl / 50)
             {
                 leaseHolders += 1
             }
@@ -76,7 +79,8 @@ struct InvariantChecker {
             world.recordViolation(
                 .oneWriter, "\(leaseHolders) members accept writes and believe that they hold the leader key")
         } else if world.plan.hasFencer, !isSpared, !isAnyMemberPaused(world) {
-            let names = world.members.filter { world.postgresServers.acceptsWrites(on: ServerID($0.index)) }.map(\.name.text)
+            let names = world.members.filter { world.postgresServers.acceptsWrites(on: ServerID($0.index)) }.map(
+                \.name.text)
             world.recordViolation(.oneWriter, "\(names) accept writes at the same time, in spite of the fencer")
         }
     }
@@ -93,7 +97,9 @@ struct InvariantChecker {
             member.incarnation.map { incarnation in
                 !incarnation.isFrozen && incarnation.firstDecisionTime.map { world.now > $0 + .seconds(2) } ?? false
             } ?? false
-        guard !isAgentThere, world.postgresServers.commitsWaitForStandbys(on: ServerID(member.index)) else { return false }
+        guard !isAgentThere, world.postgresServers.commitsWaitForStandbys(on: ServerID(member.index)) else {
+            return false
+        }
         // Without a fencer, nothing stops the primary even after its lease has expired.
         return !world.plan.hasFencer || member.fencerDeadline.map { world.now < $0 } ?? false
     }
@@ -115,7 +121,9 @@ struct InvariantChecker {
             checkPromotion(promotion, world)
         }
         if let mixing = world.postgresServers.mixedWALEvents.first {
-            let (standby, upstream) = (world.postgresServers[mixing.standby].name, world.postgresServers[mixing.upstream].name)
+            let (standby, upstream) = (
+                world.postgresServers[mixing.standby].name, world.postgresServers[mixing.upstream].name
+            )
             world.recordViolation(
                 .noMixedWAL, "\(standby) takes the WAL of \(upstream) for the continuation of its own")
         }
@@ -136,21 +144,25 @@ struct InvariantChecker {
         if isOvertaken { return }
         let isManual =
             manualFailover.map { manual in
-                manual.candidateIndex == promotion.server.index && manual.promotionDeadline.map { world.now < $0 } ?? true
+                manual.candidateIndex == promotion.server.index
+                    && manual.promotionDeadline.map { world.now < $0 } ?? true
             } ?? false
         if isManual {
             world.postgresServers.abandonCommitsMissing(on: promotion.server)
             // Forget the recorded promotion if the new primary's WAL does not contain it. With a manual failover the
             // operator chooses which timeline history is valid, even if the new primary fails before it records its
             // timeline.
-            if let lastPromotionInTimelineHistory, world.postgresServers[promotion.server].files?.wal.contains(lastPromotionInTimelineHistory) == false {
+            if let lastPromotionInTimelineHistory,
+                world.postgresServers[promotion.server].files?.wal.contains(lastPromotionInTimelineHistory) == false
+            {
                 self.lastPromotionInTimelineHistory = nil
             }
         } else if !promotion.lostCommits.isEmpty {
             world.recordViolation(
                 .noLostCommits, "\(name) leads without acknowledged commits: \(promotion.lostCommits)")
         }
-        if let lastPromotionInTimelineHistory, let log = world.postgresServers[promotion.server].files?.wal, !log.contains(lastPromotionInTimelineHistory),
+        if let lastPromotionInTimelineHistory, let log = world.postgresServers[promotion.server].files?.wal,
+            !log.contains(lastPromotionInTimelineHistory),
             !isManual
         {
             world.recordViolation(.noTimelineForks, "\(name) leads on WAL that does not contain the recorded history")
@@ -216,7 +228,8 @@ struct InvariantChecker {
     /// and steps down.
     private mutating func successorsChanged(_ world: SimulationWorld, _ cluster: Cluster) {
         defer { lastSuccessorList = cluster.successors }
-        guard let leader = cluster.leader, lastSuccessorList.isLed(by: leader.name), let writer = cluster.successors.leader,
+        guard let leader = cluster.leader, lastSuccessorList.isLed(by: leader.name),
+            let writer = cluster.successors.leader,
             writer != leader.name, lastSuccessorList.version?.number ?? 0 >= leader.version?.number ?? .max
         else { return }
         world.recordViolation(
@@ -231,7 +244,9 @@ struct InvariantChecker {
         updateDurabilityGuarantee(world, cluster.sync, cluster.configuration)
     }
 
-    private func updateDurabilityGuarantee(_ world: SimulationWorld, _ sync: SyncState, _ configuration: StoredConfiguration?) {
+    private func updateDurabilityGuarantee(
+        _ world: SimulationWorld, _ sync: SyncState, _ configuration: StoredConfiguration?
+    ) {
         let mode = configuration?.values["synchronous_mode"]
         // A standby cluster acknowledges no commits, and the other site's data is authoritative.
         let isOn = mode != nil && mode != false && mode != .null && world.standbyCluster == nil
@@ -251,8 +266,12 @@ struct InvariantChecker {
         if timelines != timelines.sorted() || Set(timelines).count != timelines.count {
             world.recordViolation(.consistentDCSKeys, "the history is out of order: \(history.json.text())")
         }
-        guard let leader = cluster.leader?.name, let server = world.postgresServers.server(named: leader) else { return }
-        if let made = world.postgresServers.promotions.last(where: { $0.server == server && $0.timeline == history.current }) {
+        guard let leader = cluster.leader?.name, let server = world.postgresServers.server(named: leader) else {
+            return
+        }
+        if let made = world.postgresServers.promotions.last(where: {
+            $0.server == server && $0.timeline == history.current
+        }) {
             lastPromotionInTimelineHistory = made.promotionID
         }
     }
@@ -270,14 +289,19 @@ struct InvariantChecker {
 
     private mutating func failoverRequestChanged(_ world: SimulationWorld, _ request: FailoverRequest?) {
         guard let manual = manualFailover, manual.promotionDeadline == nil else { return }
-        let isPending = request?.isSwitchover == false && request?.candidate == world.members[manual.candidateIndex].name
+        let isPending =
+            request?.isSwitchover == false && request?.candidate == world.members[manual.candidateIndex].name
         if !isPending { manualFailover?.promotionDeadline = world.now + .seconds(300) }
     }
 
     // MARK: Decisions
 
-    func checkDecision(_ world: SimulationWorld, _ incarnation: SimulatedAgentProcess, _ verdict: RuleVerdict, _ cycle: DecisionCycle) {
-        if case .act(.takeOverInSealedFailover, _) = verdict.decision { checkBoundedLoss(world, incarnation, cycle.observation) }
+    func checkDecision(
+        _ world: SimulationWorld, _ incarnation: SimulatedAgentProcess, _ verdict: RuleVerdict, _ cycle: DecisionCycle
+    ) {
+        if case .act(.takeOverInSealedFailover, _) = verdict.decision {
+            checkBoundedLoss(world, incarnation, cycle.observation)
+        }
         checkMaintenanceMode(world, verdict, cycle)
     }
 
@@ -286,7 +310,8 @@ struct InvariantChecker {
     private func checkBoundedLoss(_ world: SimulationWorld, _ incarnation: SimulatedAgentProcess, _ seen: Observation) {
         guard !seen.settings.isSynchronous, seen.settings.allowsAsyncSealedFailover,
             case .cluster(let cluster) = seen.dcs,
-            let reported = cluster.status.leaderLSN, let wal = world.postgresServers[ServerID(incarnation.memberIndex)].files?.wal,
+            let reported = cluster.status.leaderLSN,
+            let wal = world.postgresServers[ServerID(incarnation.memberIndex)].files?.wal,
             wal.end.lag(behind: reported) > seen.settings.maximumLagOnFailover
         else { return }
         world.recordViolation(
@@ -304,7 +329,8 @@ struct InvariantChecker {
             case .demote(.graceful): true
             // These demotions are allowed because neither affects a primary that serves clients. The first cancels a
             // pending promotion without the leader lock, and the second stops a suspended server.
-            case .demote(.withoutDCS): cycle.observation.hasPendingPromotionRequest == true && !cycle.observation.server.isPrimary
+            case .demote(.withoutDCS):
+                cycle.observation.hasPendingPromotionRequest == true && !cycle.observation.server.isPrimary
             case .demote(.immediate), .demote(.immediateWithoutLock): cycle.observation.postgresSuspendedSince != nil
             // These jobs are part of an operator's request. A switchover ends with the old primary as a replica,
             // rewound if necessary (HA-032). A reinitialization ends with a running replica, and demote-cluster with a
@@ -330,7 +356,8 @@ struct InvariantChecker {
     /// suspended because another member might have become the leader.
     func checkLeaseBeforeResumingPrimary(_ world: SimulationWorld, _ incarnation: SimulatedAgentProcess) {
         let member = world.members[incarnation.memberIndex]
-        guard world.postgresServers.acceptsWrites(on: ServerID(incarnation.memberIndex)), !incarnation.isInMaintenanceMode,
+        guard world.postgresServers.acceptsWrites(on: ServerID(incarnation.memberIndex)),
+            !incarnation.isInMaintenanceMode,
             !incarnation.lease.isValid(at: member.clock.localTime(atGlobal: world.now))
         else { return }
         world.recordViolation(.oneWriter, "\(member.name) lets its primary go on without the leader key")

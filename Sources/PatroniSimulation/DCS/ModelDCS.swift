@@ -74,7 +74,9 @@ struct ModelDCS {
         }
     }
 
-    private func isSessionAlive(_ session: String?) -> Bool { session.map { Int($0).flatMap { sessions[$0] } != nil } ?? true }
+    private func isSessionAlive(_ session: String?) -> Bool {
+        session.map { Int($0).flatMap { sessions[$0] } != nil } ?? true
+    }
 
     // MARK: Keys
 
@@ -102,7 +104,8 @@ struct ModelDCS {
             }
         guard holds else {
             return .conditionFailed(
-                found.map { ExistingKey($0, creationRevision: creationRevisions[write.conditionKey] ?? 0) }, wasRepeated: false)
+                found.map { ExistingKey($0, creationRevision: creationRevisions[write.conditionKey] ?? 0) },
+                wasRepeated: false)
         }
         for case .put(_, _, let session) in write.operations where !isSessionAlive(session) { return .sessionLost }
         let hasChanged = applyAtOneRevision { dcs in

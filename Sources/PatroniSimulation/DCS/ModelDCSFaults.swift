@@ -5,7 +5,8 @@ struct ModelDCSFaults {
     var activeOutageCount = 0
     /// The additional latency of every request.
     var extraLatency: Duration = .zero
-    /// The percentage of requests that are lost, by member. `lostResponses` is the same for responses.
+    /// The percentage of DCS requests that are lost, by member index. `responseLossPercentByMember` is the same for
+    /// responses.
     var requestLossPercentByMember: [Int: Int] = [:]
     var responseLossPercentByMember: [Int: Int] = [:]
     /// The additional delay of conditional writes, by member.
@@ -23,7 +24,8 @@ struct ModelDCSFaults {
     var bufferedRequests: [() -> Void] = []
 
     var isAnyActive: Bool {
-        isDown || hungServer != nil || extraLatency > .zero || !requestLossPercentByMember.isEmpty || !responseLossPercentByMember.isEmpty
+        isDown || hungServer != nil || extraLatency > .zero || !requestLossPercentByMember.isEmpty
+            || !responseLossPercentByMember.isEmpty
             || !writeDelayByMember.isEmpty
     }
 

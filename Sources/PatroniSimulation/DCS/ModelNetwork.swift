@@ -21,7 +21,9 @@ struct ModelNetwork {
         delays = Array(repeating: .zero, count: nodeCount * nodeCount)
     }
 
-    private func linkIndex(from: NetworkNode, to: NetworkNode) -> Int { nodeIndex(of: from) * nodeCount + nodeIndex(of: to) }
+    private func linkIndex(from: NetworkNode, to: NetworkNode) -> Int {
+        nodeIndex(of: from) * nodeCount + nodeIndex(of: to)
+    }
 
     private func nodeIndex(of node: NetworkNode) -> Int {
         switch node {
@@ -38,6 +40,10 @@ struct ModelNetwork {
     var isHealthy: Bool { blockingFaultCounts.allSatisfy { $0 == 0 } && delays.allSatisfy { $0 == .zero } }
 
     mutating func block(from: NetworkNode, to: NetworkNode) { blockingFaultCounts[linkIndex(from: from, to: to)] += 1 }
-    mutating func unblock(from: NetworkNode, to: NetworkNode) { blockingFaultCounts[linkIndex(from: from, to: to)] -= 1 }
-    mutating func addDelay(from: NetworkNode, to: NetworkNode, by extra: Duration) { delays[linkIndex(from: from, to: to)] += extra }
+    mutating func unblock(from: NetworkNode, to: NetworkNode) {
+        blockingFaultCounts[linkIndex(from: from, to: to)] -= 1
+    }
+    mutating func addDelay(from: NetworkNode, to: NetworkNode, by extra: Duration) {
+        delays[linkIndex(from: from, to: to)] += extra
+    }
 }

@@ -26,7 +26,9 @@ struct RandomSource: RandomNumberGenerator {
         return other
     }
 
-    mutating func integer(below limit: Int) -> Int { usesTypicalValues ? limit / 2 : Int(next() % UInt64(max(1, limit))) }
+    mutating func integer(below limit: Int) -> Int {
+        usesTypicalValues ? limit / 2 : Int(next() % UInt64(max(1, limit)))
+    }
     mutating func chance(_ percent: Int) -> Bool { integer(below: 100) < percent }
     mutating func pick<Element>(_ elements: [Element]) -> Element { elements[integer(below: elements.count)] }
 

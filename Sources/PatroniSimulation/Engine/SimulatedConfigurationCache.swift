@@ -35,7 +35,8 @@ final class SimulatedConfigurationCache {
 
     /// Returns the member's layered configuration. `copy` is the dynamic configuration as saved in the member's data
     /// directory.
-    func configuration(_ plan: SimulationPlan, _ member: Int, tags: JSONObject, copy: JSONObject?) -> LayeredConfiguration?
+    func configuration(_ plan: SimulationPlan, _ member: Int, tags: JSONObject, copy: JSONObject?)
+        -> LayeredConfiguration?
     {
         let key = "\(member) \(plan.dynamicConfiguration.text()) \(tags.text()) \(copy?.text() ?? "")"
         if let known = layeredByKey[key] { return known }
@@ -53,7 +54,8 @@ final class SimulatedConfigurationCache {
         _ plan: SimulationPlan, member: Int, tags: JSONObject, values tree: JSONObject
     ) -> EffectiveConfiguration? {
         let key = "\(member) \(tags.text())"
-        var file = localConfigurationsByKey[key] ?? (try? EffectiveConfiguration(local: tree, dynamic: [:], at: pathContext))
+        var file =
+            localConfigurationsByKey[key] ?? (try? EffectiveConfiguration(local: tree, dynamic: [:], at: pathContext))
         localConfigurationsByKey[key] = file
         file?.agent.bootstrap?.initialDynamicConfiguration = plan.dynamicConfiguration
         return file
@@ -63,6 +65,7 @@ final class SimulatedConfigurationCache {
 extension SimulationWorld {
     func configuration(of index: Int) -> LayeredConfiguration? {
         configurationCache.configuration(
-            plan, members[index].configurationOwnerIndex, tags: members[index].tags, copy: members[index].savedConfiguration)
+            plan, members[index].configurationOwnerIndex, tags: members[index].tags,
+            copy: members[index].savedConfiguration)
     }
 }

@@ -39,7 +39,7 @@ struct SimulatedMember {
     var agentDownCount = 0
     var agentFreezeCount = 0
     var serverFreezeCount = 0
-    /// The number of active faults that freeze only the PostgreSQL processes. `killedWhileFrozen` counts the freezes
+    /// The number of active faults that freeze only the PostgreSQL processes. `freezesEndedByKillCount` counts the freezes
     /// that ended early because the processes were killed.
     var processFreezeCount = 0
     var freezesEndedByKillCount = 0

@@ -27,7 +27,9 @@ struct Trace {
     /// Receives the readable log. If nil, no text is generated.
     var output: ((Moment, TraceSource, String) -> Void)?
 
-    private mutating func mixIntoHash(_ value: UInt64) { hash = (hash ^ value) &* 0x0000_0100_0000_01B3 &+ (hash >> 29) }
+    private mutating func mixIntoHash(_ value: UInt64) {
+        hash = (hash ^ value) &* 0x0000_0100_0000_01B3 &+ (hash >> 29)
+    }
 
     /// Adds an event to the hash.
     mutating func addToHash(_ at: Moment, _ actor: TraceSource, _ what: StaticString, _ value: Int = 0) {

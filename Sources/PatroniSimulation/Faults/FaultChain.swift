@@ -37,7 +37,9 @@ extension FaultChain.Link {
     func resolvingRoles(_ member: (Int) -> Int) -> Self {
         var link = self
         link.fault = fault.resolvingRoles(member)
-        if case .afterEvent(let happening, let delay) = startCondition { link.startCondition = .afterEvent(happening.resolvingRoles(member), delay) }
+        if case .afterEvent(let happening, let delay) = startCondition {
+            link.startCondition = .afterEvent(happening.resolvingRoles(member), delay)
+        }
         return link
     }
 }
@@ -93,19 +95,23 @@ extension TriggerEvent {
 extension FaultChain {
     /// Generates a random fault chain that suits the cluster settings. Returns nil if this simulation run gets no
     /// chain.
-    static func random(using source: inout RandomSource, dynamicConfiguration dynamic: JSONObject, latestStart: Duration) -> FaultChain? {
+    static func random(
+        using source: inout RandomSource, dynamicConfiguration dynamic: JSONObject, latestStart: Duration
+    ) -> FaultChain? {
         guard source.chance(30) else { return nil }
         let isSynchronous = dynamic["synchronous_mode"] != nil
         let links =
             isSynchronous && source.chance(80)
             ? randomLinksForSynchronousMode(&source)
-            : dynamic["failsafe_mode"] != nil && source.chance(80) ? randomLinksForFailsafeMode(&source) : randomLinksForAnyMode(&source)
+            : dynamic["failsafe_mode"] != nil && source.chance(80)
+                ? randomLinksForFailsafeMode(&source) : randomLinksForAnyMode(&source)
         return FaultChain(start: source.duration(.seconds(40)...latestStart), links: links)
     }
 
     private static func unreachabilityFault(_ source: inout RandomSource, _ role: Int) -> Fault {
         source.pick([
-            .dcsPartition(role), .noResponsesFromDCS(role), .networkIsolation(role), .nodeCrash(role), .nodeFreeze(role),
+            .dcsPartition(role), .noResponsesFromDCS(role), .networkIsolation(role), .nodeCrash(role),
+            .nodeFreeze(role),
         ])
     }
 
@@ -149,7 +155,8 @@ extension FaultChain {
             return [
                 Link(gone, for: source.duration(.seconds(15)...(.seconds(60)))),
                 Link(
-                    startCondition: .afterEvent(.synchronousStandbyDropped(0), .zero), fault: unreachabilityFault(&source, 0),
+                    startCondition: .afterEvent(.synchronousStandbyDropped(0), .zero),
+                    fault: unreachabilityFault(&source, 0),
                     duration: source.duration(long)),
             ]
         case 1:

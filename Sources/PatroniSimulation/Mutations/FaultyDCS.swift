@@ -58,7 +58,9 @@ struct FaultyDCS: DCSClient {
     }
 
     func releaseLeader(position: LSN?, by deadline: Moment) async -> WriteOutcome {
-        guard bug == .delayedLockReleaseDeletesNewLock else { return await inner.releaseLeader(position: position, by: deadline) }
+        guard bug == .delayedLockReleaseDeletesNewLock else {
+            return await inner.releaseLeader(position: position, by: deadline)
+        }
         let (world, name) = (world, name)
         world.schedule(after: world.random.duration(.milliseconds(5)...(.seconds(4)))) {
             world.mutateDCS { $0.deleteLeaderKey(ifHeldBy: name) }
@@ -85,7 +87,8 @@ struct FaultyDCS: DCSClient {
     func takeOver(
         from leader: MemberName, writing successors: TakeoverList, ifVersion: KeyVersion, by deadline: Moment
     ) async -> LeaderLockResponse {
-        let version = bug == .takesOverOnOutdatedSuccessorList ? world.dcs.cluster.successors.version ?? ifVersion : ifVersion
+        let version =
+            bug == .takesOverOnOutdatedSuccessorList ? world.dcs.cluster.successors.version ?? ifVersion : ifVersion
         return await inner.takeOver(from: leader, writing: successors, ifVersion: version, by: deadline)
     }
 

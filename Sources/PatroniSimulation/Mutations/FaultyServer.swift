@@ -54,7 +54,9 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
     func promote(
         _ claim: TimelineIDReservation, by deadline: Moment, onSignalled: @Sendable () async -> Void
     ) async throws(JobFailure) {
-        if bug == .reusesStaleElectionObservations, let since = inner.world.invariantChecker.leaderSince, inner.world.now - since > .seconds(60) {
+        if bug == .reusesStaleElectionObservations, let since = inner.world.invariantChecker.leaderSince,
+            inner.world.now - since > .seconds(60)
+        {
             let name = inner.world.members[inner.member].name
             inner.world.mutateDCS { $0.deleteLeaderKey(ifHeldBy: name) }
             throw JobFailure("somebody has led since the members were asked")

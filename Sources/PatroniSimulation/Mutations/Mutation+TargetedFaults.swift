@@ -12,8 +12,12 @@ extension Mutation {
             // promotion.
             "promotes-late": [
                 Link(.nodeCrash(0), for: long),
-                Link(startCondition: .afterEvent(.leaderLockAcquired(1), .seconds(1)), fault: .agentFreeze(1), duration: .seconds(95)),
-                Link(startCondition: .afterEvent(.promotionSignalled(1), .zero), fault: .agentFreeze(1), duration: .seconds(10)),
+                Link(
+                    startCondition: .afterEvent(.leaderLockAcquired(1), .seconds(1)), fault: .agentFreeze(1),
+                    duration: .seconds(95)),
+                Link(
+                    startCondition: .afterEvent(.promotionSignalled(1), .zero), fault: .agentFreeze(1),
+                    duration: .seconds(10)),
             ],
             // The primary reconnects to a standby that has sealed (promised to receive no more WAL from it), while the
             // other standby takes over.

@@ -23,7 +23,8 @@ package struct Mutation: Sendable {
     }
 
     init(
-        _ name: String, _ summary: String, _ mode: SimulationMode, _ detectingInvariants: Set<Invariant>, within seedLimit: Int,
+        _ name: String, _ summary: String, _ mode: SimulationMode, _ detectingInvariants: Set<Invariant>,
+        within seedLimit: Int,
         _ kind: Kind
     ) {
         self.name = name
@@ -129,7 +130,9 @@ enum InjectedBug: Sendable, Equatable {
 
 extension Mutation {
     package static let all: [Mutation] =
-        leaderRaceMutations + leadershipMutations + synchronousReplicationMutations + sealedFailoverMutations + asyncSealedFailoverMutations + maintenanceModeMutations + rejoinMutations + dcsServerMutations + incidentMutations
+        leaderRaceMutations + leadershipMutations + synchronousReplicationMutations + sealedFailoverMutations
+        + asyncSealedFailoverMutations + maintenanceModeMutations + rejoinMutations + dcsServerMutations
+        + incidentMutations
 
     /// The names of the mutations that no known simulation run detects, either because another mechanism compensates
     /// for the bug or because no run has the harmful timing. These mutations are no evidence of the simulator's
@@ -156,7 +159,8 @@ extension Mutation {
             "race-without-sync-key", "Any member may lead, synchronous or not.", .synchronous, [.noLostCommits],
             within: 500, .withoutRules(["leader-race/not-synchronous"])),
         Mutation(
-            "race-without-timelines", "An older timeline than the recorded one will do.", .asynchronous, [.noTimelineForks],
+            "race-without-timelines", "An older timeline than the recorded one will do.", .asynchronous,
+            [.noTimelineForks],
             within: 2000, .withoutRules(["leader-race/older-timeline", "leader-race/older-primary"])),
         Mutation(
             "creates-anyway", "The loser of the race to create the cluster creates it all the same.", .asynchronous,
@@ -262,7 +266,8 @@ extension Mutation {
             [.maintenanceModeRespected],
             within: 500, .withoutRules(["recovery/paused", "recovery/paused-leader"])),
         Mutation(
-            "demotes-in-pause", "A primary steps down in maintenance mode.", .maintenanceMode, [.maintenanceModeRespected],
+            "demotes-in-pause", "A primary steps down in maintenance mode.", .maintenanceMode,
+            [.maintenanceModeRespected],
             within: 500,
             .withoutRules(["store-silent/paused", "keeping-the-leader-key/paused"])),
     ]
@@ -282,7 +287,8 @@ extension Mutation {
             [.frozenLeaderStepsDown],
             within: 2000, .withoutRules(["not-answering/give-way"])),
         Mutation(
-            "race-never-ends", "A standby leader takes what it has reported itself for another leader's.", .standbyCluster,
+            "race-never-ends", "A standby leader takes what it has reported itself for another leader's.",
+            .standbyCluster,
             [.standbyLeaderGetsPromoted], within: 200, .injectedBug(.reusesStaleElectionObservations)),
     ]
 
@@ -292,13 +298,15 @@ extension Mutation {
             "drops-successors-alone", "A leader goes on without a silent successor that the store still lists.",
             .asyncSealedFailover, [.oneWriter], within: 2000, .injectedBug(.dropsSuccessorWithoutDCSWrite)),
         Mutation(
-            "succeeds-on-any-list", "A successor takes over although the leader has written a newer list.", .asyncSealedFailover,
+            "succeeds-on-any-list", "A successor takes over although the leader has written a newer list.",
+            .asyncSealedFailover,
             [.oneWriter], within: 2000, .injectedBug(.takesOverOnOutdatedSuccessorList)),
         Mutation(
             "fences-by-lease-alone", "The fencer lets a primary without an agent outlive its successors' promises.",
             .asyncSealedFailover, [.oneWriter], within: 2000, .injectedBug(.fencerIgnoresHeartbeatPromises)),
         Mutation(
-            "successor-far-behind", "A successor takes over whatever it lacks.", .asyncSealedFailover, [.boundedDataLoss],
+            "successor-far-behind", "A successor takes over whatever it lacks.", .asyncSealedFailover,
+            [.boundedDataLoss],
             within: 2000, .withoutRules(["sealed-failover/too-far-behind"])),
     ]
 

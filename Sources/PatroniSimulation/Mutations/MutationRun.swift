@@ -23,7 +23,9 @@ package struct MutationResult: Sendable {
 extension Mutation {
     /// Runs simulations with this mutation until one of the expected invariants is violated. `known` is a seed that has
     /// revealed the bug before, and is tried first. No other seed is started after `end`.
-    package func findRevealingSeed(limit: Int? = nil, knownSeed: UInt64? = nil, until end: Moment? = nil) -> MutationResult {
+    package func findRevealingSeed(limit: Int? = nil, knownSeed: UInt64? = nil, until end: Moment? = nil)
+        -> MutationResult
+    {
         let blueprints = SimulatedConfigurationCache()
         if let knownSeed, let invariant = violatedInvariant(knownSeed, blueprints) {
             return MutationResult(mutation: self, finding: .caught(seed: knownSeed, invariant.rawValue))

@@ -15,7 +15,9 @@ struct SimulatedGuard: LeaseGuard {
         guard !own.isDead else { return }
         let late: Duration = world.plan.injectedBug == .fencerDeadlineTooLate ? .seconds(15) : .zero
         var end = end
-        if world.plan.injectedBug == .fencerIgnoresHeartbeatPromises, end != nil, case .held(let lease) = own.lease { end = lease }
+        if world.plan.injectedBug == .fencerIgnoresHeartbeatPromises, end != nil, case .held(let lease) = own.lease {
+            end = lease
+        }
         let clock = world.members[own.memberIndex].clock
         world.allowWrites(
             own.memberIndex, until: end.map { clock.globalTime(atLocal: $0 - Fencing.marginBeforeLeaseExpiry) + late },
@@ -25,7 +27,9 @@ struct SimulatedGuard: LeaseGuard {
     func setSuspensionDeadline(_ moment: Moment?) {
         let own = world.incarnations[incarnationID]
         guard !own.isDead else { return }
-        world.members[own.memberIndex].suspensionDueAt = moment.map { world.members[own.memberIndex].clock.globalTime(atLocal: $0) }
+        world.members[own.memberIndex].suspensionDueAt = moment.map {
+            world.members[own.memberIndex].clock.globalTime(atLocal: $0)
+        }
     }
 
     var hasFencer: Bool { world.plan.hasFencer }
@@ -79,7 +83,10 @@ extension SimulationWorld {
         postgresServers.advance(to: now)
         // With `fencer.mode: off` a fencer exists only while a promotion is pending.
         guard plan.hasFencer || postgresServers[ServerID(member)].phase.isPromoting else { return }
-        guard postgresServers.acceptsWrites(on: ServerID(member)) || postgresServers[ServerID(member)].phase.isBecomingPrimary else {
+        guard
+            postgresServers.acceptsWrites(on: ServerID(member))
+                || postgresServers[ServerID(member)].phase.isBecomingPrimary
+        else {
             return
         }
         statistics.fencings += 1

@@ -19,7 +19,8 @@ struct SimulatedHost: AgentHost {
         await world.suspend(own, .milliseconds(2))
         let member = world.members[own.memberIndex]
         return LocalConfiguration(
-            values: world.configurationCache.localConfigurationValues(world.plan, member.configurationOwnerIndex, tags: member.tags))
+            values: world.configurationCache.localConfigurationValues(
+                world.plan, member.configurationOwnerIndex, tags: member.tags))
     }
 
     func saveDynamicConfiguration(
@@ -38,7 +39,9 @@ struct SimulatedHost: AgentHost {
         world.members[world.incarnations[incarnationID].memberIndex].seal
     }
 
-    func recordClusterHasHadOtherMembers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> String? {
+    func recordClusterHasHadOtherMembers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async
+        -> String?
+    {
         await write { $0.hasHadOtherMembers = true }
     }
 
@@ -114,7 +117,8 @@ struct SimulatedAgentObserver: AgentObserver {
             case .fetch(let request): "asks: \(request.traceText)"
             case .act(let action, let reason): "\(action.text): \(reason.logLine(for: cycle.observation.me))"
             case .endCycle(let reason, _): reason.logLine(for: cycle.observation.me)
-            case .exitAgent(let reason), .exitLeavingPostgresUntouched(let reason): "HALT: \(reason.logLine(for: cycle.observation.me))"
+            case .exitAgent(let reason), .exitLeavingPostgresUntouched(let reason):
+                "HALT: \(reason.logLine(for: cycle.observation.me))"
             }
         world.trace.log(world.now, .member(own.memberIndex), "[\(verdict.ruleName)] \(text)")
     }

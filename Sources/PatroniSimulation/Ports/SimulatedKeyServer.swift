@@ -36,10 +36,13 @@ struct SimulatedKeyServer: KeyServer {
         // If the task is cancelled, it stops waiting for the response, but the request might still reach the DCS.
         let response: ModelDCSResponse<Value>? = await world.waitUnlessCancelled(own, otherwise: nil) { number in
             world.sendToDCS(from: own.memberIndex, by: end, detour: detour) { [world] arrived in
-                guard arrived else { return world.completeWait(of: own, ticket: number, with: ModelDCSResponse<Value>?.none) }
+                guard arrived else {
+                    return world.completeWait(of: own, ticket: number, with: ModelDCSResponse<Value>?.none)
+                }
                 let response = world.response(of: server, for: audience, operation)
                 world.sendFromDCS(to: own.memberIndex, by: end) { arrived in
-                    world.completeWait(of: own, ticket: number, with: arrived ? ModelDCSResponse<Value>?.some(response) : nil)
+                    world.completeWait(
+                        of: own, ticket: number, with: arrived ? ModelDCSResponse<Value>?.some(response) : nil)
                 }
             }
         }
@@ -197,7 +200,9 @@ extension SimulationWorld {
         schedule(at: life.watchStream.lastArrival) {
             life.runOrDeferWhileFrozen {
                 guard !life.isDead, life.watchStream.sequenceNumber == number else { return }
-                if let ticket = life.watchStream.receive(messages) { self.completeWait(of: life, ticket: ticket, with: ()) }
+                if let ticket = life.watchStream.receive(messages) {
+                    self.completeWait(of: life, ticket: ticket, with: ())
+                }
             }
         }
     }
@@ -217,12 +222,15 @@ extension SimulationWorld {
         for member in members {
             guard let life = member.incarnation, !life.isDead, life.watchStream.isStuck, !dcsFaults.isDown,
                 !isHung(life.watchStream.dcsServerIndex),
-                network.isOpen(from: .dcs, to: .member(member.index)), network.isOpen(from: .member(member.index), to: .dcs)
+                network.isOpen(from: .dcs, to: .member(member.index)),
+                network.isOpen(from: .member(member.index), to: .dcs)
             else { continue }
             let number = life.watchStream.sequenceNumber
             schedule(after: random.duration(.milliseconds(10)...(.seconds(1)))) {
                 guard !life.isDead, life.watchStream.sequenceNumber == number else { return }
-                life.runOrDeferWhileFrozen { if let ticket = life.watchStream.end() { self.completeWait(of: life, ticket: ticket, with: ()) } }
+                life.runOrDeferWhileFrozen {
+                    if let ticket = life.watchStream.end() { self.completeWait(of: life, ticket: ticket, with: ()) }
+                }
             }
         }
     }

@@ -43,7 +43,9 @@ struct SimulatedPeers: PeerClient {
     func requestFailsafeConsent(
         _ notice: FailsafeRequest, to circle: [MemberName: String], by deadline: Moment
     ) async -> [FailsafeReply] {
-        if world.plan.injectedBug == .forgetsFailsafePromise { return await consentWithoutPromise(of: circle, by: deadline) }
+        if world.plan.injectedBug == .forgetsFailsafePromise {
+            return await consentWithoutPromise(of: circle, by: deadline)
+        }
         let own = incarnation
         let names = circle.keys.sorted()
         let silence: FailsafeReply.Response =
@@ -85,7 +87,9 @@ struct SimulatedPeers: PeerClient {
         for member in members {
             let heard: MemberName? = await world.wait(own, otherwise: nil) { number in
                 world.schedule(at: end) { world.completeWait(of: own, ticket: number, with: MemberName?.none) }
-                world.requestHeartbeatLeader(from: own.memberIndex, to: member.name) { world.completeWait(of: self.incarnation, ticket: number, with: $0) }
+                world.requestHeartbeatLeader(from: own.memberIndex, to: member.name) {
+                    world.completeWait(of: self.incarnation, ticket: number, with: $0)
+                }
             }
             if heard == leader { hearing.append(member.name) }
         }
@@ -95,7 +99,9 @@ struct SimulatedPeers: PeerClient {
     func sendHeartbeat(
         of leader: MemberName, on version: KeyVersion?, to member: Member, by deadline: Moment
     ) async -> HeartbeatResponse? {
-        if await isAnsweredByOtherCluster([member.name]) { return .promisedNoTakeover(Heartbeat.noTakeoverPromiseDuration) }
+        if await isAnsweredByOtherCluster([member.name]) {
+            return .promisedNoTakeover(Heartbeat.noTakeoverPromiseDuration)
+        }
         let version = world.plan.injectedBug == .sealsOnAnySyncVersion ? world.dcs.cluster.sync.version : version
         let own = incarnation
         let end = world.members[own.memberIndex].clock.globalTime(atLocal: deadline)
@@ -171,7 +177,9 @@ extension SimulationWorld {
             statusReplyHandlers[requestID] = reply
             Task { @Sendable in
                 let reading = await AgentBackend(agent: agent).readPostgresStatus()
-                sendStatusReply(incarnationID: life, responder: to, requester: from, snapshot: agent.ports.status.current.updated(with: reading), requestID: requestID)
+                sendStatusReply(
+                    incarnationID: life, responder: to, requester: from,
+                    snapshot: agent.ports.status.current.updated(with: reading), requestID: requestID)
             }
         }
     }
@@ -205,13 +213,16 @@ extension SimulationWorld {
             }
             Task { @Sendable in
                 let response = await agent.handleFailsafe(notice)
-                sendFailsafeReply(incarnationID: life, responder: to, requester: from, consent: response, requestID: requestID)
+                sendFailsafeReply(
+                    incarnationID: life, responder: to, requester: from, consent: response, requestID: requestID)
             }
         }
     }
 
     /// Simulates `GET /heartbeat`.
-    func requestHeartbeatLeader(from: Int, to name: MemberName, onReply reply: @escaping @Sendable (MemberName?) -> Void) {
+    func requestHeartbeatLeader(
+        from: Int, to name: MemberName, onReply reply: @escaping @Sendable (MemberName?) -> Void
+    ) {
         sendToAgent(from: from, to: name) { [self] to, life, agent in
             Task { @Sendable in
                 let heard = await agent.responsiveLeader
@@ -247,7 +258,9 @@ extension SimulationWorld {
         }
     }
 
-    private func sendFailsafeReply(incarnationID life: Int, responder to: Int, requester from: Int, consent answer: FailsafeConsent, requestID: Int) {
+    private func sendFailsafeReply(
+        incarnationID life: Int, responder to: Int, requester from: Int, consent answer: FailsafeConsent, requestID: Int
+    ) {
         guard let reply = failsafeReplyHandlers.removeValue(forKey: requestID), !incarnations[life].isDead else {
             return
         }

@@ -14,7 +14,8 @@ extension SimulatedServer {
         try withFleet { fleet throws(ModelFailure) in try fleet.createDatabase(on: id, at: world.now) }
         try await start(.primary, timeout: .seconds(3600))
         let isPrimary = { world.postgresServers[id].phase == .primary }
-        guard await waitUntil(time.now + .seconds(3600), { isPrimary() || !world.postgresServers[id].hasPostmaster }), isPrimary()
+        guard await waitUntil(time.now + .seconds(3600), { isPrimary() || !world.postgresServers[id].hasPostmaster }),
+            isPrimary()
         else {
             throw JobFailure("PostgreSQL ended before it accepted writes; its own log tells why")
         }
@@ -89,7 +90,10 @@ extension SimulatedServer {
     /// whether the remote primary has written one since its promotion.
     func rewind(from remote: StandbyClusterSource) async -> RewindOutcome {
         let other = server(of: remote)
-        if let other, !world.postgresServers.isReachable(other, from: id) || !world.postgresServers.checkpoint(other, at: world.now) {
+        if let other,
+            !world.postgresServers.isReachable(other, from: id)
+                || !world.postgresServers.checkpoint(other, at: world.now)
+        {
             return .postponed("the remote primary does not answer")
         }
         return await rewind(from: other)

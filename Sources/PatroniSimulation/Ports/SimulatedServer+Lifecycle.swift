@@ -8,9 +8,13 @@ import PatroniPorts
 import PatroniSupport
 
 extension SimulatedServer {
-    func withFleet<Value>(_ body: (inout ModelPostgresServers) throws(ModelFailure) -> Value) throws(JobFailure) -> Value {
+    func withFleet<Value>(_ body: (inout ModelPostgresServers) throws(ModelFailure) -> Value) throws(JobFailure)
+        -> Value
+    {
         if incarnation.isDead { throw JobFailure("the agent is gone") }
-        do throws(ModelFailure) { return try body(&world.postgresServers) } catch { throw JobFailure(error.description) }
+        do throws(ModelFailure) { return try body(&world.postgresServers) } catch {
+            throw JobFailure(error.description)
+        }
     }
 
     func log(_ text: @autoclosure () -> String) { world.trace.log(world.now, .member(member), text()) }
@@ -47,7 +51,9 @@ extension SimulatedServer {
             }
         }
         if incarnation.isDead { throw JobFailure("the agent is gone") }
-        if !world.postgresServers[id].hasPostmaster { throw JobFailure("PostgreSQL ended while starting; its own log tells why") }
+        if !world.postgresServers[id].hasPostmaster {
+            throw JobFailure("PostgreSQL ended while starting; its own log tells why")
+        }
         let isOpen = if case .starting = world.postgresServers[id].phase { false } else { true }
         if role == .primary { try killPrimaryIfJobTokenExpired(hasFinishedStarting: isOpen) }
         if isOpen { return world.fireTriggers(.serverStarted(member)) }
@@ -113,7 +119,9 @@ extension SimulatedServer {
         }
         world.fireTriggers(.promotionSignalled(member))
         await onSignalled()
-        _ = await waitUntil(deadline) { world.postgresServers[id].phase == .primary || !world.postgresServers[id].hasPostmaster }
+        _ = await waitUntil(deadline) {
+            world.postgresServers[id].phase == .primary || !world.postgresServers[id].hasPostmaster
+        }
         if incarnation.isDead { throw JobFailure("the agent is gone") }
         let isPrimary = world.postgresServers[id].phase == .primary
         try killPrimaryIfJobTokenExpired(hasFinishedStarting: isPrimary)
@@ -130,7 +138,9 @@ extension SimulatedServer {
         let isWritten = await waitUntil(deadline) {
             world.postgresServers.checkpoint(id, at: world.now) || !world.postgresServers[id].hasPostmaster
         }
-        guard isWritten, world.postgresServers[id].hasPostmaster else { throw JobFailure("the checkpoint was not written") }
+        guard isWritten, world.postgresServers[id].hasPostmaster else {
+            throw JobFailure("the checkpoint was not written")
+        }
     }
 
     /// Suspends the PostgreSQL processes in two steps. The real agent signals each process separately, so a concurrent
@@ -149,7 +159,8 @@ extension SimulatedServer {
     }
 
     private func setSuspended(_ isHeld: Bool) {
-        if incarnation.isDead || world.members[member].isSuspended == isHeld || isHeld && !world.postgresServers[id].hasPostmaster
+        if incarnation.isDead || world.members[member].isSuspended == isHeld
+            || isHeld && !world.postgresServers[id].hasPostmaster
         {
             return
         }
@@ -166,7 +177,9 @@ extension SimulatedServer {
         world.postgresServers.advance(to: world.now)
         if world.postgresServers.isReachable(server, from: id) { return true }
         // A closed port fails immediately. Otherwise the attempt lasts until the deadline.
-        if world.postgresServers[server].hasPostmaster || !world.network.isOpen(from: .member(member), to: .member(server.index)) {
+        if world.postgresServers[server].hasPostmaster
+            || !world.network.isOpen(from: .member(member), to: .member(server.index))
+        {
             await time.sleep(until: deadline)
         }
         return false

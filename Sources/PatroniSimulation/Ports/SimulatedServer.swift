@@ -1,5 +1,5 @@
 // A member's simulated PostgreSQL as seen by its agent. It adds the latency of queries and operations to the server
-// model in `ModelFleet`.
+// model in `ModelPostgresServers`.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -168,7 +168,9 @@ struct SimulatedServer: AllServerCapabilities {
         world.trace.addToHash(world.now, .member(member), named: text ?? "")
         log("synchronous_standby_names = '\(text ?? "")'")
         world.fireTriggers(.standbyNamesSet(member))
-        if Self.dropsSynchronousStandby(text, comparedWith: before) { world.fireTriggers(.synchronousStandbyDropped(member)) }
+        if Self.dropsSynchronousStandby(text, comparedWith: before) {
+            world.fireTriggers(.synchronousStandbyDropped(member))
+        }
         if world.postgresServers[id].hasPostmaster {
             await world.suspend(incarnation, .milliseconds(100))
             if !incarnation.isDead { _ = world.postgresServers.commit(on: id, at: world.now) }
@@ -179,7 +181,8 @@ struct SimulatedServer: AllServerCapabilities {
     static func dropsSynchronousStandby(_ text: String?, comparedWith before: String?) -> Bool {
         guard let before = SynchronousNames(parsing: before ?? ""), let after = SynchronousNames(parsing: text ?? "")
         else { return false }
-        return after.requiredConfirmations < before.requiredConfirmations || before.names.contains { !after.names.contains($0) }
+        return after.requiredConfirmations < before.requiredConfirmations
+            || before.names.contains { !after.names.contains($0) }
     }
 
     // MARK: Operations with little effect on the model
@@ -187,7 +190,11 @@ struct SimulatedServer: AllServerCapabilities {
     func apply(_ settings: PostgresSettings, cluster: ClusterSettings, force: Bool) async {
         // Record the start of maintenance mode now, because the real agent notifies the fencer and the watchdog before
         // it writes the configuration files. They are notified of the end of maintenance mode during an HA cycle.
-        if cluster.isPaused { (incarnation.isInMaintenanceMode, world.members[incarnation.memberIndex].wasInMaintenanceMode) = (true, true) }
+        if cluster.isPaused {
+            (incarnation.isInMaintenanceMode, world.members[incarnation.memberIndex].wasInMaintenanceMode) = (
+                true, true
+            )
+        }
         await world.suspend(incarnation, .milliseconds(5))
         await waitForDisk()
     }

@@ -46,7 +46,8 @@ struct ModelLSNHistory: Sendable {
         } else {
             samples.append(sample)
         }
-        while samples.count - oldestSampleIndex > 2, samples[oldestSampleIndex + 1].at < at - Self.retentionNanoseconds { oldestSampleIndex += 1 }
+        while samples.count - oldestSampleIndex > 2, samples[oldestSampleIndex + 1].at < at - Self.retentionNanoseconds
+        { oldestSampleIndex += 1 }
         if oldestSampleIndex > 64 {
             samples.removeFirst(oldestSampleIndex)
             oldestSampleIndex = 0

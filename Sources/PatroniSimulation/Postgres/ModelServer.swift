@@ -2,7 +2,7 @@
 
 import PatroniClusterModel
 
-/// A simulated server's index in `ModelFleet.servers`.
+/// A simulated server's index in `ModelPostgresServers.servers`.
 package struct ServerID: Sendable, Hashable, CustomStringConvertible {
     package let index: Int
     package init(_ index: Int) { self.index = index }

@@ -41,7 +41,9 @@ struct ModelSyncRule: Sendable, Equatable {
             // Among standbys of equal priority, the one that connected first is synchronous. `senders` is in connection
             // order, so the sort must be stable.
             var chosen = LSN(.max)
-            for place in Self.highestPriorityIndexes(count: requiredStandbyCount, among: counted.map(\.rank)) { chosen = min(chosen, counted[place].position) }
+            for place in Self.highestPriorityIndexes(count: requiredStandbyCount, among: counted.map(\.rank)) {
+                chosen = min(chosen, counted[place].position)
+            }
             return chosen
         case .any:
             counted.sort { $0.position > $1.position }
@@ -53,10 +55,16 @@ struct ModelSyncRule: Sendable, Equatable {
     func syncStates(_ senders: [ModelWALSender]) -> [String] {
         if isEmpty { return senders.map { _ in "async" } }
         if method == .any { return senders.map { standbyPriorities[$0.replicaIndex] > 0 ? "quorum" : "async" } }
-        let counted = senders.indices.filter { senders[$0].isStreaming && standbyPriorities[senders[$0].replicaIndex] > 0 }
-        let chosen = Set(Self.highestPriorityIndexes(count: requiredStandbyCount, among: counted.map { standbyPriorities[senders[$0].replicaIndex] }).map { counted[$0] })
+        let counted = senders.indices.filter {
+            senders[$0].isStreaming && standbyPriorities[senders[$0].replicaIndex] > 0
+        }
+        let chosen = Set(
+            Self.highestPriorityIndexes(
+                count: requiredStandbyCount, among: counted.map { standbyPriorities[senders[$0].replicaIndex] }
+            ).map { counted[$0] })
         return senders.indices.map { index in
-            standbyPriorities[senders[index].replicaIndex] == 0 ? "async" : chosen.contains(index) ? "sync" : "potential"
+            standbyPriorities[senders[index].replicaIndex] == 0
+                ? "async" : chosen.contains(index) ? "sync" : "potential"
         }
     }
 

@@ -32,7 +32,9 @@ package struct ModelWAL: Sendable, Hashable {
     package var timeline: Timeline { branches[lastBranchIndex].timeline }
     package var promotionID: ModelPromotionID { branches[lastBranchIndex].promotionID }
 
-    mutating func extend(to position: LSN) { if position > branches[lastBranchIndex].end { branches[lastBranchIndex].end = position } }
+    mutating func extend(to position: LSN) {
+        if position > branches[lastBranchIndex].end { branches[lastBranchIndex].end = position }
+    }
 
     mutating func beginBranch(_ writer: ModelPromotionID, _ timeline: Timeline) {
         branches.append(Branch(promotionID: writer, timeline: timeline, start: end, end: end))

@@ -1,11 +1,11 @@
 // Regression seeds: simulation runs that once violated an invariant. Every test run includes them.
 
-/// Identifies a simulation run (a history) by its seed and mode.
+/// Identifies a simulation run by its seed and mode.
 struct SimulationID: Sendable, Hashable {
     var seed: UInt64
     var mode = SimulationMode.mixed
 
-    /// The simulator arguments that replay this history.
+    /// The simulator arguments that replay this simulation run.
     var replayArguments: String { "replay \(seed) --mode \(mode.rawValue)" }
     var replayCommand: String { "patroni-simulator \(replayArguments)" }
 }
@@ -144,7 +144,8 @@ enum RegressionSeeds {
         // These seeds revealed four bugs in the model, which now works as follows. Maintenance mode reaches the fencer
         // and the watchdog before the next HA cycle. The fencer acts before the lease expires. A replica that is too
         // far behind is not a successor. A promotion lasts as long as its WAL replay.
-        SimulationID(seed: 640_959, mode: .mixedInShorterTime), SimulationID(seed: 1_258_609, mode: .mixedInShorterTime),
+        SimulationID(seed: 640_959, mode: .mixedInShorterTime),
+        SimulationID(seed: 1_258_609, mode: .mixedInShorterTime),
         SimulationID(seed: 1_688_344, mode: .mixedInShorterTime), SimulationID(seed: 916, mode: .mixed),
         // A standby cluster was promoted while a member was being rewound to the other site, and that member followed
         // the leader without a timeline comparison.
@@ -163,7 +164,8 @@ enum RegressionSeeds {
         SimulationID(seed: 10_133_307, mode: .mixedInShorterTime),
         // These seeds revealed two bugs in the invariant checks. The one HA cycle that a primary gets after maintenance
         // mode ends is not a new lease. A manual failover takes effect before its timeline is recorded.
-        SimulationID(seed: 10_101_989, mode: .mixedInShorterTime), SimulationID(seed: 10_130_938, mode: .mixedInShorterTime),
+        SimulationID(seed: 10_101_989, mode: .mixedInShorterTime),
+        SimulationID(seed: 10_130_938, mode: .mixedInShorterTime),
     ]
 
     /// Seeds that still violate an invariant because their bug is not fixed. The simulator reports them, but they do

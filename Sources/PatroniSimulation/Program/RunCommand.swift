@@ -1,4 +1,4 @@
-// `patroni-simulator run`: runs many simulations (histories), in parallel if `--jobs` is greater than one.
+// `patroni-simulator run`: runs many simulations, in parallel if `--jobs` is greater than one.
 
 import ArgumentParser
 import PatroniPlatform
@@ -24,7 +24,8 @@ struct RunCommand: ParsableCommand {
         let began = time.now
         let batch = SimulationBatch(simulationAtIndex, until: budget.map { began + $0.duration })
         func report(_ total: SimulationStatistics) {
-            let line = total.summaryLine(elapsedSeconds: (time.now - began).inSeconds, cpuSeconds: SystemTime.cpuTime.inSeconds)
+            let line = total.summaryLine(
+                elapsedSeconds: (time.now - began).inSeconds, cpuSeconds: SystemTime.cpuTime.inSeconds)
             Output.line(line)
         }
         // Report progress during the run, so that an interrupted run still has a result.

@@ -67,7 +67,9 @@ struct Scenario {
 
     private mutating func parseEvent(_ text: String, at start: Duration) throws(ParseError) {
         let parts = text.split(separator: ",").map { $0.drop { $0 == " " } }
-        if let sentence = parts.first, let fault = Self.faultsByDescription(memberCount: plan.members.count)[String(sentence)] {
+        if let sentence = parts.first,
+            let fault = Self.faultsByDescription(memberCount: plan.members.count)[String(sentence)]
+        {
             let words = parts.last?.split(separator: " ") ?? []
             let lasts = parts.count > 1 && words.count == 3 ? Int(words[1]).map { Duration.seconds($0) } : nil
             plan.faults.append(
@@ -117,7 +119,8 @@ struct Scenario {
         let first = (plan.faults.map(\.start) + plan.commands.map(\.at)).min() ?? .zero
         var story: [String] = []
         let result = SimulationRun.run(plan, configurations: SimulatedConfigurationCache()) { at, actor, text in
-            guard at - begin >= first, let line = Self.operatorTraceLine(at - begin, actor, text), line != story.last else { return }
+            guard at - begin >= first, let line = Self.operatorTraceLine(at - begin, actor, text), line != story.last
+            else { return }
             story.append(line)
         }
         if let violation = result.violation { story.append("BROKEN: \(violation.explanation)") }

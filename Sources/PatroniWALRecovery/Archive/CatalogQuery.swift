@@ -19,7 +19,9 @@ struct CatalogQuery {
     func fetchDefinitions(database name: String, files: [RelationFile], forkXID: UInt32?) async throws(SQLError)
         -> CatalogSnapshot.Database?
     {
-        guard var database = try await queryRows(as: CatalogSnapshot.Database.self, sql: Self.databaseQuery, parameters: [])?.first,
+        guard
+            var database = try await queryRows(
+                as: CatalogSnapshot.Database.self, sql: Self.databaseQuery, parameters: [])?.first,
             let relations = try await queryRows(
                 as: CatalogSnapshot.Relation.self, sql: Self.relationsQuery,
                 parameters: [
@@ -28,10 +30,14 @@ struct CatalogQuery {
                 ]),
             let types = try await queryRows(
                 as: CatalogSnapshot.DataType.self, sql: Self.typesQuery,
-                parameters: [Self.arrayLiteral(Set(relations.flatMap(\.columns).map(\.typeOID))), forkXID.map(String.init)])
+                parameters: [
+                    Self.arrayLiteral(Set(relations.flatMap(\.columns).map(\.typeOID))), forkXID.map(String.init),
+                ])
         else { return nil }
         (database.name, database.relations, database.types) = (name, relations, types)
-        if database.nonASCIICharacters != nil { database.nonASCIICharacters = try await fetchNonASCIICharacters(ofEncoding: database.encoding) }
+        if database.nonASCIICharacters != nil {
+            database.nonASCIICharacters = try await fetchNonASCIICharacters(ofEncoding: database.encoding)
+        }
         return database
     }
 

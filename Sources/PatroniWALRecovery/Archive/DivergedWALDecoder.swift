@@ -17,8 +17,11 @@ enum DivergedWALDecoder {
         emit(.end)
     }
 
-    private static func decodeRecords(in directory: FilePath, emit: @escaping (LostTransactionStreamEvent) -> Void) throws {
-        guard let divergedWAL = LostWALRepository.readMetadata(in: directory), let begin = divergedWAL.preservedStartLSN,
+    private static func decodeRecords(in directory: FilePath, emit: @escaping (LostTransactionStreamEvent) -> Void)
+        throws
+    {
+        guard let divergedWAL = LostWALRepository.readMetadata(in: directory),
+            let begin = divergedWAL.preservedStartLSN,
             let end = divergedWAL.endLSN
         else {
             return emit(.missingChanges("could not read \"\(directory)/\(LostWALRepository.metadataFileName)\""))
@@ -39,7 +42,8 @@ enum DivergedWALDecoder {
                 continue
             }
             if !isDamaged {
-                decoder.reportMissingOrUnsupportedWAL("the kept WAL is damaged or truncated at \(reader.position); it ends at \(end)")
+                decoder.reportMissingOrUnsupportedWAL(
+                    "the kept WAL is damaged or truncated at \(reader.position); it ends at \(end)")
             }
             isDamaged = true
             if !reader.skipGap(before: end) { break }
@@ -62,7 +66,9 @@ private final class SpoolFile: SpoolStorage {
 
     func append(_ bytes: [UInt8]) throws(SpoolError) {
         // Leave 5% of the volume free, because PostgreSQL usually shares the volume and must not run out of space.
-        if let space = try? FileSystemSpace.at(directory), space.availableBytes < UInt64(bytes.count) + space.totalBytes / 20 {
+        if let space = try? FileSystemSpace.at(directory),
+            space.availableBytes < UInt64(bytes.count) + space.totalBytes / 20
+        {
             throw SpoolError("less than 5% of the volume is free, and decoding requires a temporary file")
         }
         if descriptor < 0 {

@@ -85,7 +85,9 @@ package struct DivergedWALPreserver: Sendable {
         else { return }
         var divergedWAL = DivergedWAL(
             member: server.name, discardedAt: time.wallTime, commonTimeline: first.timeline, forkLSN: first.switchpoint)
-        (divergedWAL.endLSN, divergedWAL.lossSummary, divergedWAL.isReadToEnd) = (first.switchpoint, LossSummary(), true)
+        (divergedWAL.endLSN, divergedWAL.lossSummary, divergedWAL.isReadToEnd) = (
+            first.switchpoint, LossSummary(), true
+        )
         _ = await write(divergedWAL, nil)
     }
 
@@ -97,7 +99,8 @@ package struct DivergedWALPreserver: Sendable {
         let pending = await offPool {
             kept.storedRecords().filter { directory, divergedWAL in
                 guard divergedWAL.preservedWALDirectory != nil, divergedWAL.lossSummary != nil else { return false }
-                return !divergedWAL.hasTableNames || !FileReading.exists(directory.appending(CatalogSnapshotFiles.catalogFile))
+                return !divergedWAL.hasTableNames
+                    || !FileReading.exists(directory.appending(CatalogSnapshotFiles.catalogFile))
             }
         }
         for (directory, divergedWAL) in pending {
@@ -124,7 +127,9 @@ package struct DivergedWALPreserver: Sendable {
             divergedWAL.problems.removeAll { $0.hasPrefix(TableNames.lookupFailureMessagePrefix) }
             (divergedWAL.lossSummary, divergedWAL.hasTableNames) = (LossSummary(found, known), true)
             let named = divergedWAL
-            await offPool { () -> Void in try? LostWALRepository.replaceMetadata(named, tableDefinitions: tables, in: directory) }
+            await offPool { () -> Void in
+                try? LostWALRepository.replaceMetadata(named, tableDefinitions: tables, in: directory)
+            }
         }
     }
 
@@ -135,14 +140,17 @@ package struct DivergedWALPreserver: Sendable {
         var problems: [String]
     }
 
-    private func scan(_ fork: DivergencePoint, catalogFiles: Set<RelationFile> = []) async throws(WALReadError) -> ScanResult {
+    private func scan(_ fork: DivergencePoint, catalogFiles: Set<RelationFile> = []) async throws(WALReadError)
+        -> ScanResult
+    {
         let (path, deadline, time, permission) = (
             server.files.walDirectory, time.now + readTimeout, time, JobToken.current
         )
         return try await offPool { () throws(WALReadError) -> ScanResult in
             let wal = try WALDirectory(path, timelines: fork.localTimelines)
             let reading = DivergedWALScanner(
-                wal: wal, divergenceLSN: fork.lsn, minimumEndLSN: fork.minimumLocalWALEnd, deadline: deadline, time: time,
+                wal: wal, divergenceLSN: fork.lsn, minimumEndLSN: fork.minimumLocalWALEnd, deadline: deadline,
+                time: time,
                 jobToken: permission)
             guard reading.mightHaveDivergedTransactions() else {
                 var nothing = CommittedChangesSummary()
@@ -179,17 +187,22 @@ package struct DivergedWALPreserver: Sendable {
                     divergedWAL.problems.append("its WAL was not kept: \(problem)")
                     files = []
                 }
-                for line in kept.enforceRetention(sizeLimit: settings.maximumTotalSize, days: settings.retentionDays, reservingBytes: size, now: time.wallTime) {
+                for line in kept.enforceRetention(
+                    sizeLimit: settings.maximumTotalSize, days: settings.retentionDays, reservingBytes: size,
+                    now: time.wallTime)
+                {
                     logger.info("lost WAL: \(line)")
                 }
                 if !files.isEmpty { divergedWAL.preservedStartLSN = found?.startLSN }
                 do throws(FileError) {
                     return try kept.dcs(
-                        divergedWAL, tableDefinitions: tables, in: place, copying: files, from: found?.wal.path ?? "", jobToken: permission)
+                        divergedWAL, tableDefinitions: tables, in: place, copying: files, from: found?.wal.path ?? "",
+                        jobToken: permission)
                 } catch {
                     divergedWAL.problems.append("its WAL was not kept: \(error)")
                     divergedWAL.preservedStartLSN = nil
-                    return try kept.dcs(divergedWAL, tableDefinitions: nil, in: place, copying: [], from: "", jobToken: permission)
+                    return try kept.dcs(
+                        divergedWAL, tableDefinitions: nil, in: place, copying: [], from: "", jobToken: permission)
                 }
             } catch {
                 divergedWAL.problems.append(

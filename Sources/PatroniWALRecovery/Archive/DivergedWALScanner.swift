@@ -22,7 +22,9 @@ struct DivergedWALScanner: Sendable {
 
     /// Returns the known end of the WAL, from the control file and the last valid record. A scan that stops earlier is
     /// incomplete.
-    private func knownEndOfWAL() -> LSN { max(divergenceLSN, minimumEndLSN, wal.endOfLastRecord(from: divergenceLSN) ?? divergenceLSN) }
+    private func knownEndOfWAL() -> LSN {
+        max(divergenceLSN, minimumEndLSN, wal.endOfLastRecord(from: divergenceLSN) ?? divergenceLSN)
+    }
 
     /// Returns whether a transaction might have been committed or prepared after the timelines diverged. The result is
     /// false only if the WAL was read to its known end without finding one. This check is much faster than counting
@@ -67,10 +69,10 @@ struct DivergedWALScanner: Sendable {
     }
 
     /// Counts the transactions committed after the timelines diverged and the rows that they changed, skipping WAL that
-    /// cannot be read. `catalogFiles` lists the files of system catalogs that were rewritten after initdb.
+    /// cannot be read. `rewrittenCatalogFiles` lists the files of system catalogs that were rewritten after initdb.
     ///
-    /// Returns the counts in `rows`, and in `problems` the reasons why the counts might be too low. `rows.end` is the
-    /// known end of the WAL.
+    /// Returns the counts in `rows`, and in `problems` the reasons why the counts might be too low. `rows.endOfWAL` is
+    /// the known end of the WAL.
     func countRows(
         from begin: LSN, catalogFiles: Set<RelationFile> = []
     ) throws(WALReadError) -> (rows: CommittedChangesSummary, problems: [String]) {

@@ -60,7 +60,9 @@ struct RelationNameResolver {
         self.committed = committed
         self.names = names
         newPgClassRows = Dictionary(
-            committed.newPgClassRows.filter { $0.relfilenode != 0 }.map { (.init(database: $0.database, oid: $0.relfilenode), $0) },
+            committed.newPgClassRows.filter { $0.relfilenode != 0 }.map {
+                (.init(database: $0.database, oid: $0.relfilenode), $0)
+            },
             uniquingKeysWith: { first, _ in first })
     }
 

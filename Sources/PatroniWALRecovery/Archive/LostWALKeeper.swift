@@ -58,7 +58,8 @@ package final class LostWALKeeper {
         }
     }
 
-    /// Keeps `tail` in memory for ``divergedWALRecords(by:)`` if it could not be written to disk.
+    /// Keeps the record of the diverged WAL in memory for ``divergedWALRecords(by:)`` if it could not be written to
+    /// disk.
     package func retainIfUnwritten(_ divergedWAL: DivergedWAL) {
         if !divergedWAL.isPersisted { unwrittenLoss = divergedWAL }
     }
@@ -130,7 +131,9 @@ package final class LostWALKeeper {
                 if remainingBytes < collector.setupOverheadBytes || time.now >= deadline { break }
             }
             remainingBytes -= collector.setupOverheadBytes
-            all.append(collector.collectedChanges(problemIfInterrupted: "not all transactions are shown; use a newer patronictl"))
+            all.append(
+                collector.collectedChanges(
+                    problemIfInterrupted: "not all transactions are shown; use a newer patronictl"))
         }
         return all
     }

@@ -22,7 +22,8 @@ struct LostWALRepository: Sendable {
             candidateRootDirectories = [directory]
         } else {
             let other = FileReading.linkTarget(wal).flatMap { _ in FileReading.realPath(wal) }
-            candidateRootDirectories = [data.appendingSuffix(".lost")] + (other.map { [$0.appendingSuffix(".lost")] } ?? [])
+            candidateRootDirectories =
+                [data.appendingSuffix(".lost")] + (other.map { [$0.appendingSuffix(".lost")] } ?? [])
         }
     }
 
@@ -84,7 +85,8 @@ struct LostWALRepository: Sendable {
     /// Stores the diverged WAL and its metadata in a new directory below `root`, and returns the record as it was
     /// stored. `files` lists the file names in `wal` and the number of bytes to copy from each.
     func dcs(
-        _ divergedWAL: DivergedWAL, tableDefinitions tables: CatalogSnapshotFiles?, in root: FilePath, copying files: [(name: String, count: Int)],
+        _ divergedWAL: DivergedWAL, tableDefinitions tables: CatalogSnapshotFiles?, in root: FilePath,
+        copying files: [(name: String, count: Int)],
         from wal: FilePath,
         jobToken permission: JobToken = JobToken()
     )
@@ -104,10 +106,12 @@ struct LostWALRepository: Sendable {
             try FileTree.create(temporary)
             for file in files {
                 if permission.isCancelled { throw FileError("copy", FilePath(file.name), Errno(ECANCELED)) }
-                try FileCopy.createSparseCopy(at: temporary.appending(file.name), of: wal.appending(file.name), copyingFirstBytes: file.count)
+                try FileCopy.createSparseCopy(
+                    at: temporary.appending(file.name), of: wal.appending(file.name), copyingFirstBytes: file.count)
             }
             if !files.isEmpty { try tables?.write(in: temporary) }
-            try AtomicFile.write(temporary.appending(Self.metadataFileName), divergedWAL.json.text(.spaceAfterSeparators) + "\n")
+            try AtomicFile.write(
+                temporary.appending(Self.metadataFileName), divergedWAL.json.text(.spaceAfterSeparators) + "\n")
             try FileTree.remove(directory)
             try DurableFile.move(temporary, to: directory)
         } catch {
@@ -118,7 +122,9 @@ struct LostWALRepository: Sendable {
     }
 
     /// Replaces the metadata and the table definitions of diverged WAL that is already stored.
-    static func replaceMetadata(_ divergedWAL: DivergedWAL, tableDefinitions tables: CatalogSnapshotFiles, in directory: FilePath) throws(FileError) {
+    static func replaceMetadata(
+        _ divergedWAL: DivergedWAL, tableDefinitions tables: CatalogSnapshotFiles, in directory: FilePath
+    ) throws(FileError) {
         try tables.write(in: directory)
         try AtomicFile.write(directory.appending(metadataFileName), divergedWAL.json.text(.spaceAfterSeparators) + "\n")
     }
@@ -148,7 +154,8 @@ struct LostWALRepository: Sendable {
                 var divergedWAL = divergedWAL
                 divergedWAL.preservedWALDirectory = nil
                 divergedWAL.problems.append("its WAL was removed to make room (postgresql.lost_wal.size)")
-                try AtomicFile.write(directory.appending(Self.metadataFileName), divergedWAL.json.text(.spaceAfterSeparators) + "\n")
+                try AtomicFile.write(
+                    directory.appending(Self.metadataFileName), divergedWAL.json.text(.spaceAfterSeparators) + "\n")
                 for name in try FileReading.names(in: directory) where name != Self.metadataFileName {
                     try FileTree.remove(directory.appending(name))
                 }

@@ -17,7 +17,9 @@ struct TableNames: Sendable, Hashable {
         var isSystemCatalog: Bool
 
         /// Whether the relation contains user data, which includes large objects.
-        var containsUserData: Bool { (kind == "r" || kind == "m") && (!isSystemCatalog || name == "pg_catalog.pg_largeobject") }
+        var containsUserData: Bool {
+            (kind == "r" || kind == "m") && (!isSystemCatalog || name == "pg_catalog.pg_largeobject")
+        }
     }
 
     var databaseNamesByOID: [UInt32: String] = [:]
@@ -33,7 +35,10 @@ struct TableNames: Sendable, Hashable {
 
     /// The files of system catalogs that were rewritten after initdb.
     var rewrittenCatalogFiles: Set<RelationFile> {
-        Set(relationsByFile.filter { !$0.key.isCatalogCreatedByInitdb && $0.value.isSystemCatalog && !$0.value.containsUserData }.keys)
+        Set(
+            relationsByFile.filter {
+                !$0.key.isCatalogCreatedByInitdb && $0.value.isSystemCatalog && !$0.value.containsUserData
+            }.keys)
     }
 
     /// Queries a server for all names that `rows` refers to.
@@ -77,7 +82,8 @@ struct TableNames: Sendable, Hashable {
     }
 
     private mutating func fetch(
-        _ server: ConnectionString, _ lookup: ObjectsToResolve, _ database: UInt32, by deadline: Moment, time: any TimeSource
+        _ server: ConnectionString, _ lookup: ObjectsToResolve, _ database: UInt32, by deadline: Moment,
+        time: any TimeSource
     ) async throws(SQLError) {
         let connection = try await SQLConnection.open(server, by: deadline, time: time)
         try await connection.execute(CatalogQuery.sessionSetup, by: deadline)
@@ -107,7 +113,8 @@ struct TableNames: Sendable, Hashable {
         {
             catalog.databases.append(definitions)
         } else {
-            problems.append("\(Self.lookupFailureMessagePrefix) in \(name) are not known: the catalog has unexpected contents")
+            problems.append(
+                "\(Self.lookupFailureMessagePrefix) in \(name) are not known: the catalog has unexpected contents")
         }
         await connection.close()
     }

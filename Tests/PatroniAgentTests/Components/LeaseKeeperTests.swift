@@ -58,7 +58,8 @@ import Testing
         let loop = node.components()
         let keeper = loop.leadership.leaseKeeper
         let until = rig.time.now + .seconds(600)
-        keeper.recordPromise(FailsafePromise(leader: "beta", connectionURL: nil, apiURL: nil, leaderSlotLSNs: [:], until: until))
+        keeper.recordPromise(
+            FailsafePromise(leader: "beta", connectionURL: nil, apiURL: nil, leaderSlotLSNs: [:], until: until))
         #expect(await keeper.request(.acquire).outcome == .lostTo("beta"))
         #expect(try await rig.leader == nil)
         await node.store.close()

@@ -28,7 +28,8 @@ import Testing
         let late = await queue.submit(ifClosed: "closed") { .failoverDrill($0) }
         #expect(late == "closed")
 
-        guard case .failoverDrill(let first)? = queue.dequeue(), case .reinitialize(true, false, let second)? = queue.dequeue()
+        guard case .failoverDrill(let first)? = queue.dequeue(),
+            case .reinitialize(true, false, let second)? = queue.dequeue()
         else { throw RigFailure(text: "the requests are out of order") }
         first.resume(returning: "first")
         second.resume(returning: ReinitRefusal("second"))

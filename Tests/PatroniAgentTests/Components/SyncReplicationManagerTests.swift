@@ -54,7 +54,8 @@ import Testing
         cluster.sync = SyncState(leader: "alpha", standbys: ["beta", "gamma"])
         loop.state.cluster.recordRead(cluster, at: rig.time.wallTime)
         #expect(await loop.leadership.syncReplication.reconcile(until: rig.time.now + .seconds(2)) == nil)
-        #expect(await node.server.synchronousNames == .managedByAgent(SynchronousNames.any(1, of: ["gamma"]).settingValue))
+        #expect(
+            await node.server.synchronousNames == .managedByAgent(SynchronousNames.any(1, of: ["gamma"]).settingValue))
         #expect(loop.state.syncPlanner.hasStandbyNamesForPromotion)
         await node.store.close()
     }

@@ -27,7 +27,9 @@ import Testing
 
     @Test func `an old report only says that it is old`() {
         #expect(well.replacedByWarningIfStale(from: "pg1", at: Scene.noon + .seconds(60)) == well)
-        let headline = Assessment(facts(["pg1": well.replacedByWarningIfStale(from: "pg1", at: Scene.noon + .seconds(600))])).headline
+        let headline = Assessment(
+            facts(["pg1": well.replacedByWarningIfStale(from: "pg1", at: Scene.noon + .seconds(600))])
+        ).headline
         #expect(headline.advice.hasPrefix("patroni-care on pg1 has been silent for 10 min") && headline.details.isEmpty)
     }
 

@@ -45,15 +45,18 @@ import Testing
         var facts = Scene.healthy
         facts.state("pg3", state)
         facts.fail("pg3", "restarting after failure", "requested timeline 2 is not a child of this server's history")
-        facts.why("pg3", "trouble", .string(Reason.needsReinit("pg_rewind: could not read WAL record").logLine(for: "pg3")))
+        facts.why(
+            "pg3", "trouble", .string(Reason.needsReinit("pg_rewind: could not read WAL record").logLine(for: "pg3")))
         #expect(Assessment(facts).headline.advice.contains("(patronictl reinit shop pg3)"))
     }
 
     @Test func `a write report survives its way through JSON`() throws {
         for outcome: WriteReport.Outcome in [
-            .written, .unconfirmedByStandbys, .readOnly("x"), .connectionRefused("y"), .loginRefused("z"), .timedOut(""),
+            .written, .unconfirmedByStandbys, .readOnly("x"), .connectionRefused("y"), .loginRefused("z"),
+            .timedOut(""),
         ] {
-            let report = WriteReport(outcome, at: Scene.noon, synchronousStandbyNames: "ANY 1 (pg2)", synchronousCommit: "on")
+            let report = WriteReport(
+                outcome, at: Scene.noon, synchronousStandbyNames: "ANY 1 (pg2)", synchronousCommit: "on")
             #expect(WriteReport(json: .object(report.json)) == report)
         }
         #expect(WriteReport(json: ["state": "running", "role": "primary"]) == nil, "Patroni's answer to unknown paths")

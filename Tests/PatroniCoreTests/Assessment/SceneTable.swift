@@ -65,7 +65,8 @@ extension Scene {
         },
         Scene("clients have taken those of superusers as well") { now in
             now.writes(
-                .connectionRefused("connection to server at \"pg1\", port 5432 failed: FATAL:  sorry, too many clients already"))
+                .connectionRefused(
+                    "connection to server at \"pg1\", port 5432 failed: FATAL:  sorry, too many clients already"))
         },
         Scene("a session has crashed, and PostgreSQL recovers") { now in
             now.writes(
@@ -77,7 +78,9 @@ extension Scene {
             now.writes(.connectionRefused("could not extend file \"base/5/16396\": No space left on device"))
         },
         Scene("the server's files in /dev/shm were removed") { now in
-            now.writes(.connectionRefused("could not open shared memory segment \"/PostgreSQL.2265\": No such file or directory"))
+            now.writes(
+                .connectionRefused(
+                    "could not open shared memory segment \"/PostgreSQL.2265\": No such file or directory"))
         },
         Scene("the agent's database does not exist") { now in
             now.writes(.loginRefused("database \"ops\" does not exist"))
@@ -252,7 +255,8 @@ extension Scene {
                 dcsError: "etcd: connection refused")
         },
         Scene("the store knows no such cluster") { now in
-            now = ClusterFacts(scope: "shop", cluster: Cluster(), settings: ClusterSettings(), observedAt: now.observedAt)
+            now = ClusterFacts(
+                scope: "shop", cluster: Cluster(), settings: ClusterSettings(), observedAt: now.observedAt)
         },
         Scene("the store has come back, and a member's key is missing still") { now in
             now.cluster.members.removeAll { $0.name == "pg3" }

@@ -113,7 +113,8 @@ extension ClusterFacts {
     }
 
     mutating func writes(_ outcome: WriteReport.Outcome, names: String = "", level: String = "on") {
-        responses["pg1"]?.writeReport = WriteReport(outcome, at: observedAt, synchronousStandbyNames: names, synchronousCommit: level)
+        responses["pg1"]?.writeReport = WriteReport(
+            outcome, at: observedAt, synchronousStandbyNames: names, synchronousCommit: level)
     }
 
     mutating func why(_ name: MemberName, _ key: String, _ value: JSON) {

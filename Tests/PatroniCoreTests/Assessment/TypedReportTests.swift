@@ -26,7 +26,8 @@ import Testing
     @Test(arguments: troubles) func `a trouble`(_ reason: Reason, _ obstacle: String?, _ needsReinit: Bool) {
         var page = JSONObject()
         ReportedMemberProblem(reason, of: "pg2").add(to: &page)
-        let expected = ReportedMemberProblem(reason.logLine(for: "pg2"), reasonNotStreaming: obstacle, needsReinit: needsReinit)
+        let expected = ReportedMemberProblem(
+            reason.logLine(for: "pg2"), reasonNotStreaming: obstacle, needsReinit: needsReinit)
         #expect(ReportedMemberProblem(page: .object(page)) == expected)
         #expect(ReportedMemberProblem(page: changing(page, ["trouble_details": .none])) == expected)
         #expect(

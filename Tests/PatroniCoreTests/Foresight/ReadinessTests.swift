@@ -7,9 +7,13 @@ import Testing
 @testable import PatroniSupport
 
 @Suite("Ready") struct ReadinessTests {
-    private func verdict(_ live: LiveCluster, _ seconds: Int? = nil, _ bytes: Int64? = nil) -> FailureReadiness.Verdict {
-        FailureReadiness(live, FailureBudget(maximumDowntime: seconds.map { .seconds($0) }, maximumDataLoss: bytes.map { ByteCount($0) }))
-            .verdict
+    private func verdict(_ live: LiveCluster, _ seconds: Int? = nil, _ bytes: Int64? = nil) -> FailureReadiness.Verdict
+    {
+        FailureReadiness(
+            live,
+            FailureBudget(maximumDowntime: seconds.map { .seconds($0) }, maximumDataLoss: bytes.map { ByteCount($0) })
+        )
+        .verdict
     }
 
     @Test func `a healthy cluster is ready by its own settings`() {

@@ -194,7 +194,8 @@ import Testing
             .behindOtherMember("x", ByteCount(1)), .olderTimeline(Timeline(1)), .unknownTimeline,
             .conflictingTimeline(Timeline(1)), .notSynchronous, .tooFewVotes(1, needed: 2),
             .lowerPriority(than: "x", theirs: 2, ours: 1), .maintenanceMode, .otherCandidateRequested("x"),
-            .otherMemberStillPrimary("x"), .primaryWithoutLock, .backingOffAfterFailedPromotion, .raceBackoff(left: .zero), .notInFailsafeMap,
+            .otherMemberStillPrimary("x"), .primaryWithoutLock, .backingOffAfterFailedPromotion,
+            .raceBackoff(left: .zero), .notInFailsafeMap,
             .boundByFailsafePromise(["x"]), .lockOutcomeUnknown, .lostRace, .busyWithJob("x"), .notQueried,
             .other("x"),
         ]

@@ -49,7 +49,8 @@ extension CycleRecord {
 
     @Test func `a rule that decides otherwise today is found`() throws {
         let record = try FlightEntry(line: CycleRecord.of(.standby.unlocked).entry.encodedLine()).cycle
-        let difference = try #require(record?.firstReplayDifference(using: EveryRule.tables(without: "leader-race/ask-the-others")))
+        let difference = try #require(
+            record?.firstReplayDifference(using: EveryRule.tables(without: "leader-race/ask-the-others")))
         #expect(difference.step == 1)
         #expect(difference.recorded.ruleName == "leader-race/ask-the-others")
         #expect(difference.replayed.ruleName == "leader-race/healthiest")
@@ -150,7 +151,8 @@ extension CycleRecord {
         var shutdown = ShutdownSequence(now)
         let events: [ShutdownSequence.Event] = [
             .stopRequested, .checkpointWritten(ShutdownCheckpoint(location: LSN(100)), at: .start),
-            .peerStatusesReceived([.standby("beta", at: 128)], at: .start), .lockReleased(.written(nil)), .serverStopped(nil),
+            .peerStatusesReceived([.standby("beta", at: 128)], at: .start), .lockReleased(.written(nil)),
+            .serverStopped(nil),
             .memberPublished,
         ]
         for event in events {
@@ -247,7 +249,8 @@ extension CycleRecord {
     @Test func `what an earlier run has left comes first, however late it is read`() {
         var log = FlightLog()
         func entry(_ second: Int) -> FlightEntry {
-            FlightEntry(at: WallTime(secondsSince1970: Int64(second)), member: "alpha", event: .agentStarted(version: "1"))
+            FlightEntry(
+                at: WallTime(secondsSince1970: Int64(second)), member: "alpha", event: .agentStarted(version: "1"))
         }
         log.record(entry(200))
         log.prepend((1...150).map(entry))

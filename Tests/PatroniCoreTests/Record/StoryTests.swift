@@ -111,7 +111,8 @@ import Testing
         log.record(FlightEntry(at: .noon, member: "beta", event: .jobRequested(.restart(startTimeout: nil))))
         log.record(
             FlightEntry(
-                at: .noon, member: "beta", event: .jobEnded(.restart(startTimeout: nil), .succeeded, took: .seconds(2))))
+                at: .noon, member: "beta", event: .jobEnded(.restart(startTimeout: nil), .succeeded, took: .seconds(2)))
+        )
         _ = log.record(.of(later(.standby.paused, 3)), role: .replica)
         #expect(log.transitions.last?.title == "beta follows alpha again")
         log.record(

@@ -24,7 +24,10 @@ import Testing
         Row(
             "identity first, then the configuration, then the key, then everybody is told", created, memory: finished,
             fires: "finishing-bootstrap/done",
-            doing: [.writeInitializeKey(.ours), .writeMissingDynamicConfiguration, .acquireLeaderLock, .setRoleAfterBootstrap(.primary)],
+            doing: [
+                .writeInitializeKey(.ours), .writeMissingDynamicConfiguration, .acquireLeaderLock,
+                .setRoleAfterBootstrap(.primary),
+            ],
             then: .settles(.initializedCluster)),
         Row(
             "what was written already is not written again",

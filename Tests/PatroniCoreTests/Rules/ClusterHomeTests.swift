@@ -14,7 +14,8 @@ import Testing
         _ kind: AlternateDCSLocation.Kind = .withoutCitusGroup, _ cluster: Cluster = .healthy
     ) -> AlternateDCSLocation { AlternateDCSLocation(kind, "etcd3 below /service/demo/", .cluster(cluster)) }
 
-    private static let silent = AlternateDCSLocation(.otherDCSSection("etcd3", inUse: "consul"), "etcd3 at h", .unreachable(silence))
+    private static let silent = AlternateDCSLocation(
+        .otherDCSSection("etcd3", inUse: "consul"), "etcd3 at h", .unreachable(silence))
 
     private static func cluster(_ change: (inout Cluster) -> Void) -> Cluster {
         var cluster = Cluster.healthy
@@ -99,8 +100,9 @@ import Testing
 
     @Test func `where all data are gone an operator learns how a new cluster begins`() {
         func told(_ change: (inout Cluster) -> Void) -> Bool {
-            ClusterDCSLocation.messageIfAllMembersLostData(Self.cluster(change), clusterName: "demo", me: "alpha")?.contains(
-                "patronictl remove demo")
+            ClusterDCSLocation.messageIfAllMembersLostData(Self.cluster(change), clusterName: "demo", me: "alpha")?
+                .contains(
+                    "patronictl remove demo")
                 ?? false
         }
         #expect(

@@ -16,7 +16,8 @@ import Testing
             world: { $0.peers = [.standby("beta").with { $0.failsafePromiseRecipient = "alpha" }] },
             fires: "leader-race/promised-to-this-name", then: .settles(.sameNamedAgentIsFailsafePrimary)),
         Row(
-            "a proven duplicate exits", .standby.with { $0.nameConflict = .originalAgentIsRunning }, fires: "duplicate-member/exit",
+            "a proven duplicate exits", .standby.with { $0.nameConflict = .originalAgentIsRunning },
+            fires: "duplicate-member/exit",
             then: .halts(.memberNameIsTaken)),
         Row(
             "a copy of the primary's data is started read-only", waiting, fires: "duplicate-member/start-read-only",
@@ -46,7 +47,9 @@ import Testing
         var claimsLock = false
 
         init(_ id: String, origin: String, startedAt seconds: Int = 0, server: ServerStatus = .stopped) {
-            detector = DuplicateAgentDetector(AgentInstance(id: id, hostBootAndDataDirectoryID: origin, seniorityTimestamp: .noon + .seconds(seconds)))
+            detector = DuplicateAgentDetector(
+                AgentInstance(id: id, hostBootAndDataDirectoryID: origin, seniorityTimestamp: .noon + .seconds(seconds))
+            )
             detector.recordServerStatusAtAgentStart(server)
         }
 

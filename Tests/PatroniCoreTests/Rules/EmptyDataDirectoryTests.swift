@@ -8,7 +8,9 @@ import Testing
 @testable import PatroniSupport
 
 @Suite("Empty data directory") struct EmptyDataDirectoryTests {
-    static let unreadable = Observation.empty.with { $0.dataDirectory = .systemIdentifierUnreadable("global/pg_control is too short") }
+    static let unreadable = Observation.empty.with {
+        $0.dataDirectory = .systemIdentifierUnreadable("global/pg_control is too short")
+    }
     static let inaccessible = Observation.empty.with { $0.dataDirectory = .inaccessible("Input/output error") }
     static let failedClone: @Sendable (inout RuleState) -> Void = {
         $0.recordJobEnd(
@@ -98,7 +100,8 @@ import Testing
             then: .settles(.releasedLockDataDirectoryInaccessible)),
         Row(
             "a disk that can't be read is not an empty one", inaccessible.brandNew,
-            fires: "empty-data-directory/inaccessible", then: .settles(.dataDirectoryInaccessible("Input/output error"))),
+            fires: "empty-data-directory/inaccessible", then: .settles(.dataDirectoryInaccessible("Input/output error"))
+        ),
         Row(
             "nor is it copied over", inaccessible, fires: "empty-data-directory/inaccessible",
             then: .settles(.dataDirectoryInaccessible("Input/output error"))),

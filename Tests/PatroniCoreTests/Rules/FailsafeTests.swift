@@ -25,7 +25,8 @@ import Testing
             world: { $0.acquisition = .unknown(.noAnswer) }, fires: "failsafe/accepted", doing: [.acquireLeaderLock],
             then: .settles(.continuingInFailsafe)),
         Row(
-            "all alone in the map: nobody has to agree", silent.with { $0.failsafe.peersThatMustConsent = [:] }.lease(12),
+            "all alone in the map: nobody has to agree",
+            silent.with { $0.failsafe.peersThatMustConsent = [:] }.lease(12),
             world: { $0.failsafe = [] }, fires: "failsafe/accepted", then: .settles(.continuingInFailsafe)),
         Row(
             "one does not answer: there is time to ask again", silent.lease(12),
@@ -53,7 +54,8 @@ import Testing
             "after a restart of the agent nobody knows whether somebody else leads", silent.noLease,
             fires: "store-silent/lease-ends", then: .begins(.demote(.withoutDCS))),
         Row(
-            "not in the map: nobody is bound by agreeing", silent.with { $0.failsafe.peersThatMustConsent = nil }.lease(4),
+            "not in the map: nobody is bound by agreeing",
+            silent.with { $0.failsafe.peersThatMustConsent = nil }.lease(4),
             fires: "store-silent/lease-ends", then: .begins(.demote(.withoutDCS))),
         Row(
             "the store says no: that is no silence (HA-220)", .primary.failsafeOn,
@@ -154,7 +156,8 @@ import Testing
 
     @Test func `the members' time to answer comes out of what is left of the lease`() {
         func patience(_ lease: Int) -> Duration? {
-            for case .fetch(.failsafeConsent(_, by: let deadline)) in Transcript.of(Self.silent.lease(lease)).decisions {
+            for case .fetch(.failsafeConsent(_, by: let deadline)) in Transcript.of(Self.silent.lease(lease)).decisions
+            {
                 return deadline - .start
             }
             return nil
@@ -269,7 +272,8 @@ import Testing
         var map = FailsafeMap()
         let members = [Member.primary("alpha"), .replica("beta")]
         func next(_ members: [Member], _ seconds: Int) -> Set<MemberName> {
-            let next = map.mapToPublish(members: members, me: "alpha", apiURL: a, at: .start + .seconds(seconds), ttl: .seconds(30))
+            let next = map.mapToPublish(
+                members: members, me: "alpha", apiURL: a, at: .start + .seconds(seconds), ttl: .seconds(30))
             map.recordWrite(next, .written(nil))
             return Set(next.keys)
         }

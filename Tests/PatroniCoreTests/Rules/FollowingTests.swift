@@ -36,7 +36,8 @@ import Testing
         Row(
             "our promotion was just called off: somebody else shall try", standby,
             memory: { $0.recordJobEnd(.promote, .failed("pre_promote"), at: .start, settings: ClusterSettings()) },
-            fires: "holding-the-lock/backing-off", doing: [.releaseLeaderLock], then: .settles(.backingOffAfterFailedPromotion)),
+            fires: "holding-the-lock/backing-off", doing: [.releaseLeaderLock],
+            then: .settles(.backingOffAfterFailedPromotion)),
         Row(
             "a primary without the watchdog that is required", .primary.with { $0.watchdogProblem = "gone" },
             fires: "holding-the-lock/primary-without-watchdog",
@@ -252,7 +253,9 @@ import Testing
             fires: "following/rewind", then: .begins(.rewind(from: "alpha"))),
         Row(
             "after the leader's checkpoint",
-            broken.settings(rewinds).cluster { cluster in cluster.change("alpha") { $0.awaitsCheckpointAfterPromotion = true } },
+            broken.settings(rewinds).cluster { cluster in
+                cluster.change("alpha") { $0.awaitsCheckpointAfterPromotion = true }
+            },
             memory: found(.diverged), fires: "following/rewind-checkpoint",
             then: .settles(.waitingForCheckpointBeforeRewind("alpha"))),
         Row(

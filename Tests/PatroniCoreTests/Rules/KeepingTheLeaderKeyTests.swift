@@ -72,7 +72,8 @@ import Testing
         Row(
             "a promotion PostgreSQL has been told of is ended, and looked at again",
             .primary.server(.standby()).busy(.promote, isPastReturn: true), world: { $0.renewal = .lostTo("beta") },
-            fires: "keeping-the-leader-key/cancel-job", doing: [.cancelJob], then: .settles(.notPromotingAfterFailedLockRenewal)),
+            fires: "keeping-the-leader-key/cancel-job", doing: [.cancelJob],
+            then: .settles(.notPromotingAfterFailedLockRenewal)),
         Row(
             "a primary in the middle of a restart must not come up again",
             .crashedPrimary.busy(.restart(startTimeout: nil)), memory: { $0.wasPrimary() },

@@ -36,7 +36,8 @@ import Testing
             doing: [.acquireLeaderLock], then: .settles(.lostRace)),
         Row(
             "the store did not say: look again, promote nothing", beta, world: { $0.acquisition = .unknown(.noAnswer) },
-            fires: "leader-race/undecided", doing: [.acquireLeaderLock], then: .settles(.lockAcquisitionOutcomeUnknown(.noAnswer))),
+            fires: "leader-race/undecided", doing: [.acquireLeaderLock],
+            then: .settles(.lockAcquisitionOutcomeUnknown(.noAnswer))),
 
         // Positions
         Row(
@@ -186,7 +187,8 @@ import Testing
         Row(
             "with a good lease there is time to ask again", alpha.lease(20),
             world: { $0.acquisition = .unknown(.noAnswer) },
-            fires: "leader-race/undecided", doing: [.acquireLeaderLock], then: .settles(.lockAcquisitionOutcomeUnknown(.noAnswer))),
+            fires: "leader-race/undecided", doing: [.acquireLeaderLock],
+            then: .settles(.lockAcquisitionOutcomeUnknown(.noAnswer))),
         Row(
             "a primary of an older timeline is the past", alpha.history(2), fires: "leader-race/older-primary",
             then: .begins(.demote(.immediateWithoutLock))),
@@ -269,6 +271,8 @@ import Testing
 
     @Test func `a primary that is demoted for its timeline although tagged nofailover is told so`() {
         let decisions = Transcript.of(Self.alpha.history(2).tagged("nofailover")).decisions
-        #expect(decisions.contains(.act(.startJob(.demote(.immediateWithoutLock)), because: .demotedBecauseTaggedNoFailover)))
+        #expect(
+            decisions.contains(
+                .act(.startJob(.demote(.immediateWithoutLock)), because: .demotedBecauseTaggedNoFailover)))
     }
 }

@@ -54,7 +54,8 @@ import Testing
             then: .begins(.checkDivergence(from: "alpha"))),
         Row(
             "paused: a stopped leader gives the key away", .crashedPrimary.paused, memory: { $0.wasPrimary() },
-            fires: "recovery/paused-leader", doing: [.releaseLeaderLock], then: .settles(.releasedLockBecauseNotRunning)),
+            fires: "recovery/paused-leader", doing: [.releaseLeaderLock], then: .settles(.releasedLockBecauseNotRunning)
+        ),
         Row(
             "paused: demote-cluster had begun before: it goes on with the key",
             .crashedPrimary.paused.ofStandbyCluster,
@@ -147,17 +148,21 @@ import Testing
             "nothing of ours is missing there: follow", former, memory: found(.none), fires: "recovery/start",
             then: .begins(.start(.standby(.member("beta"))))),
         Row(
-            "it could not be found out: follow, and look again later", former, memory: found(.comparisonFailed("timeout")),
+            "it could not be found out: follow, and look again later", former,
+            memory: found(.comparisonFailed("timeout")),
             fires: "recovery/start", then: .begins(.start(.standby(.member("beta"))))),
         Row(
-            "later is now", former, memory: found(.comparisonFailed("timeout"), secondsAgo: 11), fires: "recovery/compare",
+            "later is now", former, memory: found(.comparisonFailed("timeout"), secondsAgo: 11),
+            fires: "recovery/compare",
             then: .begins(.checkDivergence(from: "beta"))),
         Row(
             "we have more than the leader: rewind", former.settings(rewinds), memory: found(.diverged),
             fires: "recovery/rewind", then: .begins(.rewind(from: "beta"))),
         Row(
             "but only when its first checkpoint is written",
-            former.settings(rewinds).cluster { cluster in cluster.change("beta") { $0.awaitsCheckpointAfterPromotion = true } },
+            former.settings(rewinds).cluster { cluster in
+                cluster.change("beta") { $0.awaitsCheckpointAfterPromotion = true }
+            },
             memory: found(.diverged), fires: "recovery/rewind-checkpoint",
             then: .settles(.waitingForCheckpointBeforeRewind("beta"))
         ),

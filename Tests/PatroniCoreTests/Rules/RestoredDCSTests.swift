@@ -32,7 +32,8 @@ extension Observation {
     private static let leaderRows: [Row] = [
         Row(
             "the primary takes its lock back", replaced.restored(), fires: "restored-dcs/reclaim",
-            doing: [.reclaimLockAfterDCSRestore, .rewriteKeysAfterDCSRestore], then: .settles(.rewritingKeysAfterDCSRestore)),
+            doing: [.reclaimLockAfterDCSRestore, .rewriteKeysAfterDCSRestore],
+            then: .settles(.rewritingKeysAfterDCSRestore)),
         Row(
             "but not after its lease", replaced.restored { $0.lockReclaimDeadline = .start },
             fires: "following/second-primary",
@@ -51,10 +52,13 @@ extension Observation {
             election.cluster { $0.configuration = nil },
             fires: "leader-race/empty-dcs", then: .settles(.waitingForPrimaryInEmptyDCS(left: .seconds(30)))),
         Row(
-            "the former leader can still have a lease", election.restored { $0.formerLeaderLeaseEnd = .start + .seconds(9) },
-            fires: "leader-race/former-lease", then: .settles(.waitingForOldLeaseAfterDCSRestore("alpha", left: .seconds(9)))),
+            "the former leader can still have a lease",
+            election.restored { $0.formerLeaderLeaseEnd = .start + .seconds(9) },
+            fires: "leader-race/former-lease",
+            then: .settles(.waitingForOldLeaseAfterDCSRestore("alpha", left: .seconds(9)))),
         Row(
-            "the forgotten history had a newer timeline", election.restored { $0.historyTimelineBeforeRollback = Timeline(2) },
+            "the forgotten history had a newer timeline",
+            election.restored { $0.historyTimelineBeforeRollback = Timeline(2) },
             fires: "leader-race/former-timeline",
             then: .settles(.olderTimeline(own: Timeline(1), recorded: Timeline(2)))),
         Row(
@@ -82,7 +86,8 @@ extension Observation {
     private static let lockRows: [Row] = [
         Row(
             "a replica releases the lock that a restore has given it", holder.restored(),
-            fires: "unverified-lock/restored", doing: [.releaseLeaderLock], then: .settles(.releasedLockAfterDCSRestore)),
+            fires: "unverified-lock/restored", doing: [.releaseLeaderLock], then: .settles(.releasedLockAfterDCSRestore)
+        ),
         Row(
             "a lock that it has not won does not make it a second primary", holder,
             world: { $0.peers = [.primary("alpha")] }, fires: "unverified-lock/not-eligible",
@@ -125,7 +130,8 @@ extension Observation {
     }
 
     @Test func `an older version, a vanished key and an older timeline are rollbacks`() {
-        #expect(detector().hasSeenChangesMissing(from: Self.view(leader: "alpha", sync: "beta", version: 49, timeline: 2)))
+        #expect(
+            detector().hasSeenChangesMissing(from: Self.view(leader: "alpha", sync: "beta", version: 49, timeline: 2)))
         #expect(detector().hasSeenChangesMissing(from: Self.view(leader: "alpha", sync: nil, version: 0, timeline: 2)))
         #expect(detector().hasSeenChangesMissing(from: Self.view(leader: "alpha", sync: "gamma", version: 50)))
         #expect(detector().hasSeenChangesMissing(from: Cluster()))
@@ -133,7 +139,8 @@ extension Observation {
         withoutConfiguration.configuration = nil
         #expect(detector().hasSeenChangesMissing(from: withoutConfiguration))
         #expect(!detector().hasSeenChangesMissing(from: Self.current))
-        #expect(!detector().hasSeenChangesMissing(from: Self.view(leader: "gamma", sync: "beta", version: 51, timeline: 3)))
+        #expect(
+            !detector().hasSeenChangesMissing(from: Self.view(leader: "gamma", sync: "beta", version: 51, timeline: 3)))
     }
 
     @Test func `a rollback lasts until a leader has rewritten /sync`() {

@@ -22,7 +22,9 @@ extension Observation {
         }
     }
 
-    fileprivate func sealing(_ change: (inout SealedFailoverView) -> Void) -> Observation { with { change(&$0.sealing) } }
+    fileprivate func sealing(_ change: (inout SealedFailoverView) -> Void) -> Observation {
+        with { change(&$0.sealing) }
+    }
 
     /// beta has sealed, and so has gamma.
     fileprivate static var sealed: Observation {
@@ -68,7 +70,9 @@ extension Seal {
             fires: "sealed-failover/leader-shows-itself", then: .settles(.leaderUnreachable("alpha"))),
         Row(
             "gamma may say in a moment that it misses the leader, too",
-            .deserted.gamma { $0.sealedFailoverStatus?.unreachableLeader = nil }.sealing { $0.haveAllStandbysHadTimeToDetectFailure = false },
+            .deserted.gamma { $0.sealedFailoverStatus?.unreachableLeader = nil }.sealing {
+                $0.haveAllStandbysHadTimeToDetectFailure = false
+            },
             fires: "sealed-failover/wait-for-the-others", then: .settles(.leaderUnreachable("alpha"))),
         Row(
             "gamma has not said that it misses the leader: it is asked",
@@ -78,7 +82,8 @@ extension Seal {
         Row(
             "gamma still hears the leader", .deserted.gamma { $0.sealedFailoverStatus?.unreachableLeader = nil },
             world: { $0.hearing = ["gamma"] },
-            fires: "sealed-failover/heard-by-another", then: .settles(.leaderReachableByOtherMember("alpha", by: "gamma"))),
+            fires: "sealed-failover/heard-by-another",
+            then: .settles(.leaderReachableByOtherMember("alpha", by: "gamma"))),
         Row(
             "no commit waits for this standby",
             .deserted.cluster { $0.sync.standbys = ["gamma"] },
@@ -99,7 +104,8 @@ extension Seal {
             "gamma has not sealed yet", .sealed.gamma { $0.sealedFailoverStatus?.sealedTakeoverListVersion = nil },
             fires: "sealed-failover/too-few-seals", then: .settles(.tooFewSeals(1, needed: 2))),
         Row(
-            "gamma has sealed on an older version", .sealed.gamma { $0.sealedFailoverStatus?.sealedTakeoverListVersion = KeyVersion(4) },
+            "gamma has sealed on an older version",
+            .sealed.gamma { $0.sealedFailoverStatus?.sealedTakeoverListVersion = KeyVersion(4) },
             fires: "sealed-failover/too-few-seals", then: .settles(.tooFewSeals(1, needed: 2))),
         Row(
             "beta may not lead", .sealed.with { $0.tags.values["nofailover"] = true },
@@ -127,14 +133,16 @@ extension Seal {
             "gamma has the same and a higher priority", .sealed.gamma { $0.tags.values["failover_priority"] = 5 },
             fires: "sealed-failover/another-is-ahead", then: .settles(.yieldingTakeover(to: "gamma"))),
         Row(
-            "enough have sealed, and nobody has more", .sealed, fires: "sealed-failover/take-over", doing: [.takeOverInSealedFailover],
+            "enough have sealed, and nobody has more", .sealed, fires: "sealed-failover/take-over",
+            doing: [.takeOverInSealedFailover],
             then: .begins(.promote)),
         Row(
             "the store gives it to us", .sealed, fires: "sealed-failover/won", doing: [.takeOverInSealedFailover],
             then: .begins(.promote)),
         Row(
             "the store's answer is lost", .sealed, world: { $0.acquisition = .unknown(.noAnswer) },
-            fires: "sealed-failover/undecided", doing: [.takeOverInSealedFailover], then: .settles(.lockAcquisitionOutcomeUnknown(.noAnswer))),
+            fires: "sealed-failover/undecided", doing: [.takeOverInSealedFailover],
+            then: .settles(.lockAcquisitionOutcomeUnknown(.noAnswer))),
         Row(
             "the leader has written /sync meanwhile", .sealed, world: { $0.acquisition = .lostTo(nil) },
             fires: "sealed-failover/lost", doing: [.takeOverInSealedFailover], then: .settles(.lostRace)),
@@ -158,7 +166,8 @@ extension Seal {
             .replaced(.on).server(.unresponsive("timeout")), memory: { $0.wasPrimary() },
             fires: "unheard-leader/replaced", then: .begins(.demote(.immediate))),
         Row(
-            "one standby alone can't lead without the leader", .unheard.gamma { $0.sealedFailoverStatus?.unreachableLeader = nil },
+            "one standby alone can't lead without the leader",
+            .unheard.gamma { $0.sealedFailoverStatus?.unreachableLeader = nil },
             fires: "holding-the-lock/no-action", then: .settles(.leading)),
     ]
 

@@ -114,7 +114,8 @@ extension RuleState {
         Row(
             "it puts back what the store has lost, but records no history",
             .standbyLeader.history(4).cluster { $0.configuration = nil }, memory: leads,
-            fires: "leader-repairs/configuration", doing: [.writeMissingDynamicConfiguration], then: .settles(.standbyLeading)),
+            fires: "leader-repairs/configuration", doing: [.writeMissingDynamicConfiguration],
+            then: .settles(.standbyLeading)),
         Row(
             "an operator's switchover moves it (HA-114)", .standbyLeader.asked(.switchover(to: "beta")), memory: leads,
             fires: "switching-over/hand-over", then: .begins(.demote(.graceful(.switchover(to: "beta"))))),
@@ -190,7 +191,8 @@ extension RuleState {
             "a remote that goes on writing keeps nobody from leading for longer than a loop",
             .standby.unlocked.ofStandbyCluster, memory: { $0.leaderLockFreeSince = .start - .seconds(11) },
             world: { $0.peers = [.standby("gamma", at: 101)] }, fires: "leader-race/won-standby-cluster",
-            doing: [.acquireLeaderLock, .announceRole(.standbyLeader)], then: .settles(.becameStandbyLeaderByAcquiringLock)),
+            doing: [.acquireLeaderLock, .announceRole(.standbyLeader)],
+            then: .settles(.becameStandbyLeaderByAcquiringLock)),
         Row(
             "nor when the cluster was promoted while nobody led it",
             .standby.unlocked,
@@ -202,7 +204,8 @@ extension RuleState {
         Row(
             "what does not stream gets no more than it has",
             .standby.unlocked.ofStandbyCluster.server(.standby(streaming: false)),
-            memory: { $0.leaderLockFreeSince = .start - .seconds(11) }, world: { $0.peers = [.standby("gamma", at: 101)] },
+            memory: { $0.leaderLockFreeSince = .start - .seconds(11) },
+            world: { $0.peers = [.standby("gamma", at: 101)] },
             fires: "leader-race/peer-is-ahead", then: .settles(.peerIsAhead("gamma"))),
         Row(
             "paused: the operator's candidate takes over, and the request is done with",
@@ -234,7 +237,8 @@ extension RuleState {
             "the copy runs: publish it, as a standby leader", new, memory: created,
             fires: "finishing-bootstrap/announce",
             doing: [
-                .writeInitializeKey(.ours), .writeMissingDynamicConfiguration, .acquireLeaderLock, .setRoleAfterBootstrap(.standbyLeader),
+                .writeInitializeKey(.ours), .writeMissingDynamicConfiguration, .acquireLeaderLock,
+                .setRoleAfterBootstrap(.standbyLeader),
             ],
             then: .settles(.initializedCluster)),
         Row(

@@ -65,10 +65,12 @@ extension Observation {
 
     static let rows: [Row] = [
         Row(
-            "no member hears the leader", .deserted, fires: "sealed-failover/seal", doing: [.sealAgainstLeader(.against)],
+            "no member hears the leader", .deserted, fires: "sealed-failover/seal",
+            doing: [.sealAgainstLeader(.against)],
             then: .settles(.sealed(against: "alpha"))),
         Row(
-            "one seal is enough", .sealed, fires: "sealed-failover/succeed", doing: [.takeOverInSealedFailover], then: .begins(.promote)
+            "one seal is enough", .sealed, fires: "sealed-failover/succeed", doing: [.takeOverInSealedFailover],
+            then: .begins(.promote)
         ),
         Row(
             "more than maximum_lag_on_failover is missing", .sealed.cluster { $0.status.leaderLSN = LSN(2_000_100) },
@@ -83,7 +85,8 @@ extension Observation {
             "all miss a leader that reaches the store", .unheard, fires: "unheard-leader/give-way-without-sync",
             then: .begins(.demote(.immediate))),
         Row(
-            "gamma still hears it", .unheard.cluster { $0.change("gamma") { $0.sealedFailoverStatus?.unreachableLeader = nil } },
+            "gamma still hears it",
+            .unheard.cluster { $0.change("gamma") { $0.sealedFailoverStatus?.unreachableLeader = nil } },
             fires: "holding-the-lock/no-action", then: .settles(.leading)),
         Row(
             "giving way would lose too much",
@@ -111,7 +114,10 @@ extension Observation {
             .deserted.cluster { $0.successors = TakeoverList(of: "gamma", ["beta"], after: .zero) }
         ),
         ("commits wait since it sealed", .sealed.settings { $0.synchronousMode = .on }),
-        ("the list has changed since it sealed", .sealed.cluster { $0.successors = .noSuccessors.withVersion(KeyVersion(6)) }),
+        (
+            "the list has changed since it sealed",
+            .sealed.cluster { $0.successors = .noSuccessors.withVersion(KeyVersion(6)) }
+        ),
     ]) func `no standby takes over when`(_ why: String, _ now: Observation) {
         let path = Transcript.of(now).path
         #expect(!path.contains { $0.hasPrefix("sealed-failover/") }, "\(why): \(path)")
@@ -132,7 +138,9 @@ extension Observation {
             "", "{}", "[1]", #"{"leader":"alpha","standbys":["beta"]}"#,
             #"{"leader":"a","silence":9223372036854775807}"#,
         ] {
-            #expect(TakeoverList(stored: text, version: KeyVersion(7)) == .noSuccessors.withVersion(KeyVersion(7)), "\(text)")
+            #expect(
+                TakeoverList(stored: text, version: KeyVersion(7)) == .noSuccessors.withVersion(KeyVersion(7)),
+                "\(text)")
         }
     }
 }
@@ -144,8 +152,11 @@ extension Observation {
     private var exposed: CombinedWriteDeadlines {
         var allowances = CombinedWriteDeadlines()
         allowances.recordListWrite(.both, .written(KeyVersion(5)), receivedAt: .start)
-        for name in TakeoverList.both.standbys { allowances.recordNoTakeoverPromise(by: name, for: .seconds(2), heartbeatSentAt: .start) }
-        #expect(allowances.beginHeartbeatRound(.successors, at: .start, by: "alpha") == Seal.against.takeoverListVersion)
+        for name in TakeoverList.both.standbys {
+            allowances.recordNoTakeoverPromise(by: name, for: .seconds(2), heartbeatSentAt: .start)
+        }
+        #expect(
+            allowances.beginHeartbeatRound(.successors, at: .start, by: "alpha") == Seal.against.takeoverListVersion)
         return allowances
     }
 
@@ -153,7 +164,9 @@ extension Observation {
         var allowances = exposed
         allowances.recordNoTakeoverPromise(by: "beta", for: .seconds(2), heartbeatSentAt: after(3000))
         #expect(allowances.writeDeadline(for: "alpha") == after(4900))
-        #expect(!allowances.mustSuspendWrites(at: after(4500), me: "alpha") && allowances.mustSuspendWrites(at: after(4600), me: "alpha"))
+        #expect(
+            !allowances.mustSuspendWrites(at: after(4500), me: "alpha")
+                && allowances.mustSuspendWrites(at: after(4600), me: "alpha"))
         allowances.recordNoTakeoverPromise(by: "gamma", for: .seconds(2), heartbeatSentAt: after(2000))
         #expect(allowances.writeDeadline(for: "alpha") == after(6900))
     }
@@ -183,7 +196,8 @@ extension Observation {
     @Test func `a standby waits as long as the list says, whatever its settings say`() {
         var (silence, settings) = (LeaderFailureDetector(), ClusterSettings.always)
         settings.sealedFailoverSilence = .seconds(2)
-        silence.recordHeartbeat(from: "alpha", takeoverListVersion: Seal.against.takeoverListVersion, at: .start, settings)
+        silence.recordHeartbeat(
+            from: "alpha", takeoverListVersion: Seal.against.takeoverListVersion, at: .start, settings)
         silence.recordProbe(isServerAlive: false, at: after(1100))
         #expect(silence.unreachableLeader(at: after(2000)) == "alpha")
         #expect(!silence.maySeal(on: .both, at: after(4999)) && silence.maySeal(on: .both, at: after(5000)))
@@ -191,7 +205,8 @@ extension Observation {
 
     @Test func `a PostgreSQL without an agent is asked until its fencer has struck`() {
         var silence = LeaderFailureDetector()
-        silence.recordHeartbeat(from: "alpha", takeoverListVersion: Seal.against.takeoverListVersion, at: .start, .always)
+        silence.recordHeartbeat(
+            from: "alpha", takeoverListVersion: Seal.against.takeoverListVersion, at: .start, .always)
         silence.recordProbe(isServerAlive: true, at: after(4500))
         #expect(silence.unreachableLeader(at: after(5000)) == nil && silence.nextPostgresProbeAt == after(5000))
         var survivor = silence

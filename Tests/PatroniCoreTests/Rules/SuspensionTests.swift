@@ -29,6 +29,8 @@ import Testing
     @Test(arguments: rows) func decides(_ row: Row) { row.check() }
 
     @Test func `a shorter suspension is left alone`() {
-        #expect(SuspendedPrimaryRules.table.firstMatchingVerdict(for: Situation(Self.suspended(for: .seconds(29)), RuleState())) == nil)
+        #expect(
+            SuspendedPrimaryRules.table.firstMatchingVerdict(
+                for: Situation(Self.suspended(for: .seconds(29)), RuleState())) == nil)
     }
 }

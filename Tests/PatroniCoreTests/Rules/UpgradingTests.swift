@@ -25,7 +25,8 @@ extension Observation {
             "not in maintenance mode", .primary.paused.upgrade { $0 }, fires: "holding-the-lock/no-action",
             then: .settles(.leading)),
         Row(
-            "nor after it has failed", .primary.upgrade { $0.markedAsFailed(because: "no space") }, fires: "holding-the-lock/no-action",
+            "nor after it has failed", .primary.upgrade { $0.markedAsFailed(because: "no space") },
+            fires: "holding-the-lock/no-action",
             then: .settles(.leading)),
         Row(
             "standbys follow meanwhile, and serve readers", .standby.upgrade { $0.advanced(to: .runPgUpgrade) },

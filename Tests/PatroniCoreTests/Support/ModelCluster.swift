@@ -170,7 +170,8 @@ struct ModelCluster {
         let member = members[index]
         guard member.canReachStore || !action.needsStore else {
             switch action {
-            case .renewLeaderLock, .acquireLeaderLock: return .leaderLockOutcome(action, .unknown(.noAnswer), member.lease)
+            case .renewLeaderLock, .acquireLeaderLock:
+                return .leaderLockOutcome(action, .unknown(.noAnswer), member.lease)
             default: return .dcsWriteOutcome(action, .unknown(.noAnswer))
             }
         }
@@ -188,9 +189,11 @@ struct ModelCluster {
             if case .starting = members[index].server { members[index].server = .stopped }
             members[index].nextTurn = now
             return .actionPerformed(action)
-        case .takeOverInSealedFailover, .reclaimLockAfterDCSRestore: return .leaderLockOutcome(action, .lostTo(nil), .none)
+        case .takeOverInSealedFailover, .reclaimLockAfterDCSRestore:
+            return .leaderLockOutcome(action, .lostTo(nil), .none)
         case .rewriteKeysAfterDCSRestore: break
-        case .announceRole, .setRoleAfterBootstrap, .recordTimelineHistory, .resumeReplay, .sealAgainstLeader, .disconnectUpstream:
+        case .announceRole, .setRoleAfterBootstrap, .recordTimelineHistory, .resumeReplay, .sealAgainstLeader,
+            .disconnectUpstream:
             if action == .recordTimelineHistory { recordHistory(member) }
             return .actionPerformed(action)
         case .releaseLeaderLock:

@@ -112,7 +112,8 @@ extension SeededRandom {
     mutating func job() -> Job {
         pick([
             .bootstrap, .clone(from: .leader("alpha")), .start(.primary), .start(.standby(.nobody)), .promote,
-            .demote(.withoutDCS), .demote(.immediate), .demote(.immediateWithoutLock), .demote(.graceful(.switchover())),
+            .demote(.withoutDCS), .demote(.immediate), .demote(.immediateWithoutLock),
+            .demote(.graceful(.switchover())),
             .restart(startTimeout: maybe(50, .seconds(10))), .reinitialize(from: .leader("alpha")),
             .checkDivergence(from: "alpha"), .rewind(from: "alpha"), .follow(.member("alpha"), restart: true),
             .start(.standbyLeader), .checkDivergence(from: .remote), .demote(.toStandbyCluster),
@@ -144,9 +145,11 @@ extension SeededRandom {
         var memory = RuleState()
         memory.role = pick([.primary, .replica, .demoted, .uninitialized, .standbyLeader])
         memory.divergence = pick([
-            .unchecked, .none, .diverged, .comparisonFailed("timeout"), .rewindFailed("exit code 1"), .needsReinit("forked"),
+            .unchecked, .none, .diverged, .comparisonFailed("timeout"), .rewindFailed("exit code 1"),
+            .needsReinit("forked"),
         ])
-        memory.bootstrap = chance(85) ? .inactive : pick([.running, .awaitingPublicationInDCS, .failed("initdb failed")])
+        memory.bootstrap =
+            chance(85) ? .inactive : pick([.running, .awaitingPublicationInDCS, .failed("initdb failed")])
         memory.startFailure = maybe(15, .init(reason: "x", at: moment(-20...0)))
         memory.cloneFailure = maybe(15, .init(reason: "x", at: moment(-20...0)))
         memory.stoppedSince = maybe(50, moment(-30...0))

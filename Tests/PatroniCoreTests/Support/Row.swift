@@ -31,8 +31,10 @@ struct World: Sendable, Hashable {
         switch decision {
         case .fetch(.ownPrimaryLiveness): return .ownPrimaryLiveness(liveness)
         case .fetch(.leaderReachability): return .membersReachingLeader(hearing)
-        case .act(.takeOverInSealedFailover, _): return .leaderLockOutcome(.takeOverInSealedFailover, acquisition, lease(acquisition))
-        case .act(.reclaimLockAfterDCSRestore, _): return .leaderLockOutcome(.reclaimLockAfterDCSRestore, acquisition, lease(acquisition))
+        case .act(.takeOverInSealedFailover, _):
+            return .leaderLockOutcome(.takeOverInSealedFailover, acquisition, lease(acquisition))
+        case .act(.reclaimLockAfterDCSRestore, _):
+            return .leaderLockOutcome(.reclaimLockAfterDCSRestore, acquisition, lease(acquisition))
         case .fetch(.statusOfPeers): return .peerStatuses(peers.filter { $0.name != now.me })
         case .fetch(.upstreamSettingsCheck): return .upstreamSettingsChecked(upstream)
         case .fetch(.failsafeConsent):
@@ -46,7 +48,9 @@ struct World: Sendable, Hashable {
         case .act(.createInitializeKey, _): return .dcsWriteOutcome(.createInitializeKey, claim)
         case .act(let action, _):
             switch action {
-            case .recordTimelineHistory, .announceRole, .setRoleAfterBootstrap, .startJob, .cancelJob, .sealAgainstLeader: return .actionPerformed(action)
+            case .recordTimelineHistory, .announceRole, .setRoleAfterBootstrap, .startJob, .cancelJob,
+                .sealAgainstLeader:
+                return .actionPerformed(action)
             default: return .dcsWriteOutcome(action, .written(nil))
             }
         case .endCycle, .exitAgent, .exitLeavingPostgresUntouched: return nil

@@ -20,7 +20,8 @@ private enum Small {
                                 for wanted in 1...3 {
                                     body(
                                         QuorumState(
-                                            voters: voters, quorum: quorum, requiredConfirmations: count, synchronousStandbyNames: synchronous,
+                                            voters: voters, quorum: quorum, requiredConfirmations: count,
+                                            synchronousStandbyNames: synchronous,
                                             caughtUpStandbys: confirmed, desiredStandbys: active, desiredCount: wanted))
                                 }
                             }
@@ -40,7 +41,9 @@ extension QuorumState {
 
     /// Who may hold an acknowledged commit: it came before the names were in force, or after.
     fileprivate func mayHave(_ holders: Set<String>) -> Bool {
-        caughtUpStandbys.isSubset(of: holders) || (requiredConfirmations > 0 && holders.intersection(synchronousStandbyNames).count >= requiredConfirmations)
+        caughtUpStandbys.isSubset(of: holders)
+            || (requiredConfirmations > 0
+                && holders.intersection(synchronousStandbyNames).count >= requiredConfirmations)
             || (requiredConfirmations == 0)
     }
 
@@ -50,7 +53,8 @@ extension QuorumState {
         switch transition {
         case .writeSyncKey(let voters, let quorum), .resetUnsafeSyncKey(let voters, let quorum):
             (next.voters, next.quorum) = (voters, quorum)
-        case .setSynchronousStandbyNames(let count, let names): (next.requiredConfirmations, next.synchronousStandbyNames, next.caughtUpStandbys) = (count, names, [])
+        case .setSynchronousStandbyNames(let count, let names):
+            (next.requiredConfirmations, next.synchronousStandbyNames, next.caughtUpStandbys) = (count, names, [])
         case .waitForStandbysToCatchUp: next.caughtUpStandbys = synchronousStandbyNames
         case .done: break
         }
@@ -130,7 +134,8 @@ extension QuorumState {
                 #expect(!voters.contains(winner) && !names.contains(winner))
                 #expect(
                     QuorumState.isSafe(
-                        voters: voters, quorum: takeover.sync.quorum, count: takeover.requiredConfirmations, names: names))
+                        voters: voters, quorum: takeover.sync.quorum, count: takeover.requiredConfirmations,
+                        names: names))
                 // The winner has every commit, so each of those is with it and with enough others.
                 for holders in Small.all
                 where QuorumState.keeps(holders, state.voters, state.quorum)
@@ -151,7 +156,8 @@ extension QuorumState {
         active: Set<String>, wanted: Int = 1
     ) -> QuorumState {
         QuorumState(
-            voters: voters, quorum: quorum, requiredConfirmations: count, synchronousStandbyNames: names, caughtUpStandbys: confirmed ?? names,
+            voters: voters, quorum: quorum, requiredConfirmations: count, synchronousStandbyNames: names,
+            caughtUpStandbys: confirmed ?? names,
             desiredStandbys: active,
             desiredCount: wanted)
     }
@@ -159,14 +165,18 @@ extension QuorumState {
     @Test func `a standby that is gone lowers the quorum: PostgreSQL first, then the key (HA-205)`() {
         let start = state(["a", "b"], 1, 1, ["a", "b"], active: ["a"])
         #expect(start.nextTransition() == .setSynchronousStandbyNames(count: 1, of: ["a"]))
-        #expect(state(["a", "b"], 1, 1, ["a"], confirmed: [], active: ["a"]).nextTransition() == .waitForStandbysToCatchUp)
-        #expect(state(["a", "b"], 1, 1, ["a"], active: ["a"]).nextTransition() == .writeSyncKey(voters: ["a"], quorum: 0))
+        #expect(
+            state(["a", "b"], 1, 1, ["a"], confirmed: [], active: ["a"]).nextTransition() == .waitForStandbysToCatchUp)
+        #expect(
+            state(["a", "b"], 1, 1, ["a"], active: ["a"]).nextTransition() == .writeSyncKey(voters: ["a"], quorum: 0))
     }
 
     @Test func `with nothing to lower the quorum is raised first (HA-205)`() {
         let start = state(["a", "b"], 0, 2, ["a", "b"], active: ["a"], wanted: 2)
         #expect(start.nextTransition() == .writeSyncKey(voters: ["a", "b"], quorum: 1))
-        #expect(state(["a", "b"], 1, 2, ["a", "b"], active: ["a"], wanted: 2).nextTransition() == .setSynchronousStandbyNames(count: 1, of: ["a"]))
+        #expect(
+            state(["a", "b"], 1, 2, ["a", "b"], active: ["a"], wanted: 2).nextTransition()
+                == .setSynchronousStandbyNames(count: 1, of: ["a"]))
     }
 
     @Test func `when all are gone nobody is waited for and nobody can be elected (HA-205)`() {
@@ -175,21 +185,29 @@ extension QuorumState {
     }
 
     @Test func `a standby up to the wanted number: PostgreSQL first, then the key (HA-206)`() {
-        #expect(state(["a"], 0, 1, ["a"], active: ["a", "b"], wanted: 2).nextTransition() == .setSynchronousStandbyNames(count: 2, of: ["a", "b"]))
+        #expect(
+            state(["a"], 0, 1, ["a"], active: ["a", "b"], wanted: 2).nextTransition()
+                == .setSynchronousStandbyNames(count: 2, of: ["a", "b"]))
         let second = state(["a"], 0, 2, ["a", "b"], active: ["a", "b"], wanted: 2)
         #expect(second.nextTransition() == .writeSyncKey(voters: ["a", "b"], quorum: 0))
     }
 
     @Test func `one more than wanted: the key first, then PostgreSQL (HA-206)`() {
-        #expect(state(["a"], 0, 1, ["a"], active: ["a", "b"]).nextTransition() == .writeSyncKey(voters: ["a", "b"], quorum: 1))
         #expect(
-            state(["a", "b"], 1, 1, ["a"], active: ["a", "b"]).nextTransition() == .setSynchronousStandbyNames(count: 1, of: ["a", "b"]))
+            state(["a"], 0, 1, ["a"], active: ["a", "b"]).nextTransition()
+                == .writeSyncKey(voters: ["a", "b"], quorum: 1))
+        #expect(
+            state(["a", "b"], 1, 1, ["a"], active: ["a", "b"]).nextTransition()
+                == .setSynchronousStandbyNames(count: 1, of: ["a", "b"]))
     }
 
     @Test func `more copies: PostgreSQL first; fewer: the key first (HA-207)`() {
         let both: Set<String> = ["a", "b"]
-        #expect(state(both, 1, 1, both, active: both, wanted: 2).nextTransition() == .setSynchronousStandbyNames(count: 2, of: both))
-        #expect(state(both, 1, 2, both, active: both, wanted: 2).nextTransition() == .writeSyncKey(voters: both, quorum: 0))
+        #expect(
+            state(both, 1, 1, both, active: both, wanted: 2).nextTransition()
+                == .setSynchronousStandbyNames(count: 2, of: both))
+        #expect(
+            state(both, 1, 2, both, active: both, wanted: 2).nextTransition() == .writeSyncKey(voters: both, quorum: 0))
         #expect(state(both, 0, 2, both, active: both).nextTransition() == .writeSyncKey(voters: both, quorum: 1))
     }
 
@@ -197,7 +215,8 @@ extension QuorumState {
         let both: Set<String> = ["a", "b"]
         let start = state([], 0, 2, both, confirmed: ["b"], active: both, wanted: 2)
         #expect(start.nextTransition() == .writeSyncKey(voters: both, quorum: 1))
-        #expect(state([], 0, 2, both, confirmed: [], active: both, wanted: 2).nextTransition() == .waitForStandbysToCatchUp)
+        #expect(
+            state([], 0, 2, both, confirmed: [], active: both, wanted: 2).nextTransition() == .waitForStandbysToCatchUp)
     }
 
     @Test func `what is as it should be stays, confirmed by this agent or by the one before`() {

@@ -145,7 +145,8 @@ import Testing
         let members = [Member.primary("alpha"), .replica("beta").tagged("nofailover"), .replica("gamma")]
         #expect(step(view(members: members)) == .setSynchronousStandbyNames(.any(1, of: ["gamma"])))
         #expect(
-            step(view(members: members) { $0.synchronousNodeCount = 2 }) == .setSynchronousStandbyNames(.any(2, of: ["beta", "gamma"])))
+            step(view(members: members) { $0.synchronousNodeCount = 2 })
+                == .setSynchronousStandbyNames(.any(2, of: ["beta", "gamma"])))
     }
 
     @Test func `from priorities to quorum: as many votes as PostgreSQL will give up, then PostgreSQL (HA-192)`() {
@@ -156,7 +157,8 @@ import Testing
         #expect(step(next) == .setSynchronousStandbyNames(.any(1, of: ["beta", "gamma"])))
         // The same set in the other spelling is only rewritten.
         #expect(
-            step(view(["beta"], names: "beta", streams: [.of("beta", "sync")])) == .setSynchronousStandbyNames(.any(1, of: ["beta"])))
+            step(view(["beta"], names: "beta", streams: [.of("beta", "sync")]))
+                == .setSynchronousStandbyNames(.any(1, of: ["beta"])))
     }
 
     @Test func `and back: PostgreSQL waits for the chosen one, it confirms, it alone is listed`() {
@@ -219,7 +221,9 @@ import Testing
         let takeover = QuorumStateAfterPromotion(old.safeToPublish(isFirstCommitSynchronous: false), me: "beta")
         #expect(takeover.sync == SyncState(leader: "beta", standbys: []))
         #expect(takeover.standbyNames == ["gamma"] && takeover.requiredConfirmations == 1)
-        #expect(old.safeToPublish(isFirstCommitSynchronous: true) == old && old.safeToPublish(isFirstCommitSynchronous: false).version == old.version)
+        #expect(
+            old.safeToPublish(isFirstCommitSynchronous: true) == old
+                && old.safeToPublish(isFirstCommitSynchronous: false).version == old.version)
     }
 
     @Test func `nobody votes before commits have been seen to wait`() {
@@ -240,9 +244,12 @@ import Testing
         let streams = Self.both + [.stranger("beta", "quorum", at: 100)]
         let seen = view(["beta", "gamma"], quorum: 1, names: "ANY 1 (beta,gamma)", streams: streams)
         #expect(step(seen) == publish([], 0, .syncKeyDiffersFromPostgres), "it may have been the only one")
-        #expect(step(view(names: "ANY 1 (beta,gamma)", streams: streams)) == .setSynchronousStandbyNames(.any(2, of: ["beta", "gamma"])))
+        #expect(
+            step(view(names: "ANY 1 (beta,gamma)", streams: streams))
+                == .setSynchronousStandbyNames(.any(2, of: ["beta", "gamma"])))
         #expect(step(view(names: "ANY 2 (beta,gamma)", streams: streams)) == publish(["beta", "gamma"], 1))
-        #expect(step(view(["beta", "gamma"], quorum: 1, names: "ANY 2 (beta,gamma)", streams: streams)) == .noChangeNeeded)
+        #expect(
+            step(view(["beta", "gamma"], quorum: 1, names: "ANY 2 (beta,gamma)", streams: streams)) == .noChangeNeeded)
         let gone = step(view(["beta", "gamma"], quorum: 1, names: "ANY 2 (beta,gamma)"))
         #expect(gone == .setSynchronousStandbyNames(.any(1, of: ["beta", "gamma"])))
     }

@@ -114,7 +114,8 @@ struct QuorumWorld {
         if commitsWait, inForce.requiredConfirmations > 0 {
             let candidates = inForce.hasWildcard ? standbys : inForce.names.filter { $0 != leader }
             let positions = candidates.compactMap { nodes[$0] }.filter(\.isStreaming).map(\.log.count).sorted(by: >)
-            reached = positions.count >= inForce.requiredConfirmations ? positions[inForce.requiredConfirmations - 1] : 0
+            reached =
+                positions.count >= inForce.requiredConfirmations ? positions[inForce.requiredConfirmations - 1] : 0
         }
         if reached > acknowledged.count { acknowledged = Array(log.prefix(reached)) }
     }
@@ -164,7 +165,8 @@ struct QuorumWorld {
         return SynchronousReplication.StepInput(
             me: leader, settings: settings, members: members, sync: read,
             status: SynchronousStatus(
-                standbyNames: inForce.settingValue ?? "", synchronousCommitLevel: "on", endOfWAL: LSN(UInt64(end) + 1), streams: streams),
+                standbyNames: inForce.settingValue ?? "", synchronousCommitLevel: "on", endOfWAL: LSN(UInt64(end) + 1),
+                streams: streams),
             now: moment)
     }
 
@@ -228,7 +230,8 @@ struct QuorumWorld {
             return .standby(peer, at: UInt64(other.log.count) + 1, timeline: other.timeline)
                 .with { $0.tags = other.tags }
         }
-        return Transcript.of(now, RuleState(), world).decisions.contains(.act(.acquireLeaderLock, because: .healthiestInLeaderRace))
+        return Transcript.of(now, RuleState(), world).decisions.contains(
+            .act(.acquireLeaderLock, because: .healthiestInLeaderRace))
     }
 
     private func lacksCommits(_ name: MemberName) -> Bool {
@@ -278,7 +281,9 @@ struct QuorumWorld {
         lastRecord += 1
         let timeline = nodes[winner]?.timeline ?? 1
         nodes[winner]?.log.append(Record(number: lastRecord, timeline: timeline + 1))
-        file = takeover.requiredConfirmations == 0 ? .noStandby : .any(takeover.requiredConfirmations, of: takeover.standbyNames)
+        file =
+            takeover.requiredConfirmations == 0
+            ? .noStandby : .any(takeover.requiredConfirmations, of: takeover.standbyNames)
         inForce = file
         commitsWait = isReady && file != .noStandby
         machine = SynchronousReplication()

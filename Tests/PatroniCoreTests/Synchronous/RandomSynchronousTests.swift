@@ -125,7 +125,8 @@ private struct SynchronousModel {
         return SynchronousReplication.StepInput(
             me: "alpha", settings: settings, members: members.sorted { $0.name < $1.name }, sync: read,
             status: SynchronousStatus(
-                standbyNames: inForce.settingValue ?? "", synchronousCommitLevel: "on", endOfWAL: LSN(position), streams: streams))
+                standbyNames: inForce.settingValue ?? "", synchronousCommitLevel: "on", endOfWAL: LSN(position),
+                streams: streams))
     }
 
     mutating func act() -> SynchronousReplication.Step {

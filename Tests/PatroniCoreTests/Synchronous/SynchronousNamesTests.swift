@@ -29,7 +29,8 @@ import Testing
     @Test func `what is written is understood again`() {
         for names in [[], ["beta"], ["beta", "gamma"], ["first"], [#"a"b"#, "c d", "e"]] as [[MemberName]] {
             let written = SynchronousNames.waitingForAll(of: names)
-            #expect(SynchronousNames(parsing: written.settingValue ?? "")?.isEquivalent(to: written) == true, "\(written)")
+            #expect(
+                SynchronousNames(parsing: written.settingValue ?? "")?.isEquivalent(to: written) == true, "\(written)")
         }
     }
 

@@ -35,7 +35,8 @@ extension SynchronousReplication.StepInput {
         return SynchronousReplication.StepInput(
             me: "alpha", settings: settings, members: members,
             sync: SyncState(leader: "alpha", standbys: listed, version: KeyVersion(7)),
-            status: SynchronousStatus(standbyNames: names, synchronousCommitLevel: "on", endOfWAL: LSN(100), streams: streams))
+            status: SynchronousStatus(
+                standbyNames: names, synchronousCommitLevel: "on", endOfWAL: LSN(100), streams: streams))
     }
 }
 
@@ -98,8 +99,11 @@ extension SynchronousReplication.StepInput {
         var machine = SynchronousReplication()
         machine.recordSyncKeyWrite(.written(KeyVersion(7)))
         let gone: [StandbyStream] = [.of("gamma")]
-        #expect(machine.nextStep(.make(listed: ["beta"], names: "beta", streams: gone)) == publish([], .removingStandby))
-        #expect(machine.nextStep(.make(names: "beta", streams: gone)) == .setSynchronousStandbyNames(.waitingForAll(of: ["gamma"])))
+        #expect(
+            machine.nextStep(.make(listed: ["beta"], names: "beta", streams: gone)) == publish([], .removingStandby))
+        #expect(
+            machine.nextStep(.make(names: "beta", streams: gone))
+                == .setSynchronousStandbyNames(.waitingForAll(of: ["gamma"])))
     }
 
     @Test func `a write without an answer is outrun before PostgreSQL waits for fewer`() {
@@ -115,7 +119,8 @@ extension SynchronousReplication.StepInput {
     }
 
     @Test func `whom PostgreSQL does not wait for is taken off the list`() {
-        #expect(step(.make(listed: ["beta", "gamma"], names: "beta")) == publish(["beta"], .syncKeyDiffersFromPostgres))
+        #expect(
+            step(.make(listed: ["beta", "gamma"], names: "beta")) == publish(["beta"], .syncKeyDiffersFromPostgres))
     }
 
     @Test func `what another agent may just have ordered is ordered once more`() {
@@ -154,13 +159,17 @@ extension SynchronousReplication.StepInput {
         #expect(step(.make(names: "2 (beta)", streams: both)) == .waitForStandbys, "the member hasn't got it yet")
         #expect(step(.make(listed: ["beta"], names: "2 (beta)", streams: both)) == .noChangeNeeded)
         let gone: [StandbyStream] = [.of("beta", "sync")]
-        #expect(step(.make(listed: ["beta"], names: "2 (beta)", streams: gone)) == .setSynchronousStandbyNames(.waitingForAll(of: ["beta"])))
+        #expect(
+            step(.make(listed: ["beta"], names: "2 (beta)", streams: gone))
+                == .setSynchronousStandbyNames(.waitingForAll(of: ["beta"])))
     }
 
     @Test func `alone it is nobody, unless members stream without slots`() {
         let alone: [StandbyStream] = [.stranger("beta", "async", at: 100)]
         #expect(step(.make(streams: alone)) == .noChangeNeeded)
-        #expect(step(.make(streams: alone) { $0.useSlots = false }) == .setSynchronousStandbyNames(.waitingForAll(of: ["beta"])))
+        #expect(
+            step(.make(streams: alone) { $0.useSlots = false })
+                == .setSynchronousStandbyNames(.waitingForAll(of: ["beta"])))
     }
 
     @Test func `a member whose name PostgreSQL cuts is found again`() {
@@ -198,7 +207,9 @@ extension SynchronousReplication.StepInput {
 
     @Test func `without standbys commits wait for nobody, or for anybody in strict mode`() {
         #expect(step(.make(names: "beta", streams: [])) == .setSynchronousStandbyNames(.noStandby))
-        #expect(step(.make(names: "beta", streams: []) { $0.isSynchronousModeStrict = true }) == .setSynchronousStandbyNames(.anyStandby))
+        #expect(
+            step(.make(names: "beta", streams: []) { $0.isSynchronousModeStrict = true })
+                == .setSynchronousStandbyNames(.anyStandby))
         #expect(step(.make(names: "*", streams: []) { $0.isSynchronousModeStrict = true }) == .noChangeNeeded)
     }
 

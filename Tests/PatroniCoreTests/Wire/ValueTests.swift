@@ -141,7 +141,9 @@ extension String {
     }
 
     @Test func `dates without a zone are told apart`() {
-        guard case .withoutTimeZone(let parts)? = WallTime.parse("2026-11-21T12:34") else { return #expect(Bool(false)) }
+        guard case .withoutTimeZone(let parts)? = WallTime.parse("2026-11-21T12:34") else {
+            return #expect(Bool(false))
+        }
         #expect(parts.hour == 12)
         #expect(parts.minute == 34)
     }

@@ -31,7 +31,8 @@ import Testing
             world.advanceTime(.seconds(1))
             let kept = renew()
             #expect(kept?.isHeld == true)
-            world.setDCSServerHung(.hungDCSServer(ofLeader: true, led: led), usedByLeader: true, wasRaftLeader: led, isOn: true)
+            world.setDCSServerHung(
+                .hungDCSServer(ofLeader: true, led: led), usedByLeader: true, wasRaftLeader: led, isOn: true)
         }
 
         private var soon: Moment { world.members[0].clock.localTime(atGlobal: world.now) + .seconds(10) }
@@ -74,13 +75,16 @@ import Testing
         plan.dcsFaultChain = FaultChain(
             start: .seconds(100),
             links: [
-                .init(startCondition: .afterPreviousFault(.zero), fault: .hungDCSServer(ofLeader: true, led: true), duration: span),
+                .init(
+                    startCondition: .afterPreviousFault(.zero), fault: .hungDCSServer(ofLeader: true, led: true),
+                    duration: span),
                 .init(startCondition: .afterPreviousFault(.zero), fault: .peerPartition(0), duration: span),
             ])
         let violation: Invariant? = await withCheckedContinuation { continuation in
             let code = DedicatedThread.start(name: "history", stackBytes: 16 << 20) { [plan] in
                 continuation.resume(
-                    returning: SimulationRun.run(plan, configurations: SimulatedConfigurationCache()).violation?.invariant)
+                    returning: SimulationRun.run(plan, configurations: SimulatedConfigurationCache()).violation?
+                        .invariant)
             }
             precondition(code == 0, "no thread for a history")
         }

@@ -93,7 +93,8 @@ struct StoreScenario: Sendable, CustomTestStringConvertible {
             .ask("alpha", .status(ClusterStatus(leaderLSN: LSN(6)))),
             .ask("alpha", .status(ClusterStatus(leaderLSN: LSN(6)))),
             .ask("beta", .release(99)), .ask("alpha", .release(7)), .ask("alpha", .release(8)), .ask("beta", .read),
-            .ask("beta", .acquire), .ask("beta", .status(ClusterStatus(leaderLSN: LSN(9)))), .ask("beta", .release(nil)),
+            .ask("beta", .acquire), .ask("beta", .status(ClusterStatus(leaderLSN: LSN(9)))),
+            .ask("beta", .release(nil)),
             // Who has read nothing knows of no slots.
             .openBlind("gamma"), .ask("gamma", .acquire), .ask("gamma", .release(10)),
         ])

@@ -72,6 +72,7 @@ struct ModelRig {
     }
 
     func words(of id: ServerID) -> [String: String] {
-        Dictionary((fleet.replicationStatuses(of: id) ?? []).map { ($0.name.text, $0.syncState) }, uniquingKeysWith: { $1 })
+        Dictionary(
+            (fleet.replicationStatuses(of: id) ?? []).map { ($0.name.text, $0.syncState) }, uniquingKeysWith: { $1 })
     }
 }

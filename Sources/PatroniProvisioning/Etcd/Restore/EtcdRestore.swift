@@ -43,7 +43,9 @@ struct EtcdRestore: Sendable {
     func isComplete() throws(NodeError) -> Bool {
         let journal = try RestoreJournal.read(layout)
         guard journal.completedRestoreIDs.contains(id) else { return false }
-        if journal.completedRestoreIDs.last == id, !journal.isReplacingData, FileReading.exists(memberDirectory) { return true }
+        if journal.completedRestoreIDs.last == id, !journal.isReplacingData, FileReading.exists(memberDirectory) {
+            return true
+        }
         throw NodeError(
             "this snapshot has been restored on \"\(node.name)\" before\n"
                 + "HINT: To restore it again, use a new value of --attempt, the same on every node.")
@@ -100,7 +102,8 @@ struct EtcdRestore: Sendable {
     func waitForQuorum() async -> Bool {
         let url = layout.etcdClientURL(at: node.address)
         let status = try? await retrying(within: .seconds(15)) { () throws(NodeError) in
-            try await EtcdAdmin(host, seedURLs: [url]).post(to: url, path: "kv/range", body: ["key": "AA=="], within: .seconds(3))
+            try await EtcdAdmin(host, seedURLs: [url]).post(
+                to: url, path: "kv/range", body: ["key": "AA=="], within: .seconds(3))
         }
         return status != nil
     }

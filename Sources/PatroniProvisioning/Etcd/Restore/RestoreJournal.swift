@@ -23,7 +23,8 @@ struct RestoreJournal: Sendable, Equatable {
         guard let json = try? JSON.parse(try OwnedFile.read(file(layout))) else {
             throw NodeError("could not read \"\(file(layout))\"")
         }
-        return RestoreJournal(completedRestoreIDs: json["completed"].stringArray, isReplacingData: json["replacing_data"] == true)
+        return RestoreJournal(
+            completedRestoreIDs: json["completed"].stringArray, isReplacingData: json["replacing_data"] == true)
     }
 
     func write(_ layout: NodeLayout) throws(NodeError) {

@@ -1,0 +1,76 @@
+// The results of preflight checks, and their text and JSON output.
+
+import PatroniSupport
+
+/// The result of one preflight check.
+struct PreflightFinding: Sendable, Equatable {
+    enum Verdict: String, Sendable, Equatable {
+        case ok = "ok"
+        /// The member works, but not reliably or not for long.
+        case warning = "warn"
+        /// The member cannot work.
+        case failure = "FAIL"
+    }
+
+    var checkName: String
+    var verdict: Verdict
+    /// What the check found.
+    var detail: String
+    /// The advice for the administrator, or nil if no action is needed.
+    var remedy: String?
+
+    init(_ checkName: String, _ verdict: Verdict, _ detail: String, remedy: String? = nil) {
+        self.checkName = checkName
+        self.verdict = verdict
+        self.detail = detail
+        self.remedy = remedy
+    }
+
+    static func ok(_ check: String, _ saw: String) -> PreflightFinding { PreflightFinding(check, .ok, saw) }
+}
+
+/// All findings, in the order in which they matter when a member starts.
+struct PreflightReport: Sendable {
+    var findings: [PreflightFinding]
+    /// The manifest that a Kubernetes administrator has to apply. It is empty if no permission is missing.
+    var missingPermissionsManifest = ""
+
+    var isReady: Bool { !findings.contains { $0.verdict == .failure } }
+    /// The exit status: 0 if the member can start, and 1 otherwise.
+    var exitStatus: Int32 { isReady ? 0 : 1 }
+
+    var text: String {
+        let width = findings.map(\.checkName.count).max() ?? 0
+        var lines: [String] = []
+        for finding in findings {
+            let verdict = finding.verdict.rawValue
+            let name = finding.checkName + String(repeating: " ", count: width - finding.checkName.count)
+            lines.append("\(verdict)\(String(repeating: " ", count: 6 - verdict.count))\(name)  \(finding.detail)")
+            if let remedy = finding.remedy {
+                lines += remedy.split(separator: "\n").map { String(repeating: " ", count: width + 8) + "→ \($0)" }
+            }
+        }
+        let bad = findings.count { $0.verdict == .failure }
+        let doubtful = findings.count { $0.verdict == .warning }
+        let warnings = doubtful == 0 ? "" : ", \(doubtful) warnings"
+        lines.append(bad == 0 ? "ready\(warnings)" : "not ready: \(bad) of \(findings.count) checks failed\(warnings)")
+        if !missingPermissionsManifest.isEmpty {
+            lines += ["", "# kubectl apply -f - grants what is missing:", missingPermissionsManifest]
+        }
+        return lines.joined(separator: "\n") + "\n"
+    }
+
+    var json: JSON {
+        let list = findings.map { finding -> JSON in
+            var object: JSONObject = [
+                "check": .string(finding.checkName), "verdict": .string(finding.verdict.rawValue.lowercased()),
+                "saw": .string(finding.detail),
+            ]
+            if let remedy = finding.remedy { object["remedy"] = .string(remedy) }
+            return .object(object)
+        }
+        var object: JSONObject = ["ready": .bool(isReady), "findings": .array(list)]
+        if !missingPermissionsManifest.isEmpty { object["manifest"] = .string(missingPermissionsManifest) }
+        return .object(object)
+    }
+}

@@ -1,0 +1,55 @@
+// The part of a configuration that patronictl needs: the cluster, the DCS, and the credentials for the members' REST
+// APIs.
+
+import PatroniClusterModel
+import PatroniSupport
+import SystemPackage
+
+/// The configuration of `patronictl` (CFG-035). Only a DCS section is required.
+package struct PatronictlConfiguration: Sendable, Equatable {
+    package var scope: String?
+    package var namespace: String
+    package var citus: CitusSettings?
+    package var apiClient: APIClientSettings
+    package var dcs: DCSSettings
+    /// The member that this configuration file describes, with its REST API address. patronictl queries this member if
+    /// the DCS is unreachable.
+    package var localMember: Member?
+
+    /// `insecure` is the command-line option `-k`. It can disable certificate verification but not enable it.
+    package init(local tree: JSONObject, insecure: Bool = false) throws(ConfigurationError) {
+        let tree = LegacyConfigurationSyntax.convertedToCurrentSyntax(tree)
+        let settings =
+            Schema.agentSettings.filter { ["scope", "namespace", "citus.group", "citus.database"].contains($0.path) }
+            + Schema.patronictlSettings
+        let problems =
+            Schema.problems(in: tree, settings: settings) + IneffectiveProtectionChecks.incompleteCredentials(in: tree)
+        if !problems.isEmpty { throw ConfigurationError(problems) }
+        let reader = SettingsReader(tree)
+        scope = reader.nonEmptyText("scope")
+        namespace = reader.namespace
+        citus = CitusSettings(reader)
+        apiClient = APIClientSettings(reader, relaxesCertificateChecks: insecure || reader.flag("ctl.insecure"))
+        dcs = try DCSSettings(tree: tree)
+        if let name = reader.nonEmptyText("name"), let listen = reader.address("restapi.listen") {
+            var member = Member(name: MemberName(name))
+            member.apiURL = RestAPISettings(reader, listen: listen).apiURL
+            localMember = member
+        }
+    }
+
+    /// Returns a configuration for creating a DCS client. patronictl has no member and no PostgreSQL, so those parts
+    /// are placeholders.
+    package func configurationForDCSClient(scope: String, group: Int?) -> AgentConfiguration {
+        let nowhere = Endpoint(host: "", port: 0)
+        var agent = AgentConfiguration(
+            scope: scope, name: MemberName(scope),
+            restAPI: RestAPISettings(listen: nowhere, connectAddress: nowhere),
+            postgres: PostgresSettings(
+                listenAddresses: "", port: 0, connectAddress: nowhere, dataDirectory: "", passfile: ""),
+            dcs: dcs)
+        agent.namespace = namespace
+        agent.postgres.citus = group.map { CitusSettings(group: $0, database: "postgres") }
+        return agent
+    }
+}

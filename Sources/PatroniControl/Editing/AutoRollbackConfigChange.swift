@@ -1,0 +1,147 @@
+// Implements `edit-config --confirm 5m`, which makes a change that the agents roll back unless the operator confirms
+// it.
+
+import ArgumentParser
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniPorts
+import PatroniSupport
+
+/// A duration such as `5m`, `90s`, `1h`, or a number of seconds.
+struct ConfirmationTimeout: ExpressibleByArgument, Sendable, Hashable {
+    var duration: Duration
+
+    init?(argument: String) {
+        let digits = argument.prefix { $0.isASCII && $0.isNumber }
+        let units: [String: Int] = ["": 1, "s": 1, "m": 60, "min": 60, "h": 3600]
+        // The limit is one day. A longer time is probably a typo, or would roll back a change that everyone has
+        // forgotten.
+        guard let number = Int(digits), let unit = units[String(argument.dropFirst(digits.count))],
+            (1...86400).contains(number.multipliedReportingOverflow(by: unit).partialValue), number <= 86400
+        else { return nil }
+        duration = .seconds(number * unit)
+    }
+}
+
+struct AutoRollbackConfigChange: Sendable {
+    /// The member that will roll back the change.
+    struct RollbackExecutingMember: Sendable, Hashable {
+        var name: MemberName
+        /// How far the member's clock is ahead of this host's clock. The member uses its own clock to decide when an
+        /// unconfirmed change is rolled back.
+        var clockAheadOfThisHost: Duration
+
+        /// Returns nil if the member is unreachable, or runs Patroni or an older version that never rolls back a
+        /// change.
+        init?(_ answer: WhyReport.Response, at now: WallTime) {
+            // Only agent versions that support rollback include `last_failure` in their `/why` response.
+            guard answer.responseBody?.object?["last_failure"] != nil, let ahead = answer.memberClockAhead(of: now)
+            else {
+                return nil
+            }
+            name = answer.member
+            clockAheadOfThisHost = ahead
+        }
+    }
+
+    private let confirmationTimeout: Duration
+    private let rollbackMember: RollbackExecutingMember
+    private let rollbackMemberIsLeader: Bool
+
+    init(_ time: ConfirmationTimeout, by rollbackMember: RollbackExecutingMember, rollbackMemberIsLeader: Bool) {
+        confirmationTimeout = time.duration
+        self.rollbackMember = rollbackMember
+        self.rollbackMemberIsLeader = rollbackMemberIsLeader
+    }
+
+    /// Selects a member that supports rollback, and throws if there is none.
+    init(_ time: ConfirmationTimeout, _ view: ClusterView, _ session: ControlSession) async throws(ControlError) {
+        for member in view.membersWithAPILeaderFirst {
+            guard
+                let rollbackMember = RollbackExecutingMember(
+                    await session.fetchWhyResponse(from: member), at: session.now)
+            else { continue }
+            self.init(time, by: rollbackMember, rollbackMemberIsLeader: member.name == view.cluster.leaderName)
+            return
+        }
+        throw .failed(
+            "Nothing was changed: no member that can undo it answers. --confirm needs one that runs a present version of this"
+                + " program: Patroni and older versions would leave the change in force")
+    }
+
+    /// Returns the dynamic configuration to write to the DCS: the edited `values`, plus a record that the agents use to
+    /// restore `old` if the operator does not confirm the change in time.
+    func addingRollbackRecord(to values: JSONObject, previous old: JSONObject, now: WallTime) throws(ControlError)
+        -> JSONObject
+    {
+        if let waiting = UnconfirmedConfigurationChange(in: old) {
+            throw .failed(
+                "Nothing was changed: \(waiting.summary). Keep it (--confirmed) or undo it (--undo) before the next one"
+            )
+        }
+        return UnconfirmedConfigurationChange(
+            from: old, to: values, confirmationDeadline: now + rollbackMember.clockAheadOfThisHost + confirmationTimeout
+        ).added(
+            to: values)
+    }
+
+    func rollbackNotice(forWritten written: JSONObject, clusterName cluster: String?) -> String {
+        guard let change = UnconfirmedConfigurationChange(in: written) else { return "" }
+        let command = (["patronictl edit-config --confirmed"] + [cluster].compactMap(\.self)).joined(separator: " ")
+        let delay =
+            rollbackMemberIsLeader
+            ? .zero
+            : UnconfirmedConfigurationChange.replicaRollbackDelay(loopWait: ClusterSettings(dynamic: written).loopWait)
+        let time = LocalTime.timestamp(change.confirmationDeadline + delay - rollbackMember.clockAheadOfThisHost)
+        let who =
+            rollbackMemberIsLeader
+            ? "" : " by \(rollbackMember.name) (the leader runs Patroni or an older version, or doesn't answer)"
+        return "It is undone at \(time)\(who), unless you keep it: \(command)"
+    }
+}
+
+extension UnconfirmedConfigurationChange {
+    /// A description such as `a change of ttl waits to be confirmed until 2026-11-21 05:00:00`.
+    var summary: String {
+        "a change of \(settingChanges.names) waits to be confirmed until \(LocalTime.timestamp(confirmationDeadline))"
+    }
+}
+
+extension ControlSession {
+    /// Warns the operator if some of the current settings are unconfirmed and might be rolled back.
+    func warnAboutUnconfirmedChange(in values: JSONObject) {
+        if let waiting = UnconfirmedConfigurationChange(in: values) { terminal.printError("Note: \(waiting.summary)") }
+    }
+
+    /// Confirms or rolls back the pending configuration change that was made with `edit-config --confirm`.
+    func resolveUnconfirmedChange(of place: ScopeAndGroup, keeping: Bool) async throws(ControlError) {
+        for _ in 0..<5 {
+            guard let stored = try await readCluster(scope: place.scope, group: place.group).cluster.configuration,
+                let change = UnconfirmedConfigurationChange(in: stored.values)
+            else {
+                throw .failed("No change waits to be confirmed: it was kept or undone already, or its time is over")
+            }
+            let undoing = change.rollback(appliedTo: stored.values)
+            let values =
+                keeping
+                ? UnconfirmedConfigurationChange.removingRollbackRecord(from: stored.values)
+                : undoing.restoredConfiguration
+            let outcome = await (try dcsClient(scope: place.scope, group: place.group)).writeConfiguration(
+                values, ifVersion: stored.version, by: deadline())
+            if outcome == .conflict { continue }
+            try requireSuccessfulDCSWrite(outcome)
+            if keeping {
+                terminal.printLine("Confirmed: \(change.settingChanges.names)")
+            } else {
+                terminal.printLine(
+                    undoing.revertedChanges.isEmpty
+                        ? "Nothing was left to undo" : "Undone: \(undoing.revertedChanges.names)")
+                if !undoing.supersededChanges.isEmpty {
+                    terminal.printLine("Changed again since, so left as it is: \(undoing.supersededChanges.names)")
+                }
+            }
+            return
+        }
+        throw .failed("Config modification aborted due to concurrent changes")
+    }
+}

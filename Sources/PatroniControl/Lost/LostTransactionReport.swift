@@ -1,0 +1,148 @@
+// Combines the members' records of lost transactions and identifies the gaps in them.
+
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniSupport
+
+/// The members' records of diverged WAL, combined into one report of lost transactions.
+struct LostTransactionReport {
+    var history: [TimelineHistory.Row]
+    /// Members are expected to have records of lost transactions only for failovers after this time, because older
+    /// records might have been removed. A record of the last failover is always expected.
+    var retentionPeriodStart = WallTime(microseconds: 0)
+    /// If set, the report covers only this member.
+    var memberFilter: String?
+    /// If set, the report covers only the failover that ended this timeline.
+    var timelineFilter: Timeline?
+    private(set) var divergedWAL: [DivergedWAL] = []
+    private(set) var responseCount = 0
+    private(set) var errors: [String] = []
+
+    enum Response {
+        case divergedWAL([DivergedWAL])
+        case error(String)
+    }
+
+    mutating func add(_ answer: Response) {
+        switch answer {
+        case .divergedWAL(let found):
+            responseCount += 1
+            divergedWAL = (divergedWAL + found.filter { timelineFilter == nil || $0.commonTimeline == timelineFilter })
+                .sorted {
+                    $0.discardedAt < $1.discardedAt
+                }
+        case .error(let text): errors.append(text)
+        }
+    }
+
+    /// Marks the report as incomplete if a failover is in progress, because the timeline history does not contain that
+    /// failover yet.
+    mutating func checkForOngoingFailover(leader: Member?) {
+        guard let leader else { return errors.append("The cluster has no leader, so a failover can follow.") }
+        let isPromoted = leader.role == .primary || leader.role == .standbyLeader
+        let recorded = TimelineHistory(rows: history).current
+        guard !isPromoted || leader.timeline.map({ $0 > recorded }) == true else { return }
+        errors.append("The promotion of \(leader.name) is not complete, or is not in the history yet.")
+    }
+
+    func text(_ format: OutputFormat, zone: (WallTime) -> Int) -> String {
+        switch format {
+        case .json: return JSON.array(divergedWAL.map { .object($0.json) }).text(.spaceAfterSeparators) + "\n"
+        case .yaml, .yml: return YAML.text(.array(divergedWAL.map { .object($0.json) })) + "\n"
+        case .tsv: return table(zone: zone, tableNameSeparator: "; ").machineReadableText(format, omittingEmpty: false)
+        case .pretty: break
+        }
+        let text =
+            divergedWAL.isEmpty
+            ? "" : table(zone: zone, tableNameSeparator: "\n").prettyText(rightAligned: ["TL", "Transactions", "Rows"])
+        return text + notes.map { $0.escapedForDisplay + "\n" }.joined()
+    }
+
+    /// Builds the output table. `separator` joins the names of database tables within one cell.
+    private func table(zone: (WallTime) -> Int, tableNameSeparator separator: String) -> OutputTable {
+        let nothing = incompletenessReasons.isEmpty ? "nothing was lost" : "none found on this member"
+        func time(_ time: WallTime?) -> JSON {
+            time.map { .string($0.iso8601(offset: zone($0), separator: " ")) } ?? ""
+        }
+        return OutputTable(
+            columns: [
+                "Member", "When", "TL", "From", "To", "Transactions", "Rows", "First commit", "Last commit", "Tables",
+            ],
+            rows: divergedWAL.map { tail in
+                [
+                    .string(tail.member.text), time(WallTime(secondsSince1970: tail.discardedAt.secondsSince1970)),
+                    .int(Int64(tail.commonTimeline.rawValue)), .string("\(tail.forkLSN)"),
+                    .string(tail.endLSN.map { "\($0)" } ?? ""),
+                    tail.lossSummary.map { .int(Int64($0.transactionCount)) } ?? "unknown",
+                    tail.lossSummary.map { .int(Int64($0.rowCount)) } ?? "unknown", time(tail.lossSummary?.firstCommit),
+                    time(tail.lossSummary?.lastCommit),
+                    .string(Self.affectedTableLines(tail, textIfEmpty: nothing).joined(separator: separator)),
+                ]
+            })
+    }
+
+    /// Returns one line per table, such as `app: public.orders +3 ~1 -2`.
+    private static func affectedTableLines(_ tail: DivergedWAL, textIfEmpty: String) -> [String] {
+        guard let loss = tail.lossSummary else { return [] }
+        if loss.isEmpty { return [textIfEmpty] }
+        var lines = loss.tables.map { "\($0)" }
+        if loss.catalogChangeCount > 0 { lines.append("changes of the catalogue: \(loss.catalogChangeCount)") }
+        if loss.preparedTransactionCount > 0 { lines.append("prepared transactions: \(loss.preparedTransactionCount)") }
+        return lines
+    }
+
+    private var notes: [String] {
+        let problems = divergedWAL.flatMap { tail in tail.problems.map { "\(tail.member), \(tail.forkLSN): \($0)" } }
+        guard divergedWAL.isEmpty, incompletenessReasons.isEmpty else { return problems + incompletenessReasons }
+        return [
+            history.isEmpty ? "Nothing was lost: the leader has never changed." : "No member has a record of a loss."
+        ]
+    }
+
+    /// The reasons why more transactions might have been lost than this report shows.
+    var incompletenessReasons: [String] {
+        let unread = divergedWAL.filter { tail in
+            if tail.lossSummary == nil || tail.isReadToEnd == false { return true }
+            return tail.isReadToEnd == nil && tail.lossSummary?.isEmpty == true
+                && tail.discardedAt >= retentionPeriodStart
+        }.map { tail in
+            let reason = tail.problems.first ?? "an earlier version wrote this record and did not verify it"
+            return "The WAL of \(tail.member) from \(tail.forkLSN) on was not read to its end: \(reason)."
+        }
+        return unread + trimmedHistoryWarnings + history.indices.compactMap(missingLossRecordWarning) + errors
+    }
+
+    /// A warning that the report is incomplete, if `max_timelines_history` might have removed recent failovers from the
+    /// timeline history.
+    private var trimmedHistoryWarnings: [String] {
+        guard timelineFilter == nil, memberFilter == nil, let first = history.first, first.timeline > Timeline(1),
+            let time = first.time.flatMap({ JSON.string($0).wallTime }), time >= retentionPeriodStart
+        else { return [] }
+        return ["The history in the DCS begins with timeline \(first.timeline), so earlier failovers were not checked."]
+    }
+
+    /// Returns a warning if the timeline in this history row ended and its former primary has no record of diverged WAL
+    /// for it. Only the former primary can determine where the WAL of that timeline really ended.
+    private func missingLossRecordWarning(_ index: Int) -> String? {
+        let (row, previous) = (history[index], index == 0 ? nil : history[index - 1])
+        let primary = previous?.newLeader
+        let isRecent = row.time.flatMap { JSON.string($0).wallTime }.map { $0 >= retentionPeriodStart } ?? false
+        // Skip a row that has the same LSN as the previous row. The history contains such rows if timeline IDs were
+        // skipped.
+        if row.switchpoint == previous?.switchpoint { return nil }
+        let isLast = history.last?.switchpoint == row.switchpoint
+        guard timelineFilter.map({ $0 == row.timeline }) ?? (isRecent || isLast),
+            memberFilter == nil || memberFilter == primary?.text
+        else { return nil }
+        // No record is expected after an upgrade, or if the same member was promoted again after a restart, because
+        // that member has replayed all its WAL.
+        if row.endedWithMajorUpgrade || primary != nil && primary == row.newLeader { return nil }
+        let isExplained = divergedWAL.contains { tail in
+            tail.commonTimeline == row.timeline && tail.forkLSN == row.switchpoint
+                && primary.map { $0 == tail.member } ?? !(tail.isFromBaseBackup && row.timeline == Timeline(1))
+        }
+        if isExplained { return nil }
+        return "Timeline \(row.timeline) ended at \(row.switchpoint), and no member tells what was lost there: "
+            + "the old primary has not come back, or its record is gone."
+    }
+}

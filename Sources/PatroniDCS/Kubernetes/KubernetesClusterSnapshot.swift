@@ -1,0 +1,109 @@
+// Maps Kubernetes objects to the keys that every DCS has, so that one parser handles all of them (DCS-149 to DCS-153).
+// Performs no I/O.
+
+import PatroniClusterModel
+import PatroniDCSCore
+import PatroniPorts
+import PatroniSupport
+
+/// A snapshot of the cluster's objects.
+struct KubernetesClusterSnapshot: Sendable {
+    var lock: KubernetesObject?
+    /// The leader, with the TTL measured on the local clock. If nil, there is no leader, even if the record names one.
+    var leader: String?
+    var configuration: KubernetesObject?
+    var failover: KubernetesObject?
+    var sync: KubernetesObject?
+    var pods: [KubernetesObject] = []
+
+    var keys: [String: StoredKey] {
+        var keys: [String: StoredKey] = [:]
+        func copy(_ object: KubernetesObject?, _ annotation: String, as key: String) {
+            guard let object, let text = object.annotations[annotation] else { return }
+            keys[key] = StoredKey(value: text, version: object.version)
+        }
+        copy(configuration, "initialize", as: ClusterKey.initialize)
+        copy(configuration, "config", as: ClusterKey.configuration)
+        copy(configuration, "history", as: ClusterKey.history)
+        copy(configuration, "timeline", as: ClusterKey.timeline)
+        copy(lock, "failsafe", as: ClusterKey.failsafe)
+        if let lock {
+            if let leader {
+                // Every renewal changes the object, so the transition count serves as the version of the leader key.
+                let count = lock.annotations["transitions"] ?? "0"
+                keys[ClusterKey.leader] = StoredKey(value: leader, version: KeyVersion(count))
+            }
+            if let status = Self.status(lock.annotations) {
+                keys[ClusterKey.status] = StoredKey(value: status.text(), version: lock.version)
+            }
+        }
+        if let failover {
+            let request = Self.annotationsAsJSON(of: failover, named: ["leader", "member", "scheduled_at"])
+            keys[ClusterKey.failover] = StoredKey(value: request.text(), version: failover.version)
+        }
+        if let sync {
+            let state = Self.annotationsAsJSON(of: sync, named: ["leader", "quorum", "sync_standby"])
+            keys[ClusterKey.sync] = StoredKey(value: state.text(), version: sync.version)
+            // The `/sync` state and the successor list share one object, so that RBAC Roles need no permission for
+            // another object name.
+            keys[ClusterKey.successors] = StoredKey(
+                value: sync.annotations["successors"] ?? "{}", version: sync.version)
+        }
+        // A pod is not a member until its agent has published a status.
+        for pod in pods where pod.annotations["status"] != nil {
+            copy(pod, "status", as: ClusterKey.member(MemberName(pod.name)))
+        }
+        return keys
+    }
+
+    /// Returns the `/status` value from the leader lock's annotations, or nil if no status was ever reported.
+    private static func status(_ annotations: [String: String]) -> JSONObject? {
+        var status = JSONObject()
+        if let text = annotations["optime"] { status["optime"] = Int64(text).map(JSON.int) ?? .string(text) }
+        if let text = annotations["slots"] { status["slots"] = .string(text) }
+        if let text = annotations["retain_slots"] { status["retain_slots"] = .string(text) }
+        return status.isEmpty ? nil : status
+    }
+
+    private static func annotationsAsJSON(of object: KubernetesObject, named names: [String]) -> JSONObject {
+        JSONObject(names.compactMap { name in object.annotations[name].map { (name, .string($0)) } })
+    }
+}
+
+/// The annotations that are written for each key.
+enum KubernetesAnnotations {
+    /// Returns the annotations for the cluster status. Fields that are nil are left unchanged, and empty ones are
+    /// deleted.
+    static func status(_ status: ClusterStatus) -> [KubernetesMetadataEntry] {
+        var out: [KubernetesMetadataEntry] = []
+        if let position = status.leaderLSN { out.append(KubernetesMetadataEntry("optime", String(position.number))) }
+        let json = status.json
+        if let slots = status.slots {
+            out.append(KubernetesMetadataEntry("slots", slots.isEmpty ? nil : json["slots"]?.text(.compact)))
+        }
+        if let retained = status.retainedSlots {
+            out.append(
+                KubernetesMetadataEntry(
+                    "retain_slots", retained.isEmpty ? nil : json["retain_slots"]?.text(.spaceAfterSeparators)))
+        }
+        return out
+    }
+
+    static func failover(_ request: FailoverRequest?) -> [KubernetesMetadataEntry] {
+        [
+            KubernetesMetadataEntry("leader", request?.leader?.text),
+            KubernetesMetadataEntry("member", request?.candidate?.text),
+            KubernetesMetadataEntry("scheduled_at", request?.scheduledAt?.iso8601Text),
+        ]
+    }
+
+    /// Returns the annotations for `/sync`. An empty state removes all of them.
+    static func sync(_ state: SyncState) -> [KubernetesMetadataEntry] {
+        let standbys = state.standbys.map(\.text).sorted().joined(separator: ",")
+        return [
+            KubernetesMetadataEntry("leader", state.leader?.text),
+            KubernetesMetadataEntry("quorum", state.leader == nil ? nil : String(state.quorum)),
+            KubernetesMetadataEntry("sync_standby", standbys.isEmpty ? nil : standbys),
+        ]
+    }
+}

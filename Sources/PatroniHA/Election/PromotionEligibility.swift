@@ -1,0 +1,87 @@
+// Determines which members are eligible for promotion. The rules, handovers, the REST API and explanations all share
+// this logic.
+
+import PatroniClusterModel
+
+/// Checks a member's eligibility using the DCS and the member's own status. ``RaceComparison`` compares the members'
+/// LSNs during the leader race.
+package struct PromotionEligibility: Sendable {
+    private let cluster: Cluster?
+    private let settings: ClusterSettings
+
+    package init(_ cluster: Cluster?, _ settings: ClusterSettings) {
+        self.cluster = cluster
+        self.settings = settings
+    }
+
+    // MARK: Checks based on the DCS
+
+    /// Returns why the member cannot be promoted, or nil. `requestedCandidate` is the candidate that an operator
+    /// specified in a switchover or failover request.
+    package func promotionObstacle(for name: MemberName, tags: Tags, requestedCandidate: MemberName? = nil)
+        -> PromotionObstacle?
+    {
+        if !tags.isEligibleForPromotion { return .taggedNoFailover }
+        if let requestedCandidate, requestedCandidate != name { return .otherCandidateRequested(requestedCandidate) }
+        return isMissingFromSyncKey(name) && !isManualFailover(to: name) ? .notSynchronous : nil
+    }
+
+    /// Whether `/sync` is set but lists the member neither as leader nor as standby. Such a member might be missing
+    /// commits (HA-093).
+    func isMissingFromSyncKey(_ name: MemberName) -> Bool {
+        guard settings.isSynchronous, let sync = cluster?.sync, !sync.isEmpty else { return false }
+        return !sync.contains(name)
+    }
+
+    /// Whether failsafe mode is on and the member is missing from the `/failsafe` key. Such a member is never promoted,
+    /// because a primary that continues without the DCS would not request its consent (HA-092).
+    package func isMissingFromFailsafeKey(_ name: MemberName) -> Bool {
+        guard settings.isFailsafeModeEnabled, let map = cluster?.failsafe else { return false }
+        return !map.isEmpty && map[name] == nil
+    }
+
+    /// Whether `/sync` shows that the member was the most recent leader. `/sync` is reliable for this purpose, because
+    /// a member writes its name there before it becomes the primary.
+    func isLeaderInSyncKey(_ name: MemberName) -> Bool {
+        settings.isSynchronous && cluster?.sync.leader?.matches(name) == true
+    }
+
+    /// Whether an operator chose the member for a manual failover, which is allowed even if data is lost (HA-111).
+    func isManualFailover(to name: MemberName) -> Bool {
+        cluster?.failover?.isSwitchover == false && cluster?.failover?.candidate == name
+    }
+
+    // MARK: Checks based on the member's status
+
+    /// Returns an obstacle to promotion that does not resolve itself over time.
+    package func permanentPromotionObstacle(for peer: PeerStatus) -> PromotionObstacle? {
+        guard let response = peer.response else { return .unreachable }
+        if !(cluster?.member(peer.name)?.tags ?? response.tags).isEligibleForPromotion { return .taggedNoFailover }
+        if response.hasWatchdogFailed { return .watchdogUnusable }
+        return isMissingFromFailsafeKey(peer.name) ? .notInFailsafeMap : nil
+    }
+
+    /// Returns why the member cannot be promoted now, or nil if it can (HA-111).
+    package func promotionObstacle(for peer: PeerStatus) -> PromotionObstacle? {
+        if let obstacle = permanentPromotionObstacle(for: peer) { return obstacle }
+        guard let position = peer.response?.position else { return .notRunning }
+        let lag = position.lag(behind: cluster?.status.leaderLSN ?? .zero)
+        if lag > settings.maximumLagOnFailover, !isLeaderInSyncKey(peer.name) { return .tooFarBehind(lag) }
+        return timelineObstacle(for: peer.response?.timeline)
+    }
+
+    /// If `check_timeline` is on, returns an obstacle for a member whose timeline is unknown or older than the timeline
+    /// that the last leader recorded in the DCS.
+    func timelineObstacle(for timeline: Timeline?) -> PromotionObstacle? {
+        guard settings.checkTimeline, !settings.isStandbyCluster, let recorded = cluster?.timeline else { return nil }
+        guard let timeline else { return .unknownTimeline }
+        return timeline < recorded ? .olderTimeline(timeline) : nil
+    }
+}
+
+extension Situation {
+    var promotionEligibility: PromotionEligibility { PromotionEligibility(cluster, settings) }
+    package func promotionObstacle(for peer: PeerStatus) -> PromotionObstacle? {
+        promotionEligibility.promotionObstacle(for: peer)
+    }
+}

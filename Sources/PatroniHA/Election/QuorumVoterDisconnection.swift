@@ -1,0 +1,41 @@
+// With quorum commit, a voter's LSN is used in an election only after it can no longer change.
+
+import PatroniClusterModel
+
+/// Makes the voters (the standbys listed in `/sync`) disconnect from the former leader before their LSNs are counted in
+/// an election. Otherwise a leader that has lost the leader lock could still get a commit confirmed, for example if its
+/// host was suspended and PostgreSQL has not been fenced yet.
+enum QuorumVoterDisconnection {
+    /// Whether this member is a voter that is still receiving WAL and must disconnect.
+    static func mustDisconnectFromFormerLeader(_ situation: Situation) -> Bool {
+        guard RaceComparison.usesQuorum(situation), situation.cluster?.sync.hasStandby(situation.me) == true,
+            canDisconnectFromUpstream(situation),
+            situation.runningServer?.isStreaming == true
+        else { return false }
+        return isStillWaitingForDisconnects(situation)
+            && !situation.hasElapsed(
+                lessThan: situation.settings.primaryRaceBackoff, since: situation.ruleState.leaderLockFreeSince)
+    }
+
+    /// Whether the voter's LSN can no longer change. The LSN of a member that runs Patroni is always treated as final,
+    /// because Patroni never disconnects from the former leader.
+    static func hasFinalLSN(_ voter: PeerStatus, _ situation: Situation) -> Bool {
+        guard voter.response?.isReceivingWAL == true, isStillWaitingForDisconnects(situation) else { return true }
+        let member =
+            situation.cluster?.member(voter.name) ?? situation.observation.lastClusterWithLeader?.member(voter.name)
+        return member?.sealedFailoverStatus == nil
+    }
+
+    /// Whether the election still waits for voters to disconnect from the former leader. The wait is limited, because a
+    /// voter that cannot reach the DCS never disconnects on purpose. Its WAL receiver drops an unresponsive leader
+    /// after `wal_receiver_timeout`, which is one minute.
+    private static func isStillWaitingForDisconnects(_ situation: Situation) -> Bool {
+        situation.hasLeaderLockBeenFree(forLessThan: max(situation.settings.ttl, .seconds(60)))
+    }
+
+    /// Whether this member can disconnect from its upstream. It cannot in maintenance mode, or before PostgreSQL 13,
+    /// which would need a restart to disconnect.
+    private static func canDisconnectFromUpstream(_ situation: Situation) -> Bool {
+        !situation.isPaused && (situation.runningServer?.version ?? 0) >= 130_000
+    }
+}

@@ -1,0 +1,149 @@
+// Detects another running agent with this member's name, and decides which of the two keeps the name.
+
+import PatroniClusterModel
+import PatroniSupport
+
+/// Why this agent must not act under its member's name.
+package enum NameConflict: String, Sendable, Hashable, Codable {
+    /// The leader lock has this member's name, but was acquired by an agent on another host or before a reboot. That
+    /// agent might still be running.
+    case lockHeldByOtherAgent
+    /// Another agent with this member's name is running, and that agent keeps the name because it is the original.
+    case originalAgentIsRunning = "duplicate"
+}
+
+/// Detects another agent with the same member name. The detection uses the member key in the DCS, because two agents
+/// that share a DCS cannot always reach each other.
+///
+/// A running agent rewrites its member key whenever the key differs from its own state. So if another agent repeatedly
+/// overwrites this agent's write, that agent is running. A single overwrite proves nothing, because it can be a delayed
+/// write from a dead agent or the result of a DCS restore.
+package struct DuplicateAgentDetector: Sendable, Hashable {
+    /// Another agent that uses this member's name.
+    package struct OtherAgent: Sendable, Hashable {
+        /// The other agent's identity, or nil for Patroni and older builds.
+        package var instance: AgentInstance?
+        package var seenAt: Moment
+    }
+
+    package private(set) var ownInstance: AgentInstance
+    package private(set) var conflict: NameConflict?
+    /// The most recent other agent that was proven to be running under this member's name.
+    package private(set) var otherAgent: OtherAgent?
+    /// Whether a postmaster was already running when this agent started, which shows that the previous agent process
+    /// ran on this host. The value is nil until the first HA cycle.
+    private var wasPostmasterRunningAtStart: Bool?
+    private var hasSeenDCS = false
+    private var hasEverWrittenMemberKey = false
+    /// Whether this agent has written the member key since it last counted an overwrite.
+    private var hasWrittenSinceOverwrite = false
+    /// Whether the leader lock was free or held by another member at the previous DCS read.
+    private var wasLockFreeOrHeldByOtherMember = false
+    private var isLockHeldFromOtherHostOrBoot = false
+    /// The time until which this agent waits for another agent, which has just acquired the leader lock under the same
+    /// name, to publish its member key.
+    private var otherAgentMemberKeyDeadline: Moment?
+    private var memberKeyOverwriteCount = 0
+    private var lastOverwritingAgent: OtherAgent?
+
+    package init(_ ownInstance: AgentInstance) { self.ownInstance = ownInstance }
+
+    /// Records whether a postmaster is running. Only the first call has an effect, and it must happen before this agent
+    /// starts PostgreSQL.
+    package mutating func recordServerStatusAtAgentStart(_ status: ServerStatus) {
+        wasPostmasterRunningAtStart = wasPostmasterRunningAtStart ?? status.hasPostmaster
+    }
+
+    /// Updates the detection of another agent with this member's name from a DCS read. `cluster` must include this
+    /// agent's last write of the member key. `claimsLock` is true if this process has a valid lease or has requested
+    /// the leader lock.
+    package mutating func observe(_ cluster: Cluster, me: MemberName, claimsLock: Bool, at now: Moment, ttl: Duration) {
+        guard conflict != .originalAgentIsRunning else { return }
+        let key = cluster.member(me)
+        if !hasSeenDCS, let earlier = key?.instance, earlier.id != ownInstance.id {
+            ownInstance.adjustTimestamp(toSortAfter: earlier)
+        }
+        hasSeenDCS = true
+        let isUnclaimed = cluster.leaderName == me && !claimsLock
+        if isUnclaimed, wasLockFreeOrHeldByOtherMember { otherAgentMemberKeyDeadline = now + .seconds(3) }
+        wasLockFreeOrHeldByOtherMember = cluster.leaderName != me
+        isLockHeldFromOtherHostOrBoot =
+            isUnclaimed && (isLockHeldFromOtherHostOrBoot || isFromOtherHostOrBoot(memberKey: key, in: cluster))
+        let isWaiting = isLockHeldFromOtherHostOrBoot || isUnclaimed && now < otherAgentMemberKeyDeadline ?? now
+        conflict = isWaiting ? .lockHeldByOtherAgent : nil
+        guard let key else { return }
+        if key.instance?.id == ownInstance.id {
+            if let contender = key.conflictingInstance { otherAgent = OtherAgent(instance: contender, seenAt: now) }
+            return
+        }
+        guard hasWrittenSinceOverwrite, key.conflictingInstance == nil else { return }
+        hasWrittenSinceOverwrite = false
+        guard recordOverwriteAndCheckIfRunning(by: key.instance, at: now, ttl: ttl) else { return }
+        otherAgent = lastOverwritingAgent
+        let isOnlyLeader = claimsLock && key.role != .primary
+        if isLockHeldFromOtherHostOrBoot || !isOnlyLeader && key.instance?.precedes(ownInstance) != false {
+            conflict = .originalAgentIsRunning
+        }
+    }
+
+    private func isFromOtherHostOrBoot(memberKey key: Member?, in cluster: Cluster) -> Bool {
+        if let instance = key?.instance {
+            return instance.hostBootAndDataDirectoryID != ownInstance.hostBootAndDataDirectoryID
+        }
+        if wasPostmasterRunningAtStart == true { return false }
+        // On Kubernetes, where locks have no session, a re-created pod has no member key and its predecessor is gone.
+        return key != nil || cluster.leader?.session != nil && !hasEverWrittenMemberKey
+    }
+
+    /// Counts an overwrite, and returns true if the same agent has overwritten the key often enough to prove that it is
+    /// running.
+    private mutating func recordOverwriteAndCheckIfRunning(by instance: AgentInstance?, at now: Moment, ttl: Duration)
+        -> Bool
+    {
+        let isRepeated =
+            lastOverwritingAgent.map { $0.instance?.id == instance?.id && now - $0.seenAt < ttl * 2 } ?? false
+        memberKeyOverwriteCount = isRepeated ? memberKeyOverwriteCount + 1 : 1
+        lastOverwritingAgent = OtherAgent(instance: instance, seenAt: now)
+        // Require more overwrites from an agent on this host, because several writes from the previous agent process
+        // can still be in flight on a slow network.
+        return memberKeyOverwriteCount
+            >= (instance?.hostBootAndDataDirectoryID == ownInstance.hostBootAndDataDirectoryID ? 4 : 2)
+    }
+
+    /// Returns the value to write to the member key, or nil to leave the key unchanged. While another agent with this
+    /// name might hold the leader lock, its addresses stay in the key and this agent only adds itself as `contender` in
+    /// the JSON. The other agent then reports the conflict and removes that field.
+    package func memberToPublish(_ member: Member, replacing stored: Member?) -> Member? {
+        if conflict == .originalAgentIsRunning { return nil }
+        if isLockHeldFromOtherHostOrBoot { return stored?.withConflictingInstance(ownInstance) }
+        // During a conflict, do not overwrite the other agent's member key. The next DCS read must still show that key.
+        if conflict != nil { return nil }
+        var member = member
+        member.instance = ownInstance
+        return member
+    }
+
+    package mutating func recordMemberKeyWrite() { (hasWrittenSinceOverwrite, hasEverWrittenMemberKey) = (true, true) }
+
+    /// Resets the detection after a DCS rollback, because a restored member key or leader lock is not a write by
+    /// another agent.
+    package mutating func resetAfterDCSRollback() {
+        (hasWrittenSinceOverwrite, lastOverwritingAgent, wasLockFreeOrHeldByOtherMember) = (false, nil, false)
+    }
+}
+
+extension Member {
+    package func withConflictingInstance(_ instance: AgentInstance) -> Member {
+        var member = self
+        member.conflictingInstance = instance
+        return member
+    }
+}
+
+extension DuplicateAgentDetector.OtherAgent {
+    package func conflictMessage(for me: MemberName) -> String {
+        let other = instance.map { "instance \($0.id)" } ?? "Patroni or an older version"
+        return "another agent (\(other)) is using the member name \"\(me)\". "
+            + "If a host was cloned, stop patroni on the clone or give it a different name"
+    }
+}

@@ -1,0 +1,163 @@
+// Rules for failsafe mode, in which the primary keeps running without the DCS as long as all other members agree.
+
+import PatroniClusterModel
+import PatroniSupport
+
+/// Failsafe mode cannot cause split-brain, for these reasons (HA-212 to HA-220, HA-382, HA-408):
+///
+/// 1. A lease is the time until which no other member can have become leader. Initially it comes from the DCS and lasts
+///    `ttl` from before the last renewal was sent.
+///
+/// 2. While the lease is valid, the primary contacts every member that the DCS might list in `failsafe`. A member that
+///    agrees promises not to acquire the leader lock for `ttl` *from when the request arrived*, which is after it was
+///    sent. If all members agree before the lease expires, it is extended to at most `ttl` from before the first
+///    request was sent. Until then, none of these members takes over.
+///
+/// 3. Any other member cannot take over either, because it reads the DCS first and finds that it is not in the map.
+///
+/// 4. No member has taken over in between. Until the lease expired, the leader lock protected the primary, and each
+///    member is bound from the time of its promise. A member that has requested the lock or is being promoted does not
+///    agree. The responses must arrive before the lease expires, because otherwise a member could have taken over and
+///    stepped down unnoticed.
+///
+/// 5. A newly started agent might have lost a promise that its predecessor made. During its first `ttl` it therefore
+///    joins the leader race only if all other members in the map report that they are not primaries.
+///
+/// If the replicas can reach the DCS and the primary cannot, the leader lock expires, but no member acquires it as long
+/// as the primary keeps sending requests. If any member does not agree, the lease expires and the primary shuts down.
+enum FailsafeRules {
+    static let table = RuleTable(
+        "failsafe", "The store said nothing about our leader key, and failsafe mode is on.", when: applies,
+        [
+            Rule("accepted", "All members agree and have promised not to take over: the writes go on (HA-040).") {
+                situation in
+                guard let responses = situation.facts.failsafeResponses, responses.haveAllAccepted,
+                    situation.remainingLease > situation.shutdownMarginBeforeLeaseExpiry
+                else {
+                    return nil
+                }
+                return .endCycle(
+                    .continuingInFailsafe,
+                    again: min(.seconds(1), situation.remainingLease - situation.shutdownMarginBeforeLeaseExpiry))
+            },
+            Rule("ask", "Long before the lease ends, so that there is time to ask again (HA-213).") { situation in
+                guard situation.facts.failsafeResponses == nil,
+                    let circle = situation.observation.failsafe.peersThatMustConsent,
+                    situation.remainingLease > situation.shutdownMarginBeforeLeaseExpiry
+                else { return nil }
+                return .fetch(.failsafeConsent(circle, by: situation.observation.now + responseTimeout(situation)))
+            },
+            Rule(
+                "not-yet",
+                "A member has not agreed (HA-408); the lease is still good, so look at the store and ask again."
+            ) { situation in
+                guard let responses = situation.facts.failsafeResponses,
+                    situation.remainingLease > situation.shutdownMarginBeforeLeaseExpiry
+                else { return nil }
+                return .endCycle(
+                    .failsafeNotAccepted(left: situation.remainingLease, responses.objections),
+                    again: min(.milliseconds(500), situation.remainingLease - situation.shutdownMarginBeforeLeaseExpiry)
+                )
+            },
+        ])
+
+    private static func applies(_ situation: Situation) -> Bool {
+        guard situation.settings.isFailsafeModeEnabled, !situation.isPaused,
+            situation.observation.failsafe.peersThatMustConsent != nil,
+            situation.ruleState.bootstrap == .inactive, situation.mayBeWritable || situation.isJobCreatingPrimary,
+            situation.job?.isDemotion != true
+        else { return false }
+        return isLockStateUnknown(situation)
+    }
+
+    /// Whether the state of the leader lock is unknown. Failsafe mode does not apply if the DCS explicitly rejected the
+    /// request (HA-220).
+    private static func isLockStateUnknown(_ situation: Situation) -> Bool {
+        if situation.cluster == nil { return true }
+        if case .unknown? = situation.facts.lockRenewal { return true }
+        if case .unknown? = situation.facts.lockAcquisition { return true }
+        return false
+    }
+
+    /// The timeout for the other members' responses to a failsafe request. It is half of the remaining lease, which
+    /// leaves time to read the DCS again and retry. To allow for a slow network, it is at least two seconds if that
+    /// much of the lease remains.
+    private static func responseTimeout(_ situation: Situation) -> Duration {
+        let left = situation.remainingLease - situation.shutdownMarginBeforeLeaseExpiry
+        return max(left / 2, min(.seconds(2), left))
+    }
+}
+
+/// One member's response to a failsafe request.
+package struct FailsafeReply: Sendable, Hashable, Codable {
+    package enum Response: Sendable, Hashable, Codable {
+        /// The member agrees that the primary continues. It reports its LSN, and for how long it promises not to take
+        /// over. A nil duration means the responding member's `ttl`, which is assumed to equal the local `ttl`.
+        case accepted(LSN?, for: Duration?)
+        case refused(String)
+        /// The member did not respond, or its response was malformed.
+        case unreachable(String)
+
+        private enum CodingKeys: String, CodingKey { case accepted, refused, unreachable = "silent" }
+        private enum AcceptedCodingKeys: String, CodingKey { case _0, `for` }
+    }
+
+    package var name: MemberName
+    package var response: Response
+
+    private enum CodingKeys: String, CodingKey { case name, response = "answer" }
+
+    package init(name: MemberName, response: Response) {
+        self.name = name
+        self.response = response
+    }
+}
+
+/// The responses to one round of failsafe requests.
+package struct FailsafeResponses: Sendable, Hashable, Codable {
+    package var replies: [FailsafeReply]
+
+    private enum CodingKeys: String, CodingKey { case replies }
+
+    package init(_ replies: [FailsafeReply]) { self.replies = replies }
+
+    package var haveAllAccepted: Bool {
+        replies.allSatisfy { if case .accepted = $0.response { true } else { false } }
+    }
+
+    /// The members that did not agree, with their reasons.
+    package var objections: [MemberName: String] {
+        var found: [MemberName: String] = [:]
+        for reply in replies {
+            switch reply.response {
+            case .accepted: break
+            case .refused(let why), .unreachable(let why): found[reply.name] = why
+            }
+        }
+        return found
+    }
+
+    /// The LSN of each member that included an LSN in its response (HA-215).
+    package var positions: [MemberName: LSN] {
+        var found: [MemberName: LSN] = [:]
+        for reply in replies {
+            if case .accepted(let position?, for: _) = reply.response { found[reply.name] = position }
+        }
+        return found
+    }
+
+    /// Returns the lease after these responses. The lease is extended only if all members agree and it is still valid,
+    /// and it is never shortened.
+    ///
+    /// A member promises not to take over for `ttl`. The lease is extended only by the time that another DCS read and
+    /// another round of requests need, including retries, so that the primary reacts to the loss of a member within
+    /// that time (HA-408).
+    package func extendedLease(
+        _ lease: Lease, sentAt sent: Moment, receivedAt now: Moment, _ settings: ClusterSettings
+    ) -> Lease {
+        guard haveAllAccepted, case .held(let until) = lease, now < until else { return lease }
+        let promised = replies.compactMap { if case .accepted(_, for: let time?) = $0.response { time } else { nil } }
+        let enough = settings.loopWait + settings.retryTimeout * 2 + settings.shutdownMarginBeforeLeaseExpiry
+        return .held(until: max(until, sent + min(enough, settings.ttl, promised.min() ?? settings.ttl)))
+    }
+}

@@ -1,0 +1,82 @@
+// Rules for a leader that can reach the DCS but that no replica can reach.
+
+import PatroniClusterModel
+
+enum IsolatedLeaderRules {
+    static let table = RuleTable(
+        "unheard-leader", "We hold the key and have renewed it, and standbys may take over before it ends.",
+        when: { $0.holdsLeaderLock && $0.facts.lockRenewal == .held && $0.job == nil && !$0.isPaused },
+        [
+            Rule(
+                "replaced",
+                "Another member has taken over in the list, which counts; the leader key follows where a store can't change both at once."
+            ) { situation in
+                memberThatReplacedThisLeader(situation).map {
+                    .act(.startJob(.demote(.immediate)), because: .demotingBecauseReplaced(by: $0))
+                }
+            },
+            Rule(
+                "give-way",
+                "No standby answers, and so many live that they can lead without this primary: no commit gets through, so they shall."
+            ) { situation in
+                guard situation.settings.isSynchronous, isIsolated(situation), let cluster = situation.cluster,
+                    cluster.sealedFailoverObstacle(situation.settings) == nil
+                else { return nil }
+                let missing = cluster.members.filter { member in
+                    member.sealedFailoverStatus?.unreachableLeader == situation.me
+                        && cluster.sync.hasStandby(member.name)
+                }
+                guard missing.count > cluster.sync.quorum else { return nil }
+                return .act(
+                    .startJob(.demote(.immediate)), because: .demotingBecauseUnreachable(by: missing.map(\.name)))
+            },
+            Rule(
+                "give-way-without-sync",
+                "No member reaches this primary, so clients hardly do; and one may lead that lacks no more than maximum_lag_on_failover."
+            ) { situation in
+                guard situation.settings.takeoverListKey == .successors, situation.isPrimary, isIsolated(situation),
+                    let cluster = situation.cluster
+                else { return nil }
+                let others = cluster.members.filter { $0.name != situation.me }
+                guard others.allSatisfy({ $0.sealedFailoverStatus?.unreachableLeader == situation.me }),
+                    others.contains(where: { canBeSuccessor($0, situation) })
+                else { return nil }
+                return .act(
+                    .startJob(.demote(.immediate)), because: .demotingBecauseUnreachable(by: others.map(\.name)))
+            },
+        ])
+
+    private static func isIsolated(_ situation: Situation) -> Bool {
+        situation.mayBeWritable && !situation.observation.sealing.isReachableByAnyMember
+    }
+
+    /// Returns the member that has replaced this leader. With asynchronous replication the fencer might already have
+    /// terminated PostgreSQL, but the leader lock must still be released.
+    private static func memberThatReplacedThisLeader(_ situation: Situation) -> MemberName? {
+        guard let cluster = situation.cluster else { return nil }
+        if situation.ruleState.role == .primary,
+            let name = situation.observation.sealing.replacementLeader
+                ?? cluster.memberThatReplaced(leader: situation.me, in: cluster.successors)
+        {
+            return name
+        }
+        guard situation.mayBeWritable else { return nil }
+        // If `/sync` names another leader, treat that member as the successor even if `synchronous_mode` is off now.
+        // The primary stays suspended while `/sync` names another leader, and cannot rewrite the key in that state, so
+        // it would otherwise stay suspended forever.
+        if situation.observation.sealing.isReplacedAsLeader,
+            !situation.settings.isSynchronous || situation.runningServer == nil,
+            let name = cluster.sync.leader, !name.matches(situation.me)
+        {
+            return name
+        }
+        return situation.settings.isSynchronous
+            ? cluster.memberThatReplaced(leader: situation.me, in: TakeoverList(cluster.sync)) : nil
+    }
+
+    private static func canBeSuccessor(_ member: Member, _ situation: Situation) -> Bool {
+        guard member.isEligibleForPromotion, member.timeline == situation.timeline, let position = member.position
+        else { return false }
+        return position.lag(behind: situation.ownLSN) <= situation.settings.maximumLagOnFailover
+    }
+}

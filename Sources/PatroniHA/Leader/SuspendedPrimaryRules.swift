@@ -1,0 +1,29 @@
+// Rules for a primary that the agent has suspended because another member might take over before the lease expires.
+
+import PatroniClusterModel
+
+/// Restarts a primary as a replica if it has been suspended for longer than `ttl`, because a suspended server serves no
+/// clients.
+///
+/// A suspension normally ends when the standbys respond, the DCS accepts a write or the lease expires. None of these
+/// events happens in maintenance mode, or if the lease is extended while the DCS rejects writes.
+enum SuspendedPrimaryRules {
+    static let table = RuleTable(
+        "suspension", "The agent has suspended PostgreSQL to prevent split-brain.",
+        when: { $0.observation.postgresSuspendedSince != nil && $0.server.hasPostmaster && $0.job == nil },
+        [
+            Rule(
+                "too-long",
+                "A primary that cannot be resumed within ttl is restarted as a replica, which can serve reads. This also applies in maintenance mode."
+            ) { situation in
+                guard
+                    !situation.hasElapsed(
+                        lessThan: situation.settings.ttl, since: situation.observation.postgresSuspendedSince)
+                else {
+                    return nil
+                }
+                let demotion: DemotionMode = situation.holdsLeaderLock ? .immediate : .immediateWithoutLock
+                return .act(.startJob(.demote(demotion)), because: .primarySuspendedTooLong)
+            }
+        ])
+}

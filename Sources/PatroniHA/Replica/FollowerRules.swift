@@ -1,0 +1,182 @@
+// Rules for when another member is the leader: stream from the correct upstream and never run as a second primary
+// (HA-034).
+
+import PatroniClusterModel
+
+enum FollowerRules {
+    static let table = RuleTable(
+        "following", "Another member holds the leader key, and PostgreSQL answers.",
+        when: { $0.leader != nil && !$0.holdsLeaderLock && $0.runningServer != nil },
+        [
+            Rule("paused-primary", "In maintenance mode a second primary is the operator's business (HA-171).") {
+                situation in
+                situation.isPrimary && situation.isPaused ? .endCycle(.primaryWithoutLockWhilePaused) : nil
+            },
+            Rule(
+                "second-primary",
+                "Two primaries are worse than none: stop at once, without waiting for a checkpoint (HA-133)."
+            ) { situation in
+                guard situation.isPrimary else { return nil }
+                return situation.isStandbyCluster
+                    ? .act(
+                        .startJob(.demote(.toStandbyCluster)),
+                        because: .cannotBePrimaryInStandbyCluster(holdsKey: false))
+                    : .act(.startJob(.demote(.immediateWithoutLock)), because: .demotedWithoutLock)
+            },
+            Rule("step-down", "Another member is the standby leader now; callbacks and clients must hear of it.") {
+                situation in
+                situation.ruleState.role == .standbyLeader
+                    ? .act(.announceRole(.replica), because: .noLongerStandbyLeader) : nil
+            },
+            Rule(
+                "leader-without-address",
+                "The leader key names a member that has not said where it is: go on as before (HA-139)."
+            ) { situation in
+                guard let leader = situation.leader, desiredUpstream(situation) == .member(leader),
+                    situation.cluster?.leaderMember?.connectionURL == nil
+                else { return nil }
+                return .endCycle(situation.isStandbyCluster ? .followingOldStandbyLeader : .following(leader: leader))
+            },
+            Rule("ask-whom", "Are the recovery settings in force the right ones (HA-254)?") { situation in
+                situation.facts.upstream == nil ? .fetch(.upstreamSettingsCheck(desiredUpstream(situation))) : nil
+            },
+        ] + UpstreamTimelineCheck.rules + [
+            Rule(
+                "change-upstream",
+                "Streaming goes on from another upstream; in maintenance mode nothing is restarted for it (HA-136, HA-256)."
+            ) { situation in
+                guard let state = situation.facts.upstream, state != .upToDate, !wasUpstreamRecentlyChanged(situation),
+                    !UpstreamTimelineCheck.blocksUpstreamChange(situation)
+                else { return nil }
+                let job = Job.follow(desiredUpstream(situation), restart: state == .needsRestart)
+                return situation.isPaused && state == .needsRestart
+                    ? nil : .act(.startJob(job), because: .changingUpstream(desiredUpstream(situation)))
+            },
+            Rule(
+                "copy-slots",
+                "A consumer of a permanent logical slot must be able to go on here after a failover (HA-271, HA-352)."
+            ) { situation in
+                guard !situation.isPaused, !situation.isStandbyCluster, let leader = situation.cluster?.leaderMember,
+                    leader.role == .primary, leader.connectionURL != nil,
+                    !situation.observation.missingLogicalSlots.isEmpty,
+                    // Slots are not copied while the leader is in failsafe mode (HA-219).
+                    situation.failsafePromiseRecipient == nil,
+                    isStreamingTheLeadersTimeline(situation),
+                    !situation.hasElapsed(lessThan: situation.settings.ttl, since: situation.ruleState.slotsCopiedAt)
+                else { return nil }
+                let names = situation.observation.missingLogicalSlots
+                return .act(.startJob(.copySlots(names, from: leader.name)), because: .copyingSlots(names))
+            },
+            Rule(
+                "login-refused",
+                "It streams, and its WAL can't have diverged; only this agent is let in no more, which an operator has to know."
+            ) { situation in
+                guard isStreamingTheLeadersTimeline(situation), let refusal = situation.server.loginRefusal,
+                    let leader = situation.leader
+                else { return nil }
+                return .endCycle(.loginRefused(leader: leader, refusal))
+            },
+            Rule("streams", "A standby that streams the leader's timeline can't have diverged from it.") { situation in
+                isStreamingTheLeadersTimeline(situation) ? endCycleAsReplica(situation) : nil
+            },
+        ] + RejoinLeaderRules.rulesForRunningReplica + [
+            Rule(
+                "clone-without-log",
+                "The leader has removed what comes next in our WAL, and the operator allows throwing the data away where nothing else leads back."
+            ) { situation in
+                guard case .walRemoved(let why) = situation.observation.streamingObstacle, !situation.isPaused,
+                    !situation.isStandbyCluster, let leader = situation.leader,
+                    desiredUpstream(situation) == .member(leader),
+                    RejoinLeaderRules.isLeaderRunningAsPrimary(situation), !isRestoringFromArchive(situation),
+                    situation.settings.removeDataDirectoryOnRewindFailure
+                        || situation.settings.removeDataDirectoryOnDivergedTimelines
+                else { return nil }
+                let source = EmptyDataDirectoryRules.cloneSource(situation, leader: leader)
+                return .act(.startJob(.reinitialize(from: source)), because: .reinitializingMissingWAL(why))
+            },
+            Rule("not-streaming", "Upstream sends nothing: only this agent can tell the operator why.") { situation in
+                guard let obstacle = situation.observation.streamingObstacle, let leader = situation.leader,
+                    !isRestoringFromArchive(situation)
+                else { return nil }
+                return .endCycle(.notStreaming(leader: leader, obstacle))
+            },
+            Rule("no-action", "A standby that follows the leader: all is well (HA-132).") { situation in
+                endCycleAsReplica(situation)
+            },
+        ])
+
+    private static func endCycleAsReplica(_ situation: Situation) -> Decision? {
+        situation.leader.map {
+            .endCycle(situation.isStandbyCluster ? .followingStandbyLeader($0) : .following(leader: $0))
+        }
+    }
+
+    /// Whether the replica is restoring from the archive the WAL that its upstream has removed.
+    static func isRestoringFromArchive(_ situation: Situation) -> Bool {
+        guard case .walRemoved = situation.observation.streamingObstacle, let running = situation.runningServer,
+            running.standby?.replicationState == "in archive recovery"
+        else { return false }
+        return situation.ruleState.lsnOneLoopWaitAgo.map { $0 < running.position } ?? true
+    }
+
+    static func whenNotPaused(_ rule: Rule) -> Rule {
+        Rule(rule.name, rule.explanation) { situation in situation.isPaused ? nil : rule.decide(situation) }
+    }
+
+    /// Whether the replica was already pointed at its desired upstream within the last `loop_wait`. The rules then wait
+    /// before they retry, because PostgreSQL would be restarted in a loop if something overrides the setting.
+    static func wasUpstreamRecentlyChanged(_ situation: Situation) -> Bool {
+        situation.ruleState.configuredUpstream == desiredUpstream(situation)
+            && situation.hasElapsed(lessThan: situation.settings.loopWait, since: situation.ruleState.upstreamChangedAt)
+    }
+
+    /// Whether PostgreSQL is running as a replica and has a server to stream from.
+    static func shouldStream(_ situation: Situation) -> Bool {
+        guard situation.runningServer?.standby != nil else { return false }
+        switch desiredUpstream(situation) {
+        case .nobody: return false
+        case .member: return true
+        case .remote: return situation.settings.standbyCluster?.hasRemoteServer == true
+        }
+    }
+
+    private static func isStreamingTheLeadersTimeline(_ situation: Situation) -> Bool {
+        guard situation.runningServer?.isStreaming == true, !UpstreamTimelineCheck.blocksUpstreamChange(situation)
+        else {
+            return false
+        }
+        guard let theirs = situation.cluster?.leaderMember?.timeline, let own = situation.runningServer?.timeline else {
+            return true
+        }
+        return own >= theirs
+    }
+
+    /// Returns the upstream for a replica that starts while the cluster has no leader, which is normally the last known
+    /// leader. That server might still send acknowledged WAL although it has lost its leader lock or its agent. A
+    /// running replica keeps its upstream for the same reason.
+    static func upstreamWhileLeaderless(_ situation: Situation) -> FollowTarget {
+        guard let last = situation.observation.lastClusterWithLeader, let leader = last.leader?.name,
+            leader != situation.me,
+            !situation.observation.tags.isArchiveOnly, last.leaderMember?.connectionURL != nil,
+            !situation.hasSealed(against: leader)
+        else { return .nobody }
+        return .member(leader)
+    }
+
+    /// The upstream of this member (HA-134, HA-135).
+    static func desiredUpstream(_ situation: Situation) -> FollowTarget {
+        if situation.observation.tags.isArchiveOnly { return .nobody }
+        if situation.isStandbyCluster, situation.holdsLeaderLock || situation.isLeaderLockFree && !situation.isPaused {
+            return .remote
+        }
+        guard let leader = situation.leader, leader != situation.me, !situation.hasSealed(against: leader) else {
+            return .nobody
+        }
+        if let desired = situation.observation.tags.replicateFrom, desired != situation.me,
+            situation.cluster?.member(desired)?.connectionURL != nil
+        {
+            return .member(desired)
+        }
+        return .member(leader)
+    }
+}

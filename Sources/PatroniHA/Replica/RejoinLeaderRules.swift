@@ -1,0 +1,189 @@
+// Rules for rejoining a leader: the member either replicates directly, or first has to discard WAL that the leader
+// never had.
+
+import PatroniClusterModel
+
+/// The steps before a member follows the leader: compare timelines, rewind, and reinitialize. A stopped server is not
+/// started until they are complete (HA-146). ``StoppedServerRules`` uses them for a stopped server, and ``FollowerRules`` for a
+/// running one.
+enum RejoinLeaderRules {
+    /// The rules for a stopped server.
+    static let rulesForStoppedServer = [
+        waitForLeaderPromotion, compareTimelines, waitForCheckpointBeforeRewind, delayRewindRetry, rewind,
+        keepDivergedDataWhilePaused, cloneAfterFailedRewind, cloneIfDiverged,
+        waitForManualReinit, startAsReplica,
+    ]
+    /// The rules for a running replica that is not streaming. They do not apply in maintenance mode.
+    static let rulesForRunningReplica = [
+        compareTimelines, waitForCheckpointBeforeRewind, delayRewindRetry, rewind, cloneAfterFailedRewind,
+        cloneIfDiverged, waitForManualReinit,
+    ].map(FollowerRules.whenNotPaused)
+    /// The rules for a standby leader. They do not wait for a checkpoint on the remote primary, because the rewind job
+    /// checks that itself.
+    static let rulesForStandbyLeader = [compareTimelines, delayRewindRetry, rewind].map(FollowerRules.whenNotPaused)
+
+    private static let waitForLeaderPromotion = Rule(
+        "not-ready", "A leader that is still promoting can't be compared with; it takes a moment (HA-236)."
+    ) {
+        situation in
+        guard let leader = serverToCompareTimelinesWith(situation)?.member, !isLeaderRunningAsPrimary(situation),
+            situation.hasElapsed(lessThan: situation.settings.loopWait, since: situation.ruleState.stoppedSince)
+        else { return nil }
+        return .endCycle(.waitingForLeaderToPromote(leader), again: .milliseconds(200))
+    }
+
+    private static let compareTimelines = Rule(
+        "compare", "Before following a leader, know whether we hold more than the leader (HA-234)."
+    ) { situation in
+        guard let leader = serverToCompareTimelinesWith(situation), isLeaderRunningAsPrimary(situation),
+            needsTimelineComparison(situation)
+        else {
+            return nil
+        }
+        return .act(.startJob(.checkDivergence(from: leader)), because: .comparingTimelines(with: leader))
+    }
+
+    private static let waitForCheckpointBeforeRewind = Rule(
+        "rewind-checkpoint",
+        "pg_rewind reads the leader's timeline from its checkpoint, which must come first (HA-239)."
+    ) { situation in
+        guard situation.ruleState.divergence == .diverged, canRewind(situation), !situation.isStandbyCluster,
+            let leader = situation.cluster?.leaderMember, leader.awaitsCheckpointAfterPromotion
+        else { return nil }
+        return .endCycle(.waitingForCheckpointBeforeRewind(leader.name), again: .milliseconds(500))
+    }
+
+    private static let delayRewindRetry = Rule(
+        "rewind-later", "The last attempt could not begin or was called off: not again at once (HA-246)."
+    ) { situation in
+        guard situation.ruleState.divergence == .diverged, canRewind(situation),
+            let leader = serverToCompareTimelinesWith(situation),
+            situation.hasElapsed(lessThan: situation.settings.loopWait, since: situation.ruleState.rewindPostponedAt)
+        else { return nil }
+        return .endCycle(.rewindPostponed(leader), again: .seconds(1))
+    }
+
+    private static let rewind = Rule("rewind", "What the leader never had is cut off and replaced (HA-238).") {
+        situation in
+        guard situation.ruleState.divergence == .diverged, canRewind(situation),
+            let leader = serverToCompareTimelinesWith(situation)
+        else {
+            return nil
+        }
+        return .act(.startJob(.rewind(from: leader)), because: .rewinding(leader))
+    }
+
+    private static let keepDivergedDataWhilePaused = Rule(
+        "paused-diverged",
+        "In maintenance mode nothing is thrown away: what a switchover has left diverged waits for its end (HA-167)."
+    ) { situation in
+        guard situation.isPaused, situation.server == .stopped, serverToCompareTimelinesWith(situation) != nil,
+            needsCloning(situation)
+        else {
+            return nil
+        }
+        return .endCycle(.notRunningWhilePaused)
+    }
+
+    private static let cloneAfterFailedRewind = Rule(
+        "clone-after-failed-rewind", "The operator allows throwing the data away when a rewind fails (HA-245)."
+    ) {
+        situation in
+        guard case .rewindFailed = situation.ruleState.divergence, serverToCompareTimelinesWith(situation) != nil,
+            situation.settings.removeDataDirectoryOnRewindFailure
+                || situation.settings.removeDataDirectoryOnDivergedTimelines
+        else { return nil }
+        return .act(.startJob(.reinitialize(from: cloneSource(situation))), because: .reinitializingDiverged)
+    }
+
+    private static let cloneIfDiverged = Rule(
+        "clone-diverged", "Nothing to rewind with, but the operator allows throwing the data away (HA-247)."
+    ) {
+        situation in
+        guard
+            situation.ruleState.divergence == .diverged && !canRewind(situation) || timelineConflict(situation) != nil,
+            serverToCompareTimelinesWith(situation) != nil, situation.leader != nil,
+            situation.settings.removeDataDirectoryOnDivergedTimelines
+        else { return nil }
+        return .act(.startJob(.reinitialize(from: cloneSource(situation))), because: .reinitializingDiverged)
+    }
+
+    private static let waitForManualReinit = Rule(
+        "needs-copy",
+        "Two timelines of the same number must never mix: neither started nor rewound, the operator must decide."
+    ) { situation in
+        guard let why = timelineConflict(situation), serverToCompareTimelinesWith(situation) != nil else { return nil }
+        return .endCycle(.needsReinit(why))
+    }
+
+    private static let startAsReplica = Rule("start", "Everything else is sorted out by streaming.") { situation in
+        guard situation.server == .stopped, situation.leader != nil, !situation.holdsLeaderLock else { return nil }
+        let target = UpstreamTimelineCheck.upstreamAtStartup(
+            desired: FollowerRules.desiredUpstream(situation), situation)
+        return .act(.startJob(.start(.standby(target))), because: .startingAsSecondary)
+    }
+
+    /// Returns the server to compare timelines with, or nil if no other member is the leader. In a standby cluster, all
+    /// members including the leader compare with the remote primary (HA-229).
+    private static func serverToCompareTimelinesWith(_ situation: Situation) -> HistorySource? {
+        if let remote = situation.settings.standbyCluster { return remote.hasRemoteServer ? .remote : nil }
+        guard let leader = situation.leader, leader != situation.me else { return nil }
+        return .member(leader)
+    }
+
+    /// Returns the clone source for a reinitialization.
+    private static func cloneSource(_ situation: Situation) -> CloneSource {
+        guard let leader = situation.leader, leader != situation.me else { return .remote }
+        return EmptyDataDirectoryRules.cloneSource(situation, leader: leader)
+    }
+
+    /// Whether to compare timelines now. An inconclusive comparison is repeated after a delay. A replica that is still
+    /// not streaming after `ttl` is compared again, because the leader might have changed state since.
+    static func needsTimelineComparison(_ situation: Situation) -> Bool {
+        switch situation.ruleState.divergence {
+        case .unchecked: true
+        case .comparisonFailed:
+            !situation.hasElapsed(
+                lessThan: comparisonRetryDelay(situation), since: situation.ruleState.divergenceCheckedAt)
+        // Compare again after `ttl` even if a reinitialization is needed, because a later leader might have the same
+        // history as this member.
+        case .needsReinit:
+            !situation.hasElapsed(lessThan: situation.settings.ttl, since: situation.ruleState.divergenceCheckedAt)
+        case .none:
+            FollowerRules.shouldStream(situation)
+                && !situation.hasElapsed(
+                    lessThan: situation.settings.ttl, since: situation.ruleState.divergenceCheckedAt)
+        case .diverged, .rewindFailed: false
+        }
+    }
+
+    /// The delay before an inconclusive comparison is retried. It is longer for a running replica in a standby cluster,
+    /// because the remote primary can be unreachable for long and waiting costs nothing.
+    private static func comparisonRetryDelay(_ situation: Situation) -> Duration {
+        situation.isStandbyCluster && situation.runningServer != nil
+            ? situation.settings.ttl : situation.settings.loopWait
+    }
+
+    /// Whether the leader reports that it is a running primary. The result is always true in a standby cluster, because
+    /// the remote primary has no member key to check.
+    static func isLeaderRunningAsPrimary(_ situation: Situation) -> Bool {
+        if situation.isStandbyCluster { return true }
+        guard let leader = situation.cluster?.leaderMember else { return false }
+        return leader.role == .primary && leader.connectionURL != nil
+    }
+
+    /// Whether only a reinitialization can return this member to the leader's history.
+    private static func needsCloning(_ situation: Situation) -> Bool {
+        if case .rewindFailed = situation.ruleState.divergence { return true }
+        return situation.ruleState.divergence == .diverged && !canRewind(situation)
+            || timelineConflict(situation) != nil
+    }
+
+    private static func timelineConflict(_ situation: Situation) -> String? {
+        if case .needsReinit(let why) = situation.ruleState.divergence { why } else { nil }
+    }
+
+    private static func canRewind(_ situation: Situation) -> Bool {
+        situation.settings.usePgRewind && situation.controlData?.allowsRewind == true
+    }
+}

@@ -1,0 +1,111 @@
+// Combines the write deadlines for the two DCS keys on which a sealed failover can be based, `/sync` and `successors`.
+// A primary accepts writes only until the earlier deadline.
+
+import PatroniClusterModel
+import PatroniSupport
+
+/// The write deadlines for both takeover lists, `/sync` and `successors`. The settings determine which list the
+/// heartbeats carry, but a standby might still use older settings. So any list that a heartbeat has carried limits
+/// writes until the DCS has stored a newer version of that list.
+package struct CombinedWriteDeadlines: Sendable, Hashable {
+    package private(set) var forSyncKey = PrimaryWriteDeadline(.sync)
+    package private(set) var forSuccessorsKey = PrimaryWriteDeadline(.successors)
+
+    package init() {}
+
+    package var isEarlyTakeoverPossible: Bool {
+        forSyncKey.isEarlyTakeoverPossible || forSuccessorsKey.isEarlyTakeoverPossible
+    }
+    package func isReplacedAsLeader(_ me: MemberName) -> Bool {
+        forSyncKey.isReplacedAsLeader(me) || forSuccessorsKey.isReplacedAsLeader(me)
+    }
+
+    // MARK: List updates
+
+    /// Records the `/sync` and `successors` keys from a DCS read. `requestedAt` is when the read started.
+    package mutating func observe(
+        _ cluster: Cluster, requestedAt: Moment, receivedAt: Moment, by me: MemberName, isPrimary: Bool,
+        _ settings: ClusterSettings
+    ) {
+        forSyncKey.observe(
+            TakeoverList(cluster.sync), requestedAt: requestedAt, receivedAt: receivedAt, by: me, isPrimary: isPrimary,
+            mayInherit: settings.allowsSealedFailover && !settings.isPaused)
+        forSuccessorsKey.observe(
+            cluster.successors, requestedAt: requestedAt, receivedAt: receivedAt, by: me, isPrimary: isPrimary,
+            mayInherit: !cluster.successors.standbys.isEmpty)
+    }
+
+    package mutating func recordListWrite(_ list: TakeoverList, _ outcome: WriteOutcome, receivedAt now: Moment) {
+        switch list.key {
+        case .sync: forSyncKey.recordListWrite(list, outcome, receivedAt: now)
+        case .successors: forSuccessorsKey.recordListWrite(list, outcome, receivedAt: now)
+        }
+    }
+
+    package mutating func recordLockHeld(at requestedAt: Moment) {
+        forSyncKey.recordLockHeld(at: requestedAt)
+        forSuccessorsKey.recordLockHeld(at: requestedAt)
+    }
+
+    // MARK: Heartbeats
+
+    package mutating func beginHeartbeatRound(_ key: TakeoverList.DCSKey, at now: Moment, by me: MemberName)
+        -> KeyVersion?
+    {
+        forSyncKey.startFirstResponseTimeout(at: now)
+        return key == .sync
+            ? forSyncKey.beginHeartbeatRound(at: now, by: me) : forSuccessorsKey.beginHeartbeatRound(at: now, by: me)
+    }
+
+    package mutating func recordNoTakeoverPromise(by name: MemberName, for span: Duration, heartbeatSentAt sent: Moment)
+    {
+        forSyncKey.recordNoTakeoverPromise(by: name, for: span, heartbeatSentAt: sent)
+        if forSuccessorsKey.takeoverList.leader != nil {
+            forSuccessorsKey.recordNoTakeoverPromise(by: name, for: span, heartbeatSentAt: sent)
+        }
+    }
+
+    /// Records that a member rejected a heartbeat. Returns true if that member's promise not to take over has not
+    /// expired yet by the local clock.
+    package mutating func recordHeartbeatRefusal(by name: MemberName, heartbeatSentAt sent: Moment, at now: Moment)
+        -> Bool
+    {
+        let revoked = [
+            forSyncKey.recordHeartbeatRefusal(by: name, heartbeatSentAt: sent, at: now),
+            forSuccessorsKey.recordHeartbeatRefusal(by: name, heartbeatSentAt: sent, at: now),
+        ]
+        return revoked.contains(true)
+    }
+
+    package mutating func stopHeartbeats() {
+        forSyncKey.stopHeartbeats()
+        forSuccessorsKey.stopHeartbeats()
+    }
+
+    package var inContactWithAnyMemberUntil: Moment? { forSyncKey.inContactWithAnyMemberUntil }
+    package func isInContactWithAnyMember(at now: Moment) -> Bool { forSyncKey.isInContactWithAnyMember(at: now) }
+
+    // MARK: Deadlines
+
+    package func writeDeadline(for me: MemberName) -> Moment? {
+        Self.earlier(forSyncKey.writeDeadline(for: me), forSuccessorsKey.writeDeadline(for: me))
+    }
+
+    package func earliestTakeoverTime(from me: MemberName) -> Moment? {
+        Self.earlier(forSyncKey.earliestTakeoverTime(from: me), forSuccessorsKey.earliestTakeoverTime(from: me))
+    }
+
+    package func mustSuspendWrites(at now: Moment, me: MemberName) -> Bool {
+        forSyncKey.requiredStep(at: now, me: me) == .suspendWrites
+            || forSuccessorsKey.requiredStep(at: now, me: me) == .suspendWrites
+    }
+
+    package func nextStepChangeTime(after now: Moment, me: MemberName) -> Moment? {
+        Self.earlier(
+            forSyncKey.nextStepChangeTime(after: now, me: me), forSuccessorsKey.nextStepChangeTime(after: now, me: me))
+    }
+
+    private static func earlier(_ one: Moment?, _ other: Moment?) -> Moment? {
+        one.map { min($0, other ?? $0) } ?? other
+    }
+}

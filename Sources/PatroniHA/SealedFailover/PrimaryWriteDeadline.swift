@@ -1,0 +1,261 @@
+// Computes how long a primary can accept writes with sealed failover. The limit depends on how long its standbys have
+// promised, in their heartbeat responses, not to take over.
+
+import PatroniClusterModel
+import PatroniSupport
+
+/// Tracks how long this primary can accept writes before a sealed failover could promote another member. Such a
+/// failover can happen long before the lease expires. It requires `quorum + 1` of the standbys in a ``TakeoverList`` to
+/// seal (stop receiving WAL), and they seal only on a list version that a heartbeat has carried.
+///
+/// Writes are therefore safe until a heartbeat carries the list's current version. Afterwards they are safe as long as
+/// all but `quorum` of the standbys have promised, in their heartbeat responses, not to seal.
+///
+/// When the promises run out, this member must write a new list in its own name. The DCS accepts that write from either
+/// this member or a successor, but never from both.
+///
+/// This member measures each promise from just before it sent the heartbeat. The standby measures from the heartbeat's
+/// arrival, which is later.
+package struct PrimaryWriteDeadline: Sendable, Hashable {
+    /// Whether standbys might have received heartbeats that carried the current takeover list. If so, they can start a
+    /// sealed failover when the heartbeats stop.
+    private enum TakeoverRisk: Sendable, Hashable {
+        /// The agent has just started, and has not read the takeover list from the DCS yet.
+        case unknown
+        case none
+        /// The previous agent process of this member might have sent heartbeats at an unknown time.
+        case possibleFromPreviousAgent
+        case possibleSince(Moment)
+    }
+
+    private var takeoverRisk = TakeoverRisk.unknown
+    /// The takeover list as last read from the DCS or written to it.
+    package private(set) var takeoverList: TakeoverList
+    /// When the response to this member's last write of the takeover list arrived. A DCS read that started earlier
+    /// might not include that write.
+    private var lastListWriteConfirmedAt = Moment(nanoseconds: 0)
+    /// When the takeover list was found missing from the DCS although this member did not remove it. Only a new leader
+    /// can have removed it.
+    private var listMissingSince: Moment?
+    /// For each standby, by normalized member name, the time until which it has promised not to take over.
+    private var promiseExpiryByStandby: [String: Moment] = [:]
+    /// For each standby, the time at which its promise not to take over expires if the full promised duration is
+    /// counted. For `/sync`, that duration is the standby's `sealed_failover_silence`.
+    private var uncappedPromiseExpiryByStandby: [String: Moment] = [:]
+    /// Responses to heartbeats that were sent before this moment are ignored.
+    private var promisesRevokedBefore: Moment?
+    /// The time by which the first standby must respond to a heartbeat, or nil if no heartbeats are being sent.
+    private var firstHeartbeatResponseDeadline: Moment?
+
+    package init(_ key: TakeoverList.DCSKey) { takeoverList = key == .sync ? TakeoverList(.none) : .noSuccessors }
+
+    /// Whether another member could take over before the lease expires.
+    package var isEarlyTakeoverPossible: Bool {
+        switch takeoverRisk {
+        case .none, .unknown: false
+        case .possibleFromPreviousAgent, .possibleSince: true
+        }
+    }
+
+    /// Whether another member has become the leader in the takeover list after this member's heartbeats carried that
+    /// list.
+    package func isReplacedAsLeader(_ me: MemberName) -> Bool {
+        isEarlyTakeoverPossible && takeoverList.leader != nil && !takeoverList.isLed(by: me)
+    }
+
+    // MARK: List updates
+
+    /// Records a takeover list that was read from the DCS. `requestedAt` is when the read started. `mayInherit` is true
+    /// if the previous agent process of this member might have sent heartbeats.
+    package mutating func observe(
+        _ list: TakeoverList, requestedAt: Moment, receivedAt: Moment, by me: MemberName, isPrimary: Bool,
+        mayInherit: Bool
+    ) {
+        guard requestedAt >= lastListWriteConfirmedAt else { return }
+        let isOurs = list.isLed(by: me)
+        if takeoverRisk == .unknown { takeoverRisk = isOurs && mayInherit ? .possibleFromPreviousAgent : .none }
+        // There is nothing left to protect if the takeover list names another leader and this server is not a primary.
+        // The list version that the heartbeats carried has been replaced permanently.
+        if !isOurs, !isPrimary { takeoverRisk = .none }
+        listMissingSince = list.leader == nil && isEarlyTakeoverPossible ? listMissingSince ?? receivedAt : nil
+        self.takeoverList = list
+    }
+
+    /// Records that this member wrote the takeover list to the DCS, for any reason.
+    package mutating func recordListWrite(_ new: TakeoverList, _ outcome: WriteOutcome, receivedAt now: Moment) {
+        // Ignore the write unless it is known to have changed the version. If the DCS did not respond, the version that
+        // the heartbeats carried might still exist. Kubernetes also keeps the version if the value is unchanged.
+        guard case .written(let version) = outcome, version == nil || version != takeoverList.version else { return }
+        takeoverList = new.withVersion(version)
+        (takeoverRisk, listMissingSince, lastListWriteConfirmedAt) = (.none, nil, now)
+    }
+
+    /// Records that this member held the leader lock. If it held the lock after the takeover list disappeared, there
+    /// was no takeover, because a successor takes the lock before it can remove the list.
+    package mutating func recordLockHeld(at requestedAt: Moment) {
+        if let listMissingSince, requestedAt > listMissingSince { (takeoverRisk, self.listMissingSince) = (.none, nil) }
+    }
+
+    // MARK: Heartbeats
+
+    /// Starts the timeout for the first heartbeat response, so that the leader also detects the case in which no member
+    /// ever responds.
+    mutating func startFirstResponseTimeout(at now: Moment) {
+        firstHeartbeatResponseDeadline = firstHeartbeatResponseDeadline ?? now + Heartbeat.noTakeoverPromiseDuration
+    }
+
+    /// Starts a round of heartbeats and returns the takeover list version that they carry. If the result is nil, the
+    /// heartbeats only collect promises and do not enable a sealed failover.
+    package mutating func beginHeartbeatRound(at now: Moment, by me: MemberName) -> KeyVersion? {
+        startFirstResponseTimeout(at: now)
+        guard takeoverList.isLed(by: me), let stamp = takeoverList.versionQualifiedByKey else { return nil }
+        if !isEarlyTakeoverPossible {
+            // Do not send the list version until enough standbys have promised not to take over. Otherwise the write
+            // deadline would pass immediately and force another write of the list.
+            guard let end = tooFewPromisesAt, end > now else { return nil }
+            takeoverRisk = .possibleSince(now)
+        }
+        return stamp
+    }
+
+    package mutating func recordNoTakeoverPromise(by name: MemberName, for span: Duration, heartbeatSentAt sent: Moment)
+    {
+        guard sent >= promisesRevokedBefore ?? sent else { return }
+        promiseExpiryByStandby[name.lowercasedApplicationName] = max(
+            promiseExpiryByStandby[name.lowercasedApplicationName] ?? sent,
+            sent + min(span, Heartbeat.noTakeoverPromiseDuration))
+        if takeoverList.key == .sync {
+            uncappedPromiseExpiryByStandby[name.lowercasedApplicationName] = max(
+                uncappedPromiseExpiryByStandby[name.lowercasedApplicationName] ?? sent, sent + span - span / 50)
+        }
+    }
+
+    /// Records that a member rejected a heartbeat. If that member's earlier promise not to take over is still valid by
+    /// the local clock, the local clock might have been stopped, as in a paused virtual machine. In that case this
+    /// method revokes all older promises and returns true.
+    package mutating func recordHeartbeatRefusal(by name: MemberName, heartbeatSentAt sent: Moment, at now: Moment)
+        -> Bool
+    {
+        let sameRound = sent + Heartbeat.noTakeoverPromiseDuration
+        guard let last = promiseExpiryByStandby[name.lowercasedApplicationName], last <= sameRound,
+            let end = promiseExpiry(of: name),
+            now < max(end, uncappedPromiseExpiryByStandby[name.lowercasedApplicationName] ?? end)
+        else { return false }
+        promiseExpiryByStandby = promiseExpiryByStandby.filter {
+            $0.key != name.lowercasedApplicationName && $0.value >= sameRound
+        }
+        uncappedPromiseExpiryByStandby = uncappedPromiseExpiryByStandby.filter { [promiseExpiryByStandby] in
+            promiseExpiryByStandby[$0.key] != nil
+        }
+        promisesRevokedBefore = max(sent, promisesRevokedBefore ?? sent)
+        return true
+    }
+
+    /// Discards all promises that standbys made in their heartbeat responses, because this member is no longer the
+    /// leader and sends no heartbeats.
+    package mutating func stopHeartbeats() {
+        (promiseExpiryByStandby, uncappedPromiseExpiryByStandby, firstHeartbeatResponseDeadline) = ([:], [:], nil)
+    }
+
+    /// The time until which at least one member, synchronous or not, is known to be in contact. It is nil if no
+    /// heartbeats are being sent.
+    package var inContactWithAnyMemberUntil: Moment? {
+        firstHeartbeatResponseDeadline.map { max($0, promiseExpiryByStandby.values.max() ?? $0) }
+    }
+
+    package func isInContactWithAnyMember(at now: Moment) -> Bool {
+        inContactWithAnyMemberUntil.map { now < $0 } ?? true
+    }
+
+    // MARK: Deadlines
+
+    private var requiredPromiseCount: Int { takeoverList.standbys.count - takeoverList.quorum }
+
+    /// Returns the time until which the standby has promised not to take over on this takeover list. For the
+    /// `successors` list, 2% is subtracted for clock drift, because the fixed margin covers the drift only for the
+    /// two-second promises of `/sync`.
+    private func promiseExpiry(of name: MemberName) -> Moment? {
+        guard let end = promiseExpiryByStandby[name.lowercasedApplicationName] else { return nil }
+        return takeoverList.key == .sync
+            ? end
+            : end - Heartbeat.noTakeoverPromiseDuration + takeoverList.heartbeatSilenceTimeout - takeoverList
+                .heartbeatSilenceTimeout / 50
+    }
+
+    /// The time from which too few standbys are bound by a promise not to take over, or nil if there never were enough
+    /// promises.
+    private var tooFewPromisesAt: Moment? {
+        lastMomentWithEnoughPromises(takeoverList.standbys.compactMap(promiseExpiry))
+    }
+
+    private func lastMomentWithEnoughPromises(_ ends: [Moment]) -> Moment? {
+        let kept = ends.sorted(by: >)
+        return requiredPromiseCount > 0 && kept.count >= requiredPromiseCount ? kept[requiredPromiseCount - 1] : nil
+    }
+
+    /// Returns when writes must stop, or nil if only the lease limits them because no member can take over earlier.
+    package func writeDeadline(for me: MemberName) -> Moment? {
+        guard isEarlyTakeoverPossible else { return nil }
+        // Stop writes at once if this member has been or might have been replaced, because the standbys' promises then
+        // no longer apply.
+        guard takeoverList.isLed(by: me), case .possibleSince(let began) = takeoverRisk else {
+            return Moment(nanoseconds: 0)
+        }
+        if requiredPromiseCount <= 0 { return nil }
+        if let promisesRevokedBefore, promisesRevokedBefore >= began { return tooFewPromisesAt ?? began }
+        // Allow at least one promise duration from the first heartbeat, because no standby can take over sooner than
+        // that.
+        return max(began + Heartbeat.noTakeoverPromiseDuration, tooFewPromisesAt ?? began)
+    }
+
+    /// Returns when a takeover becomes possible, based on the full duration of the standbys' promises. A host that
+    /// resumes from a freeze before this time does not have to be fenced.
+    ///
+    /// Writes are still suspended at the earlier ``writeDeadline(for:)``. The reason is that `/sync` does not store the
+    /// timeout, so a standby whose agent restarts with a lower setting forgets the rest of its promise.
+    package func earliestTakeoverTime(from me: MemberName) -> Moment? {
+        let limit = writeDeadline(for: me)
+        guard let limit, takeoverList.isLed(by: me), case .possibleSince = takeoverRisk else { return limit }
+        return max(
+            limit,
+            lastMomentWithEnoughPromises(
+                takeoverList.standbys.compactMap { uncappedPromiseExpiryByStandby[$0.lowercasedApplicationName] })
+                ?? limit)
+    }
+
+    package enum Step: Sendable, Hashable {
+        case allowWrites
+        /// Too few standbys have promised not to take over, so the leader must write a new version of the takeover
+        /// list.
+        case rewriteTakeoverList
+        /// Another member could be promoted from now on, so writes must be suspended.
+        case suspendWrites
+    }
+
+    package func requiredStep(at now: Moment, me: MemberName) -> Step {
+        guard let end = writeDeadline(for: me) else { return .allowWrites }
+        if now >= end - Heartbeat.suspensionMargin { return .suspendWrites }
+        return now >= end - timeReservedForListRewrite ? .rewriteTakeoverList : .allowWrites
+    }
+
+    /// Returns the next time at which the result of ``requiredStep(at:me:)`` changes without a new event.
+    package func nextStepChangeTime(after now: Moment, me: MemberName) -> Moment? {
+        guard let end = writeDeadline(for: me) else { return nil }
+        return [end - timeReservedForListRewrite, end - Heartbeat.suspensionMargin].first { $0 > now }
+    }
+
+    /// The time before the write deadline that is reserved for rewriting the takeover list in the DCS.
+    private var timeReservedForListRewrite: Duration { takeoverList.heartbeatSilenceTimeout / 2 }
+
+    /// Returns the candidates whose promise not to take over lasts long enough for them to be in the takeover list. An
+    /// unlisted member needs a more recent promise than a listed member, so that a slow member does not enter and leave
+    /// the list with every heartbeat.
+    package func standbysEligibleForTakeoverList(among candidates: [MemberName], at now: Moment) -> [MemberName] {
+        candidates.filter { name in
+            promiseExpiry(of: name).map {
+                now < $0
+                    - (takeoverList.hasStandby(name) ? timeReservedForListRewrite : timeReservedForListRewrite * 1.5)
+            } ?? false
+        }
+    }
+}

@@ -1,0 +1,87 @@
+// Reacts to a DCS that has lost changes, for example after a restore from a backup. The rules in `RestoredDCSRules` decide on the recovery.
+
+import Logging
+import PatroniClusterModel
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class DCSRollbackHandler {
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
+    private let lease: LeaseStatus
+    private let duplicates: MemberKeyGuard
+    private let syncPlanner: SyncPlanner
+    private let takeoverLists: TakeoverLists
+    private let dcs: any DCSClient
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, lease: LeaseStatus,
+        duplicates: MemberKeyGuard, syncPlanner: SyncPlanner, takeoverLists: TakeoverLists, dcs: any DCSClient,
+        time: any TimeSource, log: Logger
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.postgres = postgres
+        self.lease = lease
+        self.duplicates = duplicates
+        self.syncPlanner = syncPlanner
+        self.takeoverLists = takeoverLists
+        self.dcs = dcs
+        self.time = time
+        self.log = log
+    }
+
+    private var me: MemberName { config.memberName }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    /// The newest key versions that this member has read or written. A later DCS read with older versions means that
+    /// the DCS has lost changes.
+    var newestKnownVersions: DCSRollbackDetector {
+        var known = cluster.rollbackDetector
+        known.recordSyncVersion(syncPlanner.lastWrittenSyncKeyVersion)
+        return known
+    }
+
+    /// Discards the state that was derived from the lost changes. `start` is when the read of `restored` began.
+    func recordRollback(to restored: Cluster, requestedAt start: Moment) {
+        log.warning(
+            "the DCS has lost changes that this member has already seen: it was restored or re-created, or keys were deleted"
+        )
+        let deadline = leaderLockReclaimDeadline
+        cluster.recordRollback(to: restored, at: now, ttl: settings.ttl, reclaimDeadline: deadline)
+        duplicates.recordDCSRollback()
+        syncPlanner.reset()
+        if deadline != nil { takeoverLists.revert(to: restored, requestedAt: start) }
+    }
+
+    /// Changes a renewal's result from `lostTo` to `unknown` if the DCS has lost changes. A renewal can be the first
+    /// request to reach a restored DCS. With `unknown`, the lease remains valid and the next cycle reclaims the leader
+    /// lock.
+    func correctRenewalResultForRollback(_ response: LeaderLockResponse) async -> LeaderLockResponse {
+        guard case .lostTo = response, leaderLockReclaimDeadline != nil else { return response }
+        let known = newestKnownVersions
+        guard let state = try? await dcs.readLatestCluster(by: now + .seconds(1)),
+            known.hasSeenChangesMissing(from: state)
+        else {
+            return response
+        }
+        return .unknown(DCSError(.unavailable, "the DCS has lost recent changes"))
+    }
+
+    /// Until when this member can take the leader lock back after the DCS has lost changes. Nil unless this member is
+    /// the leader. In maintenance mode a primary remains the leader without a lease.
+    private var leaderLockReclaimDeadline: Moment? {
+        guard !takeoverLists.allowances.isReplacedAsLeader(me) else { return nil }
+        if let expiry = lease.expiry, now < expiry {
+            return max(expiry - settings.shutdownMarginBeforeLeaseExpiry, min(expiry, now + .seconds(1)))
+        }
+        let isLeader = settings.isPaused && postgres.status.isPrimary && cluster.lastWithLeader?.leaderName == me
+        return isLeader ? now + settings.retryTimeout : nil
+    }
+}

@@ -1,0 +1,150 @@
+// Builds the cluster of the new major version next to the data directory. Both the real upgrade and its rehearsal on a
+// schema-only copy use this code.
+
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniPlatform
+import PatroniPorts
+import PatroniPostgres
+import PatroniSupport
+import SystemPackage
+
+/// The cluster to upgrade, and the old and new binaries.
+struct UpgradeContext: Sendable {
+    var configuration: MemberConfiguration
+    var facts: UpgradeFacts
+    var oldBinaries: PostgresBinaries
+    var newBinaries: PostgresBinaries
+    var newVersion: Int
+    var time: any TimeSource
+
+    /// Creates an empty cluster whose initdb settings match the member's, as pg_upgrade requires.
+    func runInitdb(
+        _ directory: FilePath, binaries: PostgresBinaries, version: Int, options: [String] = [],
+        in workspace: UpgradeWorkspace, by deadline: Moment
+    ) async throws(JobFailure) {
+        let data = configuration.layout.dataDirectory
+        let mode = try await runFileOperation { () throws(FileError) in try FileOwnership.of(data)?.mode ?? 0 }
+        var arguments =
+            facts.initdbSettings.initdbOptions(version: version) + options + ["--pgdata=\(directory.string)"]
+        if mode & 0o050 != 0 { arguments.append("--allow-group-access") }
+        try await workspace.runRequiringSuccess(binaries.path(.initdb), arguments, with: binaries, by: deadline)
+    }
+}
+
+/// A pg_upgrade run that has been prepared. Its target is an empty cluster of the new version that has started once
+/// with the member's configuration.
+struct PreparedPgUpgrade: Sendable {
+    let context: UpgradeContext
+    /// The directories that the conversion uses: either the member's real directories or those of a rehearsal on a
+    /// schema-only copy.
+    let layout: UpgradeLayout
+    let newServer: IsolatedServer
+    let capabilities: VersionCapabilities
+    /// Messages about settings that the new version will not use.
+    let omittedSettingWarnings: [String]
+    private let timeline: UpgradeTimeline
+
+    /// Creates the empty cluster without affecting the old server, which can be running. `lastTimeline` is the highest
+    /// timeline recorded in the DCS.
+    init(
+        _ context: UpgradeContext, in layout: UpgradeLayout, lastTimeline: Timeline?, by deadline: Moment
+    ) async throws(JobFailure) {
+        let (workspace, binaries, version) = (layout.workspace, context.newBinaries, context.newVersion)
+        let configuration = context.configuration
+        let staged = try await runFileOperation { () throws(FileError) -> FilePath in
+            try workspace.create()
+            return layout.newClusterStagingDirectory
+        }
+        try await context.runInitdb(staged, binaries: binaries, version: version, in: workspace, by: deadline)
+        let listing = try await workspace.run(
+            binaries.path(.postgres), ["--single", "-D", staged.string, "template1"], with: binaries,
+            input: VersionCapabilities.query + "\n", by: deadline)
+        capabilities = VersionCapabilities(singleUserOutput: listing.output)
+        if capabilities.settingDefaults.isEmpty {
+            throw JobFailure("could not start PostgreSQL \(version): \(listing.errorSummary)")
+        }
+        timeline = try await UpgradeTimeline(after: lastTimeline, configuration, binaries: binaries, by: deadline)
+        try await workspace.runRequiringSuccess(
+            binaries.path(.resetWAL), timeline.pgResetwalArguments + [staged.string], with: binaries, by: deadline)
+        let disabled = try await configuration.copyFiles(to: staged, for: binaries, by: deadline)
+        try await runFileOperation { () throws(FileError) in
+            for file in context.facts.referencedFiles.map({ configuration.layout.dataDirectory.pushing(FilePath($0)) })
+            where FileReading.exists(file)
+                && !FileReading.exists(configuration.layout.relocating(file, to: staged))
+            {
+                throw FileError("carry over the configuration file", file, .notFound)
+            }
+        }
+        let written = try await configuration.isolatedServer(
+            on: staged, binaries: binaries, version: version, in: workspace, by: deadline)
+        omittedSettingWarnings =
+            disabled.sorted().map { "PostgreSQL \(version) has no setting \"\($0)\": it is commented out" }
+            + written.warnings.map { "PostgreSQL \(version): \($0)" }
+        (self.context, self.layout, newServer) = (context, layout, written.server)
+        try await newServer.run(.privateSocketWithMemberAuthentication, by: deadline)
+    }
+
+    /// Runs pg_upgrade from the stopped old cluster, starts the new cluster once more, and marks it as converted. The
+    /// old cluster remains usable, because no table has been modified.
+    func run(by deadline: Moment) async throws(JobFailure) -> (database: UpgradedClusterMarker, result: PgUpgradeResult)
+    {
+        let (configuration, facts, staged) = (context.configuration, context.facts, newServer.dataDirectory)
+        let old = try await configuration.isolatedServer(
+            on: layout.dataDirectory, binaries: context.oldBinaries, version: facts.version, in: layout.workspace,
+            by: deadline
+        ).server
+        let last = try await controlData(of: old, by: deadline)
+        let output = try await PgUpgrade(old: old, new: newServer, superuser: facts.initdbSettings.superuser).run(
+            by: deadline)
+        // The files are copied again, because ALTER SYSTEM could have changed them until the old server stopped.
+        try await configuration.copyFiles(to: staged, for: newServer.binaries, by: deadline)
+        let current = try await controlData(of: newServer, by: deadline)
+        guard current.timeline == timeline.number, let oldTimeline = last.timeline, let checkpoint = last.checkpoint
+        else { throw JobFailure("the new cluster is not on timeline \(timeline.number)") }
+        try await runFileOperation { () throws(FileError) in
+            try timeline.writeHistory(
+                from: layout.dataDirectory, leaving: oldTimeline, after: checkpoint, to: staged,
+                version: newServer.version, facts)
+        }
+        try await newServer.run(.privateSocketWithMemberAuthentication, by: deadline)
+        let database = try await runFileOperation { () throws(FileError) -> UpgradedClusterMarker in
+            try saveReport(output)
+            let walDirectory = try ExternalWALDirectory(layout).copyOldWALToWorkspace(
+                since: checkpoint, segmentSize: facts.segmentBytes)
+            let database = UpgradedClusterMarker(
+                systemIdentifier: current.systemIdentifier, oldVersion: facts.version,
+                binDirectory: newServer.binaries.binDirectory,
+                oldDataDestination: layout.unusedPathForOldData(version: facts.version), walDirectory: walDirectory,
+                oldDataDeletionScope: .tablespacesOnly)
+            try database.write(in: layout)
+            return database
+        }
+        let advice = PgUpgrade.advice(in: output).map { "pg_upgrade: \($0)" }
+        return (
+            database,
+            PgUpgradeResult(
+                newSystemIdentifier: current.systemIdentifier, oldTimeline: oldTimeline, postUpgradeAdvice: advice)
+        )
+    }
+
+    private func controlData(of server: IsolatedServer, by deadline: Moment) async throws(JobFailure) -> ControlData {
+        do throws(ControlDataError) {
+            return try await ControlDataReader(
+                dataDirectory: server.dataDirectory, binaries: server.binaries, time: context.time
+            ).read(by: deadline)
+        } catch { throw JobFailure(error.description) }
+    }
+
+    /// Saves pg_upgrade's output and SQL scripts. `delete_old_cluster.sh` is discarded, because it would delete the new
+    /// cluster once that has replaced the old data directory. This call blocks.
+    private func saveReport(_ output: String) throws(FileError) {
+        let (workspace, report) = (layout.workspace.path, layout.reportDirectory)
+        try FileTree.remove(report)
+        try FileTree.create(report)
+        try AtomicFile.write(report.appending("pg_upgrade.log"), output)
+        for name in try FileReading.names(in: workspace) where name.hasSuffix(".sql") {
+            try DurableFile.move(workspace.appending(name), to: report.appending(name))
+        }
+    }
+}

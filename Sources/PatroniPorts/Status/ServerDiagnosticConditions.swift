@@ -1,0 +1,18 @@
+// Local conditions that explain a member's state. They are reported by `GET /why`, and no rule depends on them.
+
+package struct ServerDiagnosticConditions: Sendable, Hashable {
+    /// The path of the data or WAL directory if its volume is full, and otherwise nil.
+    package var directoryOnFullVolume: String?
+    /// `recovery_min_apply_delay` of a delayed replica, with its unit.
+    package var recoveryMinApplyDelay: String?
+    /// Why the last attempt to run pg_rewind was postponed.
+    package var rewindObstacle: String?
+
+    package init(
+        directoryOnFullVolume: String? = nil, recoveryMinApplyDelay: String? = nil, rewindObstacle: String? = nil
+    ) {
+        self.directoryOnFullVolume = directoryOnFullVolume
+        self.recoveryMinApplyDelay = recoveryMinApplyDelay
+        self.rewindObstacle = rewindObstacle
+    }
+}

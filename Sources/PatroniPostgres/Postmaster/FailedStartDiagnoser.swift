@@ -1,0 +1,104 @@
+// Finds PostgreSQL's own error message for a failed start.
+
+import PatroniPlatform
+import PatroniSupport
+import SystemPackage
+
+/// Diagnoses a failed start of PostgreSQL.
+///
+/// The agent does not capture the postmaster's output through a pipe, because the postmaster can outlive the agent. The
+/// postmaster writes directly to the agent's standard error instead. Errors about settings, files and libraries are
+/// therefore reproduced with `postgres -C`, which starts no server. Later errors are read from the logging collector's
+/// file.
+struct FailedStartDiagnoser: Sendable {
+    let launch: PostmasterLaunch
+    let binaries: PostgresBinaries
+    /// The major version.
+    let version: Int
+    /// The file stamp of `current_logfiles` from before the start, which shows whether a new logging collector has
+    /// started since then. It is nil if the server is known to have started its logging collector. See
+    /// ``currentLogfilesStamp(in:)``.
+    let currentLogfilesStampBeforeStart: FileStamp?
+    /// The path of the agent's standard error, to which the postmaster writes if there is no logging collector. It can
+    /// be read back only if it is a regular file.
+    var standardErrorPath: FilePath = "/proc/self/fd/2"
+
+    /// Returns the stamp of `current_logfiles`, which changes when a logging collector starts.
+    static func currentLogfilesStamp(in dataDirectory: FilePath) async -> FileStamp? {
+        await offPool { () -> FileStamp? in FileStamp(dataDirectory.appending(currentLogfilesName)) }
+    }
+
+    private static let currentLogfilesName = "current_logfiles"
+
+    /// Returns PostgreSQL's error message, or a description of where to find it. `status` is the postmaster's wait
+    /// status, if known.
+    func message(status: Int32?, by deadline: Moment) async -> String {
+        if let reason = await configurationError(by: deadline) { return reason }
+        let ending = status.map { " (\(ProgramResult.Termination(waitStatus: $0)))" } ?? ""
+        let file: LogFile? = await offPool(by: deadline) { () -> LogFile? in collectorLogFile() } ?? nil
+        guard let file else {
+            if let reason = await LogFile(path: standardErrorPath).errorMessage(by: deadline) { return reason }
+            return
+                "PostgreSQL ended while starting\(ending); it wrote the reason to this agent's output: see the journal of "
+                + "its service, or its container's log"
+        }
+        // The logging collector can still be writing after the postmaster has exited.
+        let time = SystemTime()
+        for _ in 0..<10 {
+            if let reason = await file.errorMessage(by: deadline) { return reason }
+            await time.sleep(until: time.now + .milliseconds(50))
+        }
+        return "PostgreSQL ended while starting\(ending); the server's log tells why: \(file.path)"
+    }
+
+    /// Returns PostgreSQL's error message about its settings and files, or nil if they are valid.
+    func configurationError(by deadline: Moment) async -> String? {
+        // In version 15 and later, computing `shared_memory_size` also makes PostgreSQL load certificates and
+        // libraries.
+        let setting = version < 15 ? "data_directory" : "shared_memory_size"
+        let environment = await offPool {
+            Postmaster.environmentToIgnoreStalePID(in: launch.dataDirectory, programName: binaries.serverBinaryName)
+        }
+        let plain = ["--log_destination=stderr", "--log_line_prefix=", "--lc_messages=C"]
+        let result = try? await binaries.run(
+            .postgres, ["-C", setting] + launch.arguments + plain, environment: environment, english: true, by: deadline
+        )
+        guard let result, !result.isSuccess else { return nil }
+        return ServerLogText(result.errorOutput).exitReason
+    }
+
+    /// Returns the file that the logging collector of this start writes to. This call blocks.
+    private func collectorLogFile() -> LogFile? {
+        let list = launch.dataDirectory.appending(Self.currentLogfilesName)
+        guard FileStamp(list) != currentLogfilesStampBeforeStart, let text = try? FileReading.text(list, limit: 8192)
+        else {
+            return nil
+        }
+        // A line has the form `stderr log/postgresql.log`. If there are several formats, the first is used.
+        let words = text.prefix { !$0.isNewline }.split(separator: " ", maxSplits: 1).map { String($0) }
+        guard words.count == 2 else { return nil }
+        let path = launch.dataDirectory.pushing(FilePath(words[1]))
+        return LogFile(format: words[0], path: path)
+    }
+
+    private struct LogFile: Sendable {
+        var format = "stderr"
+        var path: FilePath
+
+        func errorMessage(by deadline: Moment) async -> String? {
+            await offPool(by: deadline) { () -> String? in readErrorMessage() } ?? nil
+        }
+
+        /// Reads the fatal error from the end of the file. This call blocks.
+        private func readErrorMessage() -> String? {
+            guard (try? FileReading.kind(path)) == .file, let end = try? FileReading.tail(of: path, atMost: 1 << 16)
+            else {
+                return nil
+            }
+            let lines = String(decoding: end, as: UTF8.self).split(whereSeparator: \.isNewline)
+            // In every locale, each start first logs the server version. Earlier lines belong to a previous start.
+            let start = lines.lastIndex { $0.contains("PostgreSQL ") && $0.contains(", compiled by ") } ?? 0
+            return ServerLogText(lines[start...].joined(separator: "\n"), format: format).exitReason
+        }
+    }
+}

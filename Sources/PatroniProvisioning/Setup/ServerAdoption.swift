@@ -1,0 +1,119 @@
+// `init --adopt`: derives a member configuration from a server that is already running.
+
+import PatroniConfiguration
+import PatroniPlatform
+import PatroniSupport
+import SystemPackage
+
+struct ServerAdoption: Sendable {
+    /// The agent gets its own roles, so that no existing password changes.
+    static let superuser = "patroni"
+    static let replicator = "patroni_replicator"
+
+    /// The output of `patroni --generate-config`.
+    let generatedConfiguration: JSON
+    /// The server's replication slots. The agent would drop slots that are not in its configuration, and their
+    /// consumers would lose their position.
+    let replicationSlotNames: [String]
+    let settings: AdoptedSettings
+
+    init(
+        generatedConfiguration: JSON, replicationSlotNames: [String] = [],
+        settings: AdoptedSettings = AdoptedSettings(queryResult: .null)
+    ) {
+        (self.generatedConfiguration, self.replicationSlotNames, self.settings) = (
+            generatedConfiguration, replicationSlotNames, settings
+        )
+    }
+
+    init(_ sql: LocalSQLRunner) async throws(NodeError) {
+        let roles = "'\(Self.superuser)', '\(Self.replicator)'"
+        let facts: String
+        do throws(NodeError) {
+            facts = try await sql.run(
+                "SELECT pg_catalog.pg_is_in_recovery(), count(*) FROM pg_catalog.pg_roles WHERE rolname IN (\(roles));")
+        } catch {
+            throw NodeError(
+                "--adopt needs a running server that lets the user postgres in through its socket (--port says which "
+                    + "one): \(error)")
+        }
+        if facts.hasPrefix("t") { throw NodeError("this server is a standby: adopt its primary") }
+        guard facts == "f|0" else {
+            throw NodeError("the agent needs the role names \(roles), and this server uses one: rename or drop it")
+        }
+        let program = FileReading.linkTarget("/proc/self/exe") ?? "patroni"
+        let text = try await sql.host.toolsAsPostgresUser.run([
+            program.string, "--generate-config", "--dsn", sql.connectionString(),
+        ])
+        replicationSlotNames = try await sql.run(
+            "SELECT slot_name || ' ' FROM pg_catalog.pg_replication_slots WHERE NOT temporary;"
+        )
+        .split(separator: " ").map(String.init)
+        generatedConfiguration = try NodeError.catching { try YAML.parse(text) }
+        // Check that the output is complete, because captured output is limited in size. The `tags` section comes last,
+        // so it is missing if the output was truncated.
+        guard generatedConfiguration["tags"] != nil else {
+            throw NodeError("cannot adopt the server: its configuration is too large")
+        }
+        let explicit = try await sql.run(AdoptedSettings.query)
+        settings = AdoptedSettings(queryResult: try NodeError.catching { try JSON.parse(explicit) })
+    }
+
+    /// The configuration files in the data directory that the new configuration supersedes, with their contents. If
+    /// these files were kept, they would override the new configuration or be copied to replicas with this node's
+    /// paths.
+    var supersededConfigurationFiles: [String: String] {
+        var files: [String: String] = [:]
+        for name in ["postgresql.conf", "postgresql.base.conf", "postgresql.auto.conf", "patroni.dynamic.json"] {
+            files[name] = try? FileReading.text(dataDirectory.appending(name))
+        }
+        return files
+    }
+
+    /// Returns whether any relation has an init fork, which means that it is unlogged. The agent starts the server as a
+    /// replica and promotes it, which resets unlogged relations.
+    func hasUnloggedRelations(_ tools: ToolRunner) async throws(NodeError) -> Bool {
+        let directories = ["base", "pg_tblspc"].map { dataDirectory.appending($0).string }
+        let search = ["-ignore_readdir_race", "-name", "*_init", "-print", "-quit"]
+        return try await !tools.run(["find", "-L"] + directories + search).isEmpty
+    }
+
+    var dataDirectory: FilePath { FilePath(generatedConfiguration["postgresql"]?["data_dir"]?.string ?? "") }
+    var binDirectory: FilePath { FilePath(generatedConfiguration["postgresql"]?["bin_dir"]?.string ?? "") }
+
+    /// Replaces the parameters and authentication rules of a new cluster with those of the adopted server.
+    func apply(to tree: inout JSONObject) {
+        var shared = generatedConfiguration["bootstrap"]?["dcs"]?["postgresql"]?["parameters"]?.object ?? [:]
+        var local = generatedConfiguration["postgresql"]?["parameters"]?.object ?? [:]
+        // A server that already uses TLS keeps the certificate that its clients trust.
+        let keepsCertificate = shared["ssl"] == "on" || shared["ssl"] == true
+        if keepsCertificate { local.apply(patch: ["ssl_cert_file": "server.crt", "ssl_key_file": "server.key"]) }
+        // Custom parameters belong to the application and stay in the dynamic configuration, regardless of their names.
+        for (name, value) in shared.pairs where MemberConfigurationBuilder.isNodeSpecific(name) && !name.contains(".") {
+            shared[name] = .none
+            // Drop these two parameters, because only Debian's service creates and uses their paths.
+            if ["external_pid_file", "stats_temp_directory"].contains(name) { continue }
+            if keepsCertificate || !name.hasPrefix("ssl") { local[name] = value }
+        }
+        // pg_rewind needs `wal_log_hints` to rewind a former primary.
+        shared["wal_log_hints"] = "on"
+        let rules = [
+            "host all \(Self.superuser) all scram-sha-256", "hostssl replication \(Self.replicator) all scram-sha-256",
+        ]
+        tree.apply(patch: [
+            "bootstrap": ["initdb": .null, "dcs": ["postgresql": ["parameters": .object(shared)]]],
+            "postgresql": [
+                "authentication": [
+                    "superuser": ["username": .string(Self.superuser)],
+                    "replication": ["username": .string(Self.replicator)],
+                ],
+                "pg_hba": JSON(strings: rules + (generatedConfiguration["postgresql"]?["pg_hba"]).stringArray),
+                "pg_ident": generatedConfiguration["postgresql"]?["pg_ident"] ?? .null, "parameters": .object(local),
+            ],
+        ])
+        if !replicationSlotNames.isEmpty {
+            tree.set(
+                .array(replicationSlotNames.map { ["name": .string($0)] }), at: ["bootstrap", "dcs", "ignore_slots"])
+        }
+    }
+}

@@ -1,0 +1,158 @@
+// Executes the setup plan of `init` or `join` step by step, and records each completed step.
+
+import PatroniPlatform
+import PatroniSupport
+import SystemPackage
+
+struct SetupProcedure {
+    let host: Host
+    private(set) var node: NodeRecord
+    private var layout: NodeLayout { host.layout }
+
+    /// Returns a description of the plan for the operator.
+    static func planDescription(_ node: NodeRecord, _ layout: NodeLayout) -> String {
+        guard let plan = node.unfinishedSetupPlan else { return "" }
+        var lines = [
+            node.role == .initialDatabaseNode
+                ? "make a certificate authority, certificates and passwords" : "make this machine's certificates"
+        ]
+        if plan.stopsUnusedDebianEtcd { lines.append("switch off etcd.service, which holds no keys") }
+        if node.runsEtcd { lines.append("run a member of etcd at \(layout.etcdClientURL(at: node.address))") }
+        let data = plan.postgresSetting("data_dir")
+        if plan.adoptsExistingServer {
+            lines.append(
+                "add the roles \(ServerAdoption.superuser) and \(ServerAdoption.replicator) to the server in \(data)")
+            lines.append("take it out of its service and RESTART it once, listening on all addresses")
+        } else if node.role != .witness {
+            if let server = plan.existingServer {
+                lines.append("switch off the server in \(server.dataDirectory), which has the port; its files stay")
+            }
+            lines.append(
+                node.role == .initialDatabaseNode ? "create a database in \(data)" : "copy the database to \(data)")
+        }
+        if node.role != .witness { lines.append("write \(layout.configurationFile), and start the service patroni") }
+        lines.append("start the service patroni-care")
+        return "\(node.name) at \(node.address), for the cluster \(node.scope). This will\n"
+            + lines.map { "  - \($0)" }.joined(separator: "\n")
+    }
+
+    /// Runs the remaining steps. On a node that is already set up, it only starts stopped services and waits for them.
+    mutating func run() async throws(NodeError) -> NodeRecord {
+        try node.write(layout)
+        while var plan = node.unfinishedSetupPlan {
+            try await performNextStep(plan)
+            guard let next = SetupPlan.Step.allCases.drop(while: { $0 != plan.nextStep }).dropFirst().first else {
+                break
+            }
+            plan.nextStep = next
+            node.stage = .settingUp(plan)
+            try node.write(layout)
+        }
+        if node.runsEtcd { try await host.services.enableAndStart(Services.etcd) }
+        if node.role != .witness {
+            let postgres = try LocalMember(host).settings["postgresql"]
+            if let data = postgres?["data_dir"]?.string, postgres?["config_dir"] == nil {
+                try await DebianClusterRegistry(host: host).unregister(FilePath(data))
+            }
+            try await host.services.enableAndStart(Services.agent)
+            host.printLine(
+                "\(node.name) \(try await LocalMember(host).waitUntilWritableOrStreaming(report: host.printLine))")
+        }
+        node.stage = .fullMember
+        try node.write(layout)
+        try await host.services.enableAndStart(Services.maintenance)
+        return node
+    }
+
+    private func performNextStep(_ plan: SetupPlan) async throws(NodeError) {
+        let database = InitialDatabase(host: host, plan: plan)
+        switch plan.nextStep {
+        case .certificates: try await writeCertificates(plan)
+        case .etcd: if node.runsEtcd { try await startEtcd(plan) }
+        case .roles: if plan.adoptsExistingServer { try await database.addRoles() }
+        case .database:
+            guard node.role != .witness else { return }
+            try await plan.existingServer?.stopAndDisable(host)
+            let parent = FilePath(plan.postgresSetting("data_dir")).parent
+            if !FileReading.exists(parent) {
+                try OwnedFile.createDirectory(parent, ownedBy: layout.postgresUser, mode: 0o755)
+            }
+            if plan.adoptsExistingServer {
+                try await database.prepareAdoptedConfigurationFiles()
+            } else if node.role == .initialDatabaseNode {
+                try await database.create()
+            }
+        case .configuration:
+            guard node.role != .witness else { return }
+            try OwnedFile.write(
+                layout.configurationFile, LocalConfigurationFile.text(plan.settings),
+                for: .group(of: layout.postgresUser))
+        case .agent: break
+        }
+    }
+
+    private func writeCertificates(_ plan: SetupPlan) async throws(NodeError) {
+        let agent = OwnedFile.Readers.group(of: layout.postgresUser)
+        try OwnedFile.createDirectory(layout.certificateDirectory, for: agent)
+        var files = plan.pemFiles
+        if node.role == .initialDatabaseNode {
+            // Nothing trusts the CA until this step is complete, so a repeated step can safely create a new one.
+            let new = try await CertificateAuthority(host: host).create(for: node.scope)
+            files = [SetupPlan.caCertificateFileName: new.certificate, SetupPlan.caKeyFileName: new.key]
+        }
+        for (name, text) in files {
+            if name == SetupPlan.caKeyFileName {
+                try OwnedFile.write(layout.caKey, text, for: .owner)
+            } else {
+                try OwnedFile.write(layout.certificateDirectory.appending(FilePath(name).fileName), text, for: agent)
+            }
+        }
+        if node.runsEtcd {
+            try OwnedFile.createDirectory(layout.etcdConfigurationDirectory, for: .group(of: layout.etcdUser))
+            try OwnedFile.write(
+                layout.etcdCACertificate, try OwnedFile.read(layout.caCertificate), for: .group(of: layout.etcdUser))
+        }
+        try await CertificateAuthority(host: host).installInitialCertificates(for: node)
+    }
+
+    /// Returns whether an earlier attempt to set up etcd left data that must be deleted. On the cluster's first node,
+    /// the data is always deleted: no agent has written to etcd yet, and an etcd whose first start was interrupted
+    /// might never elect a leader. On other nodes, the data is deleted if the member has since been removed, because it
+    /// cannot start under its old identity.
+    private func hasStaleEtcdData(_ admin: EtcdAdmin) async -> Bool {
+        if OwnedFile.isEmptyOrMissing(layout.etcdDataDirectory) { return false }
+        if node.role == .initialDatabaseNode { return true }
+        guard let etcdStatus = try? await admin.clusterStatus() else { return false }
+        return etcdStatus.hasQuorum && etcdStatus.member(at: node.address) == nil
+    }
+
+    private func startEtcd(_ plan: SetupPlan) async throws(NodeError) {
+        if plan.stopsUnusedDebianEtcd { try await host.services.disableAndStop("etcd.service") }
+        let admin = try EtcdAdmin(host, node)
+        var others: [EtcdClusterStatus.Member] = []
+        if await hasStaleEtcdData(admin) {
+            try await host.services.stop(Services.etcd)
+            try OwnedFile.remove(layout.etcdDataDirectory)
+        }
+        if node.role != .initialDatabaseNode {
+            let etcdStatus = try await admin.addLearner(
+                node.name, at: node.address, hasData: !OwnedFile.isEmptyOrMissing(layout.etcdDataDirectory))
+            others = etcdStatus.members.filter { $0.address != node.address }
+        }
+        try OwnedFile.createDirectory(layout.etcdDataDirectory, ownedBy: layout.etcdUser, mode: 0o700)
+        try EtcdSettings(layout: layout).write(for: node, joining: others)
+        try await host.services.enableAndStart(Services.etcd)
+        let etcdStatus = try await admin.promoteLearner(at: node.address)
+        try await retrying(within: .seconds(30)) { () throws(NodeError) in
+            try await admin.recordDeparture(
+                ofNode: node.name, hasDeparted: false, etcdURL: try admin.healthyVoterURL(in: etcdStatus))
+        }
+        try EtcdEndpointsFile(layout: layout).update(etcdStatus)
+        try await retrying(within: .seconds(30)) { () throws(NodeError) in
+            guard try await NodeMembership(host: host, node: node).saveEtcdMemberIdentity(using: admin) else {
+                throw NodeError("etcd on this node has no leader\nHINT: See \"journalctl -u patroni-etcd\".")
+            }
+        }
+        host.printLine("etcd runs on \(etcdStatus.voters.map(\.displayName).joinedAsList("and"))")
+    }
+}

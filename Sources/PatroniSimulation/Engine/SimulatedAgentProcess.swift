@@ -1,0 +1,153 @@
+// One run of a member's agent, from its start to its crash or exit.
+
+import PatroniHA
+import PatroniLoop
+import PatroniPorts
+import PatroniSupport
+
+/// One simulated agent process, also called an incarnation. A restarted agent is a new incarnation of the same member,
+/// and incarnations are numbered throughout a simulation run.
+///
+/// An agent makes progress only through simulated I/O and timers, and each of its pending waits is represented by a
+/// ``PendingWait``. The waits of a frozen incarnation are completed when it thaws. When an incarnation dies, all of its
+/// waits are abandoned at once. Its tasks then run to completion without any effect and with a fast-forwarded clock, so
+/// that their memory is released.
+final class SimulatedAgentProcess {
+    let number: Int
+    let memberIndex: Int
+    private(set) var agent: Agent?
+    var isDead = false
+    var isFrozen = false
+    /// The results and messages that arrived while the agent was frozen. They are delivered when it thaws.
+    private var deferredDeliveries: [() -> Void] = []
+    private var pendingWaits = PendingWaitTable()
+    /// The fast-forwarded clock that the tasks of a dead agent read while they run to completion.
+    var timeAfterDeath = Moment(nanoseconds: 0)
+    var taskYieldsAfterDeath = 0
+    let postmasterExits: AsyncStream<Void>
+    let postmasterExitContinuation: AsyncStream<Void>.Continuation
+    /// The DCS server that this agent uses.
+    var dcsLink: DCSLink
+    /// The agent's watch on the DCS.
+    var watchStream = SimulatedWatchStream()
+    /// The timings that the agent's DCS client uses.
+    var dcsTimings = DCSTimings()
+    /// The DCS client. It is closed when the incarnation dies, so that its tasks end.
+    private var dcs: (any DCSClient)?
+    /// The lease that the agent considers valid, on its own clock.
+    var lease = Lease.none
+    /// Whether the agent last observed the cluster in maintenance mode.
+    var isInMaintenanceMode = false
+    /// The time of the agent's first decision, by which it had determined whether a server was running.
+    var firstDecisionTime: Moment?
+    /// Whether the operator is stopping the agent.
+    var isShutdownRequested = false
+    /// Whether the agent has set `synchronous_standby_names` or read it from a running server. While this is false,
+    /// starting PostgreSQL writes the value that the operator configured.
+    var knowsSynchronousStandbyNames = false
+    /// Whether this agent started PostgreSQL, as opposed to finding it running.
+    var hasStartedServer = false
+    /// The number of operator requests that this agent is executing.
+    var operatorJobCount = 0
+
+    init(number: Int, memberIndex: Int) {
+        self.number = number
+        self.memberIndex = memberIndex
+        dcsLink = DCSLink(member: memberIndex)
+        (postmasterExits, postmasterExitContinuation) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
+    }
+
+    func use(_ agent: Agent) { self.agent = agent }
+    func use(_ dcs: any DCSClient) { self.dcs = dcs }
+    func releaseAgent() { (agent, dcs) = (nil, nil) }
+
+    // MARK: Tickets
+
+    func allocateTicketNumber() -> Int { pendingWaits.allocateTicketNumber() }
+
+    func registerWait(ticket number: Int, _ ticket: any AbandonableWait) { pendingWaits.put(ticket, number) }
+
+    /// Removes and returns the pending wait with this ticket number, or returns nil if the wait was already completed
+    /// or abandoned.
+    func takeWait(ticket number: Int) -> (any AbandonableWait)? { pendingWaits.take(number) }
+
+    /// Runs the action immediately, or when a frozen incarnation thaws.
+    func runOrDeferWhileFrozen(_ action: @escaping () -> Void) {
+        if isFrozen { deferredDeliveries.append(action) } else { action() }
+    }
+
+    func thaw() {
+        isFrozen = false
+        let waiting = deferredDeliveries
+        deferredDeliveries = []
+        for action in waiting { action() }
+    }
+
+    /// Marks the incarnation as dead and abandons all of its waits.
+    func die(at now: Moment) {
+        isDead = true
+        isFrozen = false
+        deferredDeliveries = []
+        timeAfterDeath = now
+        postmasterExitContinuation.finish()
+        for ticket in pendingWaits.takeAll() { ticket.abandon() }
+        if let dcs { Task { @Sendable in await dcs.close() } }
+    }
+}
+
+/// A wait that can be ended without a result.
+protocol AbandonableWait {
+    func abandon()
+}
+
+/// An agent's pending waits, indexed by ticket number. Slots are reused, but ticket numbers always increase, so that a
+/// late result never completes a different wait.
+private struct PendingWaitTable {
+    private var slots: [(number: Int, ticket: (any AbandonableWait)?)] = []
+    private var freeSlots: [Int] = []
+    private var issuedTicketCount = 0
+
+    private static let slotBits = 16
+
+    private static func slotIndex(_ number: Int) -> Int { number & (1 << slotBits - 1) }
+
+    mutating func allocateTicketNumber() -> Int {
+        let place = freeSlots.popLast() ?? slots.count
+        issuedTicketCount += 1
+        let number = issuedTicketCount << Self.slotBits | place
+        if place < slots.count { slots[place].number = number } else { slots.append((number, nil)) }
+        return number
+    }
+
+    mutating func put(_ ticket: any AbandonableWait, _ number: Int) { slots[Self.slotIndex(number)].ticket = ticket }
+
+    mutating func take(_ number: Int) -> (any AbandonableWait)? {
+        let place = Self.slotIndex(number)
+        guard slots[place].number == number, let ticket = slots[place].ticket.take() else { return nil }
+        freeSlots.append(place)
+        return ticket
+    }
+
+    /// Removes and returns all tickets in the order in which they were issued.
+    mutating func takeAll() -> [any AbandonableWait] {
+        let open = slots.sorted { $0.number < $1.number }
+        for place in slots.indices { _ = take(slots[place].number) }
+        return open.compactMap(\.ticket)
+    }
+}
+
+/// An alarm that fires unless it is cancelled.
+struct SimulatedAlarm: AbandonableWait {
+    let ring: @Sendable () -> Void
+
+    func abandon() { ring() }
+}
+
+/// One suspended wait of an agent.
+struct PendingWait<Value: Sendable>: AbandonableWait {
+    let continuation: UnsafeContinuation<Value, Never>
+    /// The result that a dead agent receives.
+    let resultIfAbandoned: Value
+
+    func abandon() { continuation.resume(returning: resultIfAbandoned) }
+}

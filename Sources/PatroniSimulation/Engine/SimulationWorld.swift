@@ -1,0 +1,254 @@
+// The state of one simulation run: the simulated cluster and its scheduled events.
+
+import CSimulation
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniLoop
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+/// Holds the simulated cluster, its environment and the virtual clock.
+///
+/// This is the only class that tasks share without compiler checks. The job queue in CSimulation runs all tasks of a
+/// simulation on one thread, so they never access this class concurrently.
+final class SimulationWorld: @unchecked Sendable {
+    let plan: SimulationPlan
+    let configurationCache: SimulatedConfigurationCache
+    /// When the next DCS session expires, or nil if no alarm is set.
+    var nextSessionExpiry: Moment?
+    private(set) var now = Moment(nanoseconds: 1_000_000_000_000)
+    var events = EventQueue()
+    var trace = Trace()
+    var statistics = SimulationStatistics()
+    var violation: InvariantViolation?
+    /// Whether the simulation run can end early because the rest of it would show nothing new.
+    var canEndEarly = false
+    /// The source of random delays for the network, disks and operators.
+    var random: RandomSource
+    var network: ModelNetwork
+    var dcs: ModelDCS
+    var postgresServers: ModelPostgresServers
+    var members: [SimulatedMember]
+    var incarnations: [SimulatedAgentProcess] = []
+    var dcsFaults = ModelDCSFaults()
+    /// The number of faults that have started and not ended.
+    var activeFaults = 0
+    var remoteSite = RemoteSite()
+    var invariantChecker: InvariantChecker
+    /// Pending actions, such as starting a fault. Each action runs once, the next time that its trigger event occurs.
+    var triggers: [(on: TriggerEvent, action: () -> Void)] = []
+    let startMoment: Moment
+    /// The suspended tasks of dead agents that are running to completion.
+    private var deadAgentTasks: [UnsafeContinuation<Void, Never>] = []
+    /// The reply handlers of pending requests between members, by request ID. The handlers are not Sendable, so tasks
+    /// capture only the request ID.
+    var statusReplyHandlers: [Int: (PeerResponse?) -> Void] = [:]
+    var failsafeReplyHandlers: [Int: (FailsafeReply.Response) -> Void] = [:]
+    var lastRequestID = 0
+
+    init(_ plan: SimulationPlan, configurationCache: SimulatedConfigurationCache) {
+        self.plan = plan
+        self.configurationCache = configurationCache
+        startMoment = now
+        var source = RandomSource(seed: plan.seed)
+        source.usesTypicalValues = plan.usesTypicalDurations
+        random = source.fork()
+        network = ModelNetwork(members: plan.members.count)
+        dcs = ModelDCS()
+        let names = plan.members.indices.map(SimulatedMember.name) + (plan.hasRemoteSite ? [RemoteSite.name] : [])
+        var settings = ModelSettings()
+        if plan.isApplicationIdle { settings.writeRate = 0 }
+        settings.reportsEndOfLocalWAL = plan.injectedBug != .votesWithReplayedLSN
+        postgresServers = ModelPostgresServers(
+            names.map { ($0, Endpoint(host: $0.text, port: 5432)) }, settings: settings)
+        members = plan.members.indices.map { SimulatedMember($0, plan.members[$0]) }
+        invariantChecker = InvariantChecker(members: plan.members.count)
+    }
+
+    // MARK: Running
+
+    /// Runs the whole simulation on the calling thread and releases all resources afterwards.
+    func run() {
+        csimulation_enter()
+        defer { csimulation_leave() }
+        schedulePlannedEvents()
+        runReadyTasksAndCheckInvariants()
+        let end = plan.end(from: startMoment)
+        while processNextEvent(notAfter: end) {}
+        if violation == nil { invariantChecker.checkFinalState(self) }
+        statistics.simulatedTime = now - startMoment
+        for incarnation in incarnations where !incarnation.isDead { kill(incarnation) }
+        runReadyTasks()
+        for incarnation in incarnations { incarnation.releaseAgent() }
+        events.removeAll()
+        triggers = []
+        dcsFaults.bufferedRequests = []
+        statusReplyHandlers = [:]
+        failsafeReplyHandlers = [:]
+        statistics.traceHash = trace.hash
+    }
+
+    /// Processes the next event and all of its immediate effects. Returns false if there is no event before `end`.
+    func processNextEvent(notAfter end: Moment) -> Bool {
+        guard violation == nil, !canEndEarly, let next = events.nextEventTime, next <= end,
+            let event = events.popFirst()
+        else {
+            return false
+        }
+        now = event.at
+        statistics.events += 1
+        event.action()
+        runReadyTasksAndCheckInvariants()
+        return true
+    }
+
+    /// Runs all tasks that are ready, then checks the invariants.
+    func runReadyTasksAndCheckInvariants() {
+        runReadyTasks()
+        if violation == nil { invariantChecker.checkAfterStep(self) }
+    }
+
+    private func runReadyTasks() {
+        statistics.executorJobs += csimulation_run()
+        while !deadAgentTasks.isEmpty {
+            let waiting = deadAgentTasks
+            deadAgentTasks = []
+            for ghost in waiting { ghost.resume() }
+            statistics.executorJobs += csimulation_run()
+        }
+    }
+
+    func schedule(after delay: Duration, _ action: @escaping () -> Void) { events.add(at: now + delay, action) }
+    func schedule(at moment: Moment, _ action: @escaping () -> Void) { events.add(at: max(now, moment), action) }
+
+    func recordViolation(_ invariant: Invariant, _ explanation: String) {
+        guard violation == nil else { return }
+        violation = InvariantViolation(
+            seed: plan.seed, at: now - startMoment, invariant: invariant, explanation: explanation)
+        trace.log(now, .simulator, "VIOLATION of invariant \(invariant.rawValue): \(explanation)")
+    }
+
+    /// Schedules the triggers that are waiting for this event.
+    func fireTriggers(_ what: TriggerEvent) {
+        guard !triggers.isEmpty else { return }
+        let due = triggers.filter { $0.on == what }
+        guard !due.isEmpty else { return }
+        triggers.removeAll { $0.on == what }
+        // Schedule the triggered actions as separate events. They do not interrupt the agent, but they run before the
+        // agent's next event.
+        for trigger in due { schedule(after: .zero, trigger.action) }
+    }
+
+    // MARK: Suspending agents
+
+    /// Suspends the agent until a result arrives. `begin` receives the ticket number to pass to
+    /// ``completeWait(of:ticket:with:)``.
+    func wait<Value: Sendable>(_ incarnation: SimulatedAgentProcess, otherwise: Value, begin: (Int) -> Void) async
+        -> Value
+    {
+        if incarnation.isDead {
+            await yieldInDeadAgent(incarnation)
+            return otherwise
+        }
+        let number = incarnation.allocateTicketNumber()
+        return await withUnsafeContinuation { continuation in
+            incarnation.registerWait(
+                ticket: number, PendingWait(continuation: continuation, resultIfAbandoned: otherwise))
+            begin(number)
+        }
+    }
+
+    /// Like `wait`, but returns immediately if the task is cancelled.
+    func waitUnlessCancelled<Value: Sendable>(
+        _ incarnation: SimulatedAgentProcess, otherwise: Value, begin: (Int) -> Void
+    ) async
+        -> Value
+    {
+        if incarnation.isDead || Task.isCancelled {
+            await yieldInDeadAgent(incarnation)
+            return otherwise
+        }
+        let (number, place) = (incarnation.allocateTicketNumber(), incarnation.number)
+        return await withTaskCancellationHandler {
+            await withUnsafeContinuation { continuation in
+                incarnation.registerWait(
+                    ticket: number, PendingWait(continuation: continuation, resultIfAbandoned: otherwise))
+                begin(number)
+            }
+        } onCancel: {
+            incarnations[place].takeWait(ticket: number)?.abandon()
+        }
+    }
+
+    /// Calls `ring` at `moment`. Returns a ticket number, with which the caller can cancel the alarm.
+    func setAlarm(_ incarnation: SimulatedAgentProcess, at moment: Moment, _ ring: @escaping @Sendable () -> Void)
+        -> Int
+    {
+        let number = incarnation.allocateTicketNumber()
+        incarnation.registerWait(ticket: number, SimulatedAlarm(ring: ring))
+        schedule(at: moment) { self.fireAlarm(of: incarnation, ticket: number) }
+        return number
+    }
+
+    private func fireAlarm(of incarnation: SimulatedAgentProcess, ticket number: Int) {
+        if incarnation.isFrozen {
+            return incarnation.runOrDeferWhileFrozen { self.fireAlarm(of: incarnation, ticket: number) }
+        }
+        incarnation.takeWait(ticket: number)?.abandon()
+    }
+
+    /// Completes a wait with `value`, unless it has already ended.
+    func completeWait<Value: Sendable>(of incarnation: SimulatedAgentProcess, ticket number: Int, with value: Value) {
+        if incarnation.isFrozen {
+            return incarnation.runOrDeferWhileFrozen { self.completeWait(of: incarnation, ticket: number, with: value) }
+        }
+        guard let ticket = incarnation.takeWait(ticket: number) as? PendingWait<Value> else { return }
+        ticket.continuation.resume(returning: value)
+    }
+
+    /// Yields once in a task of a dead agent, so that the task can run to completion and release its memory.
+    func yieldInDeadAgent(_ incarnation: SimulatedAgentProcess) async {
+        incarnation.taskYieldsAfterDeath += 1
+        if incarnation.taskYieldsAfterDeath > 20_000 {
+            // The agent is waiting for an event that only a live agent would cause, so leave it suspended.
+            await withUnsafeContinuation { (_: UnsafeContinuation<Void, Never>) in }
+        }
+        // Yield through a continuation. `Task.yield()` would move the task to another thread, because it bypasses the
+        // simulator's executor hook.
+        await withUnsafeContinuation { deadAgentTasks.append($0) }
+    }
+
+    /// Suspends the agent until the global time `moment`, or until its task is cancelled.
+    func sleep(_ incarnation: SimulatedAgentProcess, until moment: Moment) async {
+        await waitUnlessCancelled(incarnation, otherwise: ()) { number in
+            schedule(at: moment) { self.completeWait(of: incarnation, ticket: number, with: ()) }
+        }
+    }
+
+    /// Suspends the agent for `delay` while the rest of the simulation continues.
+    func suspend(_ incarnation: SimulatedAgentProcess, _ delay: Duration) async {
+        await wait(incarnation, otherwise: ()) { number in
+            schedule(after: delay) { self.completeWait(of: incarnation, ticket: number, with: ()) }
+        }
+    }
+}
+
+/// An event that can trigger a fault.
+enum TriggerEvent: Hashable {
+    case leaderLockRenewed(Int)
+    case leaderLockAcquired(Int)
+    case promotionSignalled(Int)
+    case promoted(Int)
+    case leaderLockReleased(Int)
+    case stopRequested(Int)
+    case syncKeyWritten(Int)
+    /// A write that adds a name to `/sync` has reached the DCS.
+    case syncStandbyAdded(Int)
+    case standbyNamesSet(Int)
+    /// Commits wait for fewer or different synchronous standbys than before.
+    case synchronousStandbyDropped(Int)
+    case serverStarted(Int)
+}

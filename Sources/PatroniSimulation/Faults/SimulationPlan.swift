@@ -1,0 +1,166 @@
+// The plan that a seed determines: the cluster, its settings, and all faults and operator commands.
+
+import PatroniHA
+import PatroniSupport
+
+/// The plan of one simulation run. The plan is generated before the run starts, so that it can be printed beforehand
+/// and minimized afterwards.
+struct SimulationPlan {
+    struct MemberPlan {
+        var clock = MemberClock()
+        var tags = JSONObject()
+        /// Whether the host is powered off until it boots from a copy of another member's disk.
+        var isReservedForClone = false
+    }
+
+    var seed: UInt64
+    var mode: SimulationMode
+    var members: [MemberPlan]
+    /// The initial dynamic configuration (`bootstrap.dcs`).
+    var dynamicConfiguration: JSONObject
+    /// Whether each member has a fencer, a separate process that kills the postmaster shortly before the leader's lease
+    /// expires.
+    var hasFencer: Bool
+    var faults: [PlannedFault]
+    var commands: [PlannedCommand]
+    /// Faults that depend on each other.
+    var faultChain: FaultChain?
+    /// Faults of the DCS servers that depend on each other.
+    var dcsFaultChain: FaultChain?
+    /// A cloned host, a reused address, a restored DCS or a restart with unreplayed WAL.
+    var incidentFaultChain: FaultChain?
+    /// Whether a cloned host keeps running after the original host has lost the leader lock.
+    var keepsClonedHostRunning = false
+    /// Whether the application writes nothing, so that the leader has no new LSN to publish.
+    var isApplicationIdle = false
+    /// Whether there is a second site to replicate from.
+    var hasRemoteSite = false
+    /// Whether all durations are typical values instead of random ones.
+    var usesTypicalDurations = false
+    /// Whether all agents start simultaneously.
+    var startsAgentsSimultaneously = false
+    /// The time from which there are no faults.
+    var faultsEnd: Duration
+    /// The time from which the cluster must be healthy.
+    var recoveryDeadline: Duration
+    /// The total length of the simulation run. The cluster must stay healthy from `recoveryDeadline` until the end,
+    /// which tests the long quiet periods of real clusters.
+    var totalDuration: Duration
+    /// The simulation run ends early once the cluster has been healthy for this long. If nil, it runs to its full
+    /// length.
+    var healthyTimeBeforeEarlyExit: Duration?
+    /// The agents' decision rules. Tests remove some of them.
+    var rules = Rules.tables
+    /// A deliberate bug in the agent's I/O, PostgreSQL or the DCS, as opposed to a removed decision rule.
+    var injectedBug: InjectedBug?
+
+    func end(from begin: Moment) -> Moment { begin + totalDuration }
+
+    /// How long a cluster is allowed to take to recover: one `ttl` for the last lease to expire, a long crash recovery,
+    /// a base backup or a rewind, and a few HA cycles in between.
+    static let recoveryTimeLimit: Duration = .seconds(240)
+}
+
+/// The kind of simulation run to generate.
+enum SimulationMode: String, CaseIterable {
+    /// All kinds of faults, chosen by the seed.
+    case mixed
+    /// Like `mixed`, but with the same number of faults in less simulated time. This suits testing many seeds, because
+    /// quiet minutes cost as much to simulate as busy ones.
+    case mixedInShorterTime = "brief"
+    case asynchronous
+    case synchronous
+    case quorum
+    case failsafe
+    case maintenanceMode = "pause"
+    /// The cluster replicates from another site for a while, or from the beginning.
+    case standbyCluster = "standby"
+    /// Sealed failover is enabled, so replicas can take over before the leader lock expires. Faults are timed to hit
+    /// that takeover.
+    case sealedFailover = "sealing"
+    /// Like `sealedFailover`, but with asynchronous replication (`sealed_failover: always`).
+    case asyncSealedFailover = "successors"
+    /// Like `mixedInShorterTime`, but each run also has one operational incident, such as a cloned host or a restored
+    /// DCS.
+    case operationalIncidents = "incidents"
+    /// There are no faults.
+    case noFaults = "calm"
+}
+
+/// A fault with its start and duration.
+struct PlannedFault {
+    var fault: Fault
+    /// The start time, relative to the beginning of the simulation run.
+    var start: Duration
+    var duration: Duration
+    /// If set, the fault starts at the first occurrence of this event after `start`.
+    var trigger: TriggerEvent?
+}
+
+struct PlannedCommand {
+    var command: OperatorCommand
+    var at: Duration
+}
+
+/// The faults that a simulation run can contain. The integer values are member indexes.
+enum Fault: Hashable {
+    case agentCrash(Int)
+    case agentFreeze(Int)
+    case serverCrash(Int)
+    case serverFreeze(Int)
+    case nodeCrash(Int)
+    case nodeFreeze(Int)
+    case networkIsolation(Int)
+    case oneWayPartition(from: Int, to: Int)
+    case dcsPartition(Int)
+    /// The member's requests reach the DCS, but the responses are lost.
+    case noResponsesFromDCS(Int)
+    case peerPartition(Int)
+    /// The other members receive this member's messages, but this member receives no messages from them.
+    case noMessagesFromPeers(Int)
+    case slowNetwork(Int, Duration)
+    case lostRequests(Int, percent: Int)
+    case lostResponses(Int, percent: Int)
+    /// The member's conditional writes take this much longer than its other requests.
+    case delayedDCSWrites(Int, Duration)
+    /// If `isForgiving` is true, every session gets its full TTL again when the outage ends, as in etcd.
+    case dcsOutage(isForgiving: Bool)
+    case slowDCS(Duration)
+    /// One DCS server keeps responding although it has lost quorum. `ofLeader` selects the DCS server that the Patroni
+    /// leader uses, as opposed to a replica's. `led` is true if the hung server was the leader of the DCS cluster.
+    case hungDCSServer(ofLeader: Bool, led: Bool)
+    case stalledDisk(Int)
+    /// PostgreSQL is running but rejects the agent's credentials.
+    case refusedLogin(Int)
+    /// A promotion replays WAL for this long before PostgreSQL accepts writes.
+    case longReplay(Int, Duration)
+    /// A copy of the member's host boots, and reaches the DCS after `offline`.
+    case clonedHost(Int, offline: Duration)
+    /// The member is isolated, and members of another cluster respond at the addresses of its peers.
+    case otherClusterAtPeerAddresses(Int)
+    /// A backup of the DCS is taken when the fault begins. When the fault ends, the DCS has an outage and is restored
+    /// from that backup.
+    case dcsRestore(DCSRestore)
+    /// The replica receives WAL but does not replay it, also after a restart.
+    case stalledReplay(Int)
+    /// No member can reach the other site.
+    case remoteSitePartition
+}
+
+/// The commands that a simulated operator can issue.
+enum OperatorCommand: Hashable {
+    case switchover(to: Int?)
+    case failover(to: Int)
+    case restart(Int)
+    case reinitialize(Int, force: Bool)
+    case pause
+    case resume
+    case configure(JSONObject)
+    case setTags(Int, JSONObject)
+    /// The agent is stopped gracefully and restarted after a delay.
+    case stopAgent(Int, startAfter: Duration)
+    /// The standby cluster becomes independent.
+    case promoteCluster
+    /// The cluster becomes a standby of the other site, or of an archive.
+    case demoteCluster(toRemote: Bool)
+}

@@ -1,0 +1,46 @@
+// A spare host boots from a copy of the leader's disk, with its name and its published addresses.
+
+import PatroniClusterModel
+import PatroniSupport
+
+extension SimulationWorld {
+    /// Boots the spare host from a copy of the leader's disk. Both hosts then have the same member name, but requests
+    /// and replication connections for that name reach only the original.
+    func bootClone(of original: Int, offline: Duration) {
+        guard let spare = members.firstIndex(where: \.isReservedForClone),
+            dcs.cluster.leaderName == members[original].name,
+            postgresServers[ServerID(original)].files != nil
+        else { return }
+        postgresServers.copyDisk(of: ServerID(original), to: ServerID(spare), at: now)
+        members[spare].copyDisk(of: members[original])
+        start(PlannedFault(fault: .dcsPartition(spare), start: now - startMoment, duration: offline))
+        startAgent(spare)
+    }
+
+    /// Powers off the cloned host. This happens when the fault ends, and when the original host loses the leader lock.
+    /// A clone that replaced a failed member would amount to a restore from a snapshot, for which no commit is
+    /// guaranteed.
+    func powerOffClone() {
+        guard let spare = members.firstIndex(where: { $0.isReservedForClone && $0.isAgentEnabled }) else { return }
+        members[spare].isAgentEnabled = false
+        if let life = members[spare].incarnation { kill(life) }
+        killServer(spare)
+    }
+}
+
+extension ModelPostgresServers {
+    fileprivate mutating func copyDisk(of original: ServerID, to copy: ServerID, at moment: Moment) {
+        advance(to: moment)
+        servers[copy.index].files = servers[original.index].files
+    }
+}
+
+extension SimulatedMember {
+    /// Copies the original member's configuration and persistent state. The lease file is not copied, because it is
+    /// valid for only one boot of one host.
+    fileprivate mutating func copyDisk(of original: SimulatedMember) {
+        (configurationOwnerIndex, tags, seal) = (original.index, original.tags, original.seal)
+        (savedConfiguration, hasHadOtherMembers) = (original.savedConfiguration, original.hasHadOtherMembers)
+        isAgentEnabled = true
+    }
+}
