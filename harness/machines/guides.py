@@ -25,7 +25,7 @@ def change_address(machine, address):
 
 
 def tutorial(site):
-    machines = pg1, pg2, pg3 = [site.machine(f'pg{n}', n) for n in (1, 2, 3)]
+    machines = pg1, pg2, _ = [site.machine(f'pg{n}', n) for n in (1, 2, 3)]
     with Page('tutorial.md', machines) as page:
         page.section('Create the cluster')
         # Site has installed the packages with the same command.

@@ -13,9 +13,9 @@ NODES = re.compile(rf'\b[Oo]n\s+(every\s+node|{NODE}(?:(?:,|\s+and)\s+{NODE})*)'
 def read_steps(text):
     """Maps (heading, step number) to (node names, command) for each step with an `sh` block. No names means every node."""
     steps = {}
-    for heading, body in re.findall(r'^#+ ([^\n]+)\n(.*?)(?=^#|\Z)', text, re.M | re.S):
-        for number, step in re.findall(r'^(\d+)\. (.*?)(?=^\S|\Z)', body, re.M | re.S):
-            if block := re.search(r'```sh\n(.*?)\n *```', step, re.S):
+    for heading, body in re.findall(r'^#+ ([^\n]+)\n(.*?)(?=^#|\Z)', text, re.MULTILINE | re.DOTALL):
+        for number, step in re.findall(r'^(\d+)\. (.*?)(?=^\S|\Z)', body, re.MULTILINE | re.DOTALL):
+            if block := re.search(r'```sh\n(.*?)\n *```', step, re.DOTALL):
                 nodes = NODES.search(step, 0, block.start())
                 expect(nodes, f'step {number} of "{heading}" does not name a node')
                 steps[heading, int(number)] = re.findall(NODE, nodes[1]), textwrap.dedent(block[1])
@@ -62,6 +62,6 @@ class Page:
         """Repeats a step until it succeeds with output that matches the regular expression."""
         def check():
             output = self.run(number, **options)
-            expect(re.search(pattern, output, re.S), f'{self.path}: step {number} does not print /{pattern}/: {output}')
+            expect(re.search(pattern, output, re.DOTALL), f'{self.path}: step {number} does not print /{pattern}/: {output}')
             return output
         return until(check, seconds)
