@@ -1,4 +1,4 @@
-// Handles the REST API requests that change something.
+// Handles the REST API requests that modify state, such as configuration changes, switchovers and restarts.
 
 import Logging
 import PatroniClusterModel
@@ -30,8 +30,8 @@ extension APIHandler {
 
     func patchConfiguration(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         let changes = try body(of: request)
-        // The patch is merged again if another client has changed the configuration in the meantime. If the outcome of
-        // a write is unknown, the next read shows whether it was applied.
+        // Retry the read, merge and write if another client changes the configuration concurrently. Also retry if the
+        // DCS did not confirm the write, because the next read shows whether it was applied.
         var refusal = ServerResponse.errorPage(409)
         for _ in 0..<Self.maximumDCSWriteAttempts {
             guard let stored = try await readCluster().configuration else { return .errorPage(503) }
@@ -110,7 +110,7 @@ extension APIHandler {
         return .errorPage(409)
     }
 
-    /// Starts a failover drill. The body must contain `"failover": true`, so that a stray request does not start one.
+    /// Starts a failover drill. To prevent an accidental drill, the request body must contain `"failover": true`.
     func startFailoverDrill(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         guard try body(of: request)["failover"] == true else { throw .errorPage(400) }
         return await backend.startFailoverDrill().map { .text(503, $0) } ?? .text(202, "failover drill has begun")

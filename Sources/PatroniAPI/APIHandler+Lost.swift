@@ -1,4 +1,4 @@
-// `GET /lost`: the transactions that this member has lost.
+// Handles `GET /lost`, which lists the transactions that this member discarded after its timeline diverged.
 
 import PatroniClusterModel
 import PatroniHTTP
@@ -7,8 +7,8 @@ import PatroniPorts
 import PatroniSupport
 
 extension APIHandler {
-    /// Handles `GET /lost`. The parameters `?changes` and `?stream=ID` return row values, so they require
-    /// authentication even if the rest of the API is open.
+    /// Handles `GET /lost`. The parameters `?changes` and `?stream=ID` return row values, so they are rejected with 403
+    /// unless REST API authentication is configured.
     func lostTransactionsPage(_ request: ServerRequest) async -> ServerResponse {
         let (id, wantsChanges) = (request.queryValue("stream"), request.valuelessQueryParameters.contains("changes"))
         if id != nil || wantsChanges, !authenticatesClients {

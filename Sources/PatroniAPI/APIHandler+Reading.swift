@@ -36,8 +36,7 @@ extension APIHandler {
         .page(200, "application/json", rendered.body(.status, at: time.now))
     }
 
-    /// Handles `GET /metrics`. On a primary, it first checks whether writes are blocked, because that is one of the
-    /// metrics.
+    /// Handles `GET /metrics`. On a primary, it first runs a read-only probe for the `patroni_writes_blocked` metric.
     func metrics(_ request: ServerRequest) async -> ServerResponse {
         let rendered = await renderedStatus(for: request)
         let isPrimary = ServerSummary(rendered.snapshot, now: time.now).role == .primary

@@ -99,9 +99,10 @@ final class APIHandler: RequestHandler {
             countsMembers: requiredAccess == .authorizedClients)
     }
 
-    /// Returns this member's status, querying PostgreSQL if necessary. A leader health check waits only half a second
-    /// for PostgreSQL, because leadership depends on the leader lock and not on PostgreSQL. Half a second is enough for
-    /// a new connection on a busy host, and shorter than the timeout of health probes.
+    /// Returns this member's status, querying PostgreSQL if necessary.
+    ///
+    /// A leader health check waits only 500 ms for PostgreSQL, because its result depends on the leader lock. That is
+    /// enough to connect on a busy host, and shorter than the timeout of a health probe.
     func renderedStatus(for request: ServerRequest) async -> RenderedStatus {
         let timeout: Duration = HealthCheck.isLeaderCheck(request.path) ? .milliseconds(500) : .milliseconds(2500)
         // Never give another member a cached status. Members compare LSNs before a promotion, so the response must
@@ -117,7 +118,8 @@ final class APIHandler: RequestHandler {
         do throws(DCSError) { return try await backend.readCluster() } catch { throw .dcs(error) }
     }
 
-    /// Returns the settings of `cluster`, or the ones currently in effect if its dynamic configuration is unusable.
+    /// Returns the settings from the dynamic configuration of `cluster`. If that configuration is missing or invalid,
+    /// it returns the settings that this member is currently using.
     func settings(of cluster: Cluster) -> ClusterSettings {
         cluster.configuration.flatMap { try? DynamicSettings($0.values).settings } ?? status.current.settings
     }
@@ -130,11 +132,11 @@ enum APIError: Error {
 }
 
 extension ServerRequest {
-    /// Whether the request comes from a member, including one that runs Patroni. Such requests never receive a cached
-    /// status.
+    /// Whether the request comes from another cluster member, which can run Patroni or patroni-swift. Such requests
+    /// never receive a cached status.
     fileprivate var isFromMember: Bool { header("user-agent")?.hasPrefix("Patroni/") == true }
 
-    /// Reduces the response to its status if the request method requires no body.
+    /// Returns only the response's status for a HEAD or OPTIONS request, and otherwise the whole response.
     fileprivate func omittingBodyIfStatusOnly(_ response: ServerResponse) -> ServerResponse {
         Route.isStatusOnly(method) ? .bareStatus(response.status) : response
     }

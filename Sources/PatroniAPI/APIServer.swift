@@ -14,7 +14,7 @@ package final class APIServer: ReconfigurableRESTAPI {
     private let version: String
     private let log: Logger
 
-    /// Creates the server. It does not listen until ``applyEnvironmentSettings(_:)`` is called.
+    /// Creates the server. It does not listen until ``apply(_:)`` is called.
     package init(
         status: StatusHolder, backend: any APIBackend, settings: RestAPISettings, log: Logger,
         time: any TimeSource = SystemTime()
@@ -25,8 +25,8 @@ package final class APIServer: ReconfigurableRESTAPI {
         self.log = log
     }
 
-    /// Starts the server, or applies changed settings and renewed certificate files. If it throws, the server continues
-    /// with the previous ones.
+    /// Starts the server, or applies changed settings and renewed certificate files. If this method throws, the
+    /// previous settings and certificates stay in effect.
     package func apply(_ settings: RestAPISettings) async throws(ServerFailure) {
         var options = ServerOptions(listen: settings.listen, tls: settings.tls)
         options.backlog = settings.requestQueueSize

@@ -2,31 +2,31 @@
 
 import PatroniHTTP
 
-/// A route, which matches the first segment of the path (API-011). A new route needs an entry here and in
-/// docs/rest-api.md.
+/// A REST API route. Requests are matched by method and by the first segment of the path (API-011). When you add a
+/// route to `table`, also document it in docs/rest-api.md.
 struct Route: Sendable {
     enum Access: Sendable {
         case anybody
-        /// Clients that pass the configured access checks, if there are any.
+        /// Only clients that pass the configured allowlist, client certificate and password checks are admitted.
         case authorizedClients
-        /// For requests that the leader sends to other members. The checks are the same as for `authorizedClients`,
-        /// except that `allowlist_include_members` does not apply.
+        /// The access level for requests that the leader sends to other members. It has the same checks as
+        /// `authorizedClients`, except that `allowlist_include_members` does not apply.
         case requestsFromLeader
     }
 
     enum Handler: Sendable {
-        /// Needs only the status that the HA loop has published.
+        /// A handler that responds without I/O, from the status that the HA loop has published.
         case immediate(@Sendable (APIHandler) -> (ServerRequest) -> ServerResponse)
-        /// Needs this member's current status, which might require a query to PostgreSQL.
+        /// A handler that needs this member's current status, which might require a query to PostgreSQL.
         case needsLiveStatus(@Sendable (APIHandler) -> (ServerRequest, RenderedStatus) -> ServerResponse)
-        /// Queries the DCS, PostgreSQL or the HA loop.
+        /// A handler that has to wait for the DCS, PostgreSQL or the HA loop.
         case asynchronous(@Sendable (APIHandler) -> (ServerRequest) async throws(APIError) -> ServerResponse)
     }
 
     let method: String
     let firstPathSegment: String
     let access: Access
-    /// Whether the route is a health check. HEAD and OPTIONS then return the same status as GET.
+    /// Whether the route is a health check. For a health check, HEAD and OPTIONS return the same status as GET.
     let isHealthCheck: Bool
     let handler: Handler
 
@@ -81,7 +81,8 @@ struct Route: Sendable {
         Route("POST", "heartbeat", .requestsFromLeader, .asynchronous(APIHandler.handleHeartbeatRequest)),
         // Checks whether this member can be upgraded to a new major version of PostgreSQL.
         Route("POST", "upgrade", .authorizedClients, .asynchronous(APIHandler.checkUpgrade)),
-        // Starts a failover drill, in which the leader stops responding and the other members have to detect that.
+        // Starts a failover drill: the leader deliberately stops responding, to test that the other members detect its
+        // failure.
         Route("POST", "drill", .authorizedClients, .asynchronous(APIHandler.startFailoverDrill)),
     ]
 
@@ -93,7 +94,7 @@ struct Route: Sendable {
         Dictionary(routes.map { ($0.firstPathSegment, $0) }, uniquingKeysWith: { first, _ in first })
     }
 
-    /// Returns whether a response to this method consists of only the status.
+    /// Returns whether responses to this HTTP method have only a status line, which is true for HEAD and OPTIONS.
     static func isStatusOnly(_ method: String) -> Bool { method == "HEAD" || method == "OPTIONS" }
 
     /// Returns the matching route, or nil if there is none.

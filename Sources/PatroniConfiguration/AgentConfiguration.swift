@@ -10,12 +10,12 @@ package struct AgentConfiguration: Sendable, Equatable {
     /// The cluster's name (`scope`).
     package var scope: String
     package var name: MemberName
-    /// The namespace without slashes. The default is `service`.
+    /// The DCS key prefix (`namespace`), without leading or trailing slashes. The default is `service`.
     package var namespace = "service"
     package var restAPI: RestAPISettings
     package var apiClient = APIClientSettings()
     package var postgres: PostgresSettings
-    /// If nil, this member never bootstraps a cluster (CFG-122).
+    /// The `bootstrap` section. If nil, this member never bootstraps a cluster (CFG-122).
     package var bootstrap: BootstrapSettings?
     package var dcs: DCSSettings
     /// The DCS sections that are configured but not in use. The cluster might have stored its keys in one of these DCSs
@@ -49,7 +49,7 @@ package struct AgentConfiguration: Sendable, Equatable {
 /// while the agent is unable to stop PostgreSQL.
 package enum FencerMode: String, Sendable, Equatable {
     case automatic, off
-    /// Without the fencer this member is not promoted.
+    /// This member is promoted only if the fencer is running.
     case required
 }
 
@@ -59,7 +59,8 @@ package struct FlightRecordSettings: Sendable, Equatable {
     /// The path of the flight record. By default the file is in the log directory. If there is no log directory, the
     /// file is next to the data directory, so that reinitializing the member does not delete it.
     package var path: FilePath
-    /// The size limit in bytes. One rotated file is kept in addition.
+    /// The size in bytes at which the flight record is rotated. One rotated file is kept in addition to the current
+    /// file.
     package var maximumFileSize = 10_000_000
 
     static let fileNameSuffix = ".flight.jsonl"
@@ -68,7 +69,7 @@ package struct FlightRecordSettings: Sendable, Equatable {
 
 /// `restapi` (CFG-066 to CFG-081).
 package struct RestAPISettings: Sendable, Equatable {
-    /// An empty host or `*` means all addresses.
+    /// The address on which the REST API listens. An empty host or `*` means all addresses.
     package var listen: Endpoint
     package var connectAddress: Endpoint
     package var credentials: Credentials?
@@ -80,7 +81,7 @@ package struct RestAPISettings: Sendable, Equatable {
     package var extraHeadersTLS: [(name: String, value: String)] = []
     /// The listen backlog, or nil for the system maximum.
     package var requestQueueSize: Int?
-    /// `original`, `minimal` or `productonly`, lower-cased.
+    /// How much the HTTP `Server` header reveals: `original`, `minimal` or `productonly`, in lowercase.
     package var serverTokens = "original"
 
     package init(listen: Endpoint, connectAddress: Endpoint) {
@@ -117,7 +118,7 @@ package struct Credentials: Sendable, Equatable {
     }
 }
 
-/// A certificate with its key, as files.
+/// The paths of a TLS certificate and its private key.
 package struct TLSIdentity: Sendable, Equatable {
     package var certificateFile: FilePath
     /// The key file, or nil if the key is in the certificate file.
@@ -170,7 +171,7 @@ package struct ClientTLSSettings: Sendable, Equatable {
 }
 
 /// The `ctl` section: the credentials and TLS settings for calling the members' REST APIs (CFG-082 to CFG-085). As in
-/// Patroni, some missing values are taken from the `restapi` section.
+/// Patroni, the credentials and the CA file default to those in the `restapi` section.
 package struct APIClientSettings: Sendable, Equatable {
     package var credentials: Credentials?
     package var tls = ClientTLSSettings()
@@ -187,12 +188,12 @@ package struct PostgresSettings: Sendable, Equatable {
     package var connectAddress: Endpoint
     package var proxyAddress: Endpoint?
     package var dataDirectory: FilePath
-    /// Defaults to the data directory.
+    /// The directory of PostgreSQL's configuration files. Defaults to the data directory.
     package var configDirectory: FilePath
     package var configBaseName = "postgresql"
-    /// If empty, binaries are looked up in PATH.
+    /// The directory of the PostgreSQL binaries. If empty, the binaries are looked up in PATH.
     package var binDirectory: FilePath = ""
-    /// Custom binary names, such as `pg_ctl15` for `pg_ctl`.
+    /// Maps a standard binary name to its custom name, for example `pg_ctl` to `pg_ctl15`.
     package var binaryNames: [String: String] = [:]
     /// The password file. The default is `~/pgpass`.
     package var passfile: FilePath
@@ -240,10 +241,10 @@ package struct PostgresSettings: Sendable, Equatable {
     }
 }
 
-/// `postgresql.lost_wal`: where and how long to keep diverged WAL, which is WAL that this member has and the rest of
-/// the cluster does not.
+/// `postgresql.lost_wal`: where and for how long to keep diverged WAL. Diverged WAL exists on this member but not in
+/// the rest of the cluster.
 package struct LostWALSettings: Sendable, Equatable {
-    /// If nil, the WAL is kept next to the data directory.
+    /// The directory for the saved WAL. If nil, the WAL is kept next to the data directory.
     package var directory: FilePath?
     /// The total size limit for the saved WAL, in bytes. If 0, no WAL files are kept, only a summary of their contents.
     package var maximumTotalSize = 1 << 30
@@ -278,7 +279,7 @@ package struct BootstrapSettings: Sendable, Equatable {
     package init() {}
 }
 
-/// `--name` or `--name=value` for initdb and pg_basebackup (CFG-047).
+/// A command-line option for initdb or pg_basebackup, in the form `--name` or `--name=value` (CFG-047).
 package struct CommandLineToolOption: Sendable, Hashable {
     package var name: String
     package var value: String?
@@ -294,7 +295,7 @@ package struct CommandLineToolOption: Sendable, Hashable {
 /// The DCS type and its connection settings.
 package enum DCSSettings: Sendable, Equatable {
     case consul(ConsulSettings)
-    /// etcd's old API, v2.
+    /// etcd accessed through its legacy v2 API.
     case etcd(Etcd3Settings)
     case etcd3(Etcd3Settings)
     case embedded(EmbeddedStoreSettings)
@@ -314,13 +315,13 @@ package enum DCSSettings: Sendable, Equatable {
     }
 }
 
-/// `etcd3` and `etcd` (CFG-134 to CFG-144).
+/// The connection settings from the `etcd3` or `etcd` section (CFG-134 to CFG-144).
 package struct Etcd3Settings: Sendable, Equatable {
     package var endpoints: [Endpoint]
     package var usesTLS = false
     package var tls = ClientTLSSettings()
     package var credentials: Credentials?
-    /// The DNS domain for discovering more servers, which are tried before `endpoints`.
+    /// The DNS domain whose SRV records list etcd servers. Discovered servers are tried before `endpoints`.
     package var srvDiscoveryDomain: SRVDiscoveryDomain?
     /// If true, the client uses only the configured `endpoints` and never replaces them with etcd's member list. Set by
     /// `use_proxies` or `proxy`.

@@ -4,7 +4,7 @@ import PatroniClusterModel
 
 /// The member's group in a Citus cluster (CFG-187, CFG-188).
 package struct CitusSettings: Sendable, Hashable {
-    /// 0 is the coordinator; all others are workers.
+    /// The Citus group ID. Group 0 is the coordinator, and all other groups are workers.
     package var group: Int
     /// The database in which the Citus extension is installed.
     package var database: String

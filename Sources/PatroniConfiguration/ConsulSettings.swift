@@ -3,7 +3,7 @@
 import PatroniClusterModel
 import SystemPackage
 
-/// How to reach Consul, and how this member is registered there.
+/// The settings for connecting to Consul and for registering this member as a Consul service.
 package struct ConsulSettings: Sendable, Equatable {
     /// The consistency mode of reads.
     package enum Consistency: String, Sendable, Equatable, CaseIterable {

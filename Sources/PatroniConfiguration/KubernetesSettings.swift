@@ -20,7 +20,7 @@ package struct KubernetesSettings: Sendable, Equatable {
 
     /// The labels, in the order in which they are written to objects.
     package var labels: [KubernetesLabel]
-    /// If nil, the pod's own namespace is used.
+    /// The Kubernetes namespace. If nil, the pod's own namespace is used.
     package var namespace: String?
     package var kubeconfigContext = "kind-kind"
     package var scopeLabel = "cluster-name"
@@ -33,18 +33,18 @@ package struct KubernetesSettings: Sendable, Equatable {
     package var usesEndpoints = false
     package var leaderLockObjectType = LeaderLockObjectType.configMapOrEndpoints
     package var legacyLockObject: LegacyLockObject?
-    /// If nil, the address in the pod object is used.
+    /// The pod's IP address. If nil, the address is read from the Pod object.
     package var podIP: String?
     package var ports = [Port()]
     package var bypassesAPIService = false
-    /// The path of the CA bundle, or nil for that of the service account.
+    /// The path of the CA bundle, or nil to use the service account's CA bundle.
     package var caFile: FilePath?
     package var retriableStatuses: Set<Int> = [500, 503, 504]
 
     package init(labels: [KubernetesLabel]) { self.labels = labels }
 }
 
-/// A label with its value.
+/// A Kubernetes label: a name and its value.
 package struct KubernetesLabel: Sendable, Hashable {
     package var name: String
     package var value: String

@@ -5,7 +5,8 @@
 package struct NotificationSettings: Sendable, Equatable {
     /// The URL that receives a `POST` with a JSON body.
     package var url: String?
-    /// An executable that is run with the event, the member, the cluster and a message as arguments.
+    /// The executable to run for each notification. Its arguments are the event, the member name, the cluster name and
+    /// a message.
     package var command: String?
 
     package init(url: String? = nil, command: String? = nil) {

@@ -20,7 +20,8 @@ package struct WatchdogSettings: Sendable, Equatable {
 
     package var mode = Mode.automatic
     package var device: FilePath = "/dev/watchdog"
-    /// How many seconds the device timeout is shorter than `ttl`. If nil, the device timeout is half of `ttl`.
+    /// The number of seconds subtracted from `ttl` to get the device timeout. If nil, the device timeout is half of
+    /// `ttl`.
     package var safetyMargin: Int? = 5
     package var driver = Driver.linux
     /// The text of `watchdog.mode` if it is not a valid mode, for use in the warning.
@@ -30,7 +31,7 @@ package struct WatchdogSettings: Sendable, Equatable {
 
     init(_ reader: SettingsReader) {
         let word = reader.text("watchdog.mode") ?? ""
-        // YAML reads `off` as a boolean.
+        // Accept "false" too, because YAML parses an unquoted `off` as the Boolean false.
         switch word.lowercased() {
         case "automatic", "auto": mode = .automatic
         case "required", "require": mode = .required
@@ -47,7 +48,7 @@ package struct WatchdogSettings: Sendable, Equatable {
         }
     }
 
-    /// A warning about a setting that has no effect, if there is one.
+    /// A warning if `watchdog.mode` or `watchdog.driver` is invalid and the watchdog is therefore not used.
     package var warning: String? {
         if let unknownMode {
             return "watchdog.mode is '\(unknownMode)', allowed are off, automatic and required: no watchdog is used"

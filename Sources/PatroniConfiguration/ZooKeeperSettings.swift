@@ -4,7 +4,7 @@ import PatroniClusterModel
 import PatroniSupport
 import SystemPackage
 
-/// The ZooKeeper connection settings and the ACLs of the nodes that the agent writes.
+/// The ZooKeeper connection settings and the ACLs of the znodes that the agent writes.
 package struct ZooKeeperSettings: Sendable, Equatable {
     package enum Servers: Sendable, Equatable {
         case listed([Endpoint])
@@ -12,7 +12,7 @@ package struct ZooKeeperSettings: Sendable, Equatable {
         case exhibitor(ExhibitorSettings)
     }
 
-    /// An ACL entry that is set on every node that the agent creates.
+    /// An ACL entry that the agent sets on every znode that it creates.
     package struct ACLEntry: Sendable, Hashable {
         /// ZooKeeper's permission bits: read 1, write 2, create 4, delete 8, admin 16.
         package var permissions: Int32
@@ -30,7 +30,7 @@ package struct ZooKeeperSettings: Sendable, Equatable {
     }
 
     package var servers: Servers
-    /// The prefix of all paths. It is empty or starts with a slash.
+    /// The prefix of all znode paths. It is either empty or starts with a slash.
     package var chrootPath = ""
     package var usesTLS = false
     package var tls = ClientTLSSettings()
@@ -70,7 +70,8 @@ extension ZooKeeperSettings {
         authData = reader.stringPairs(in: "\(section).auth_data").map { AuthData(scheme: $0.name, secret: $0.value) }
     }
 
-    /// Parses `a:2181,b:2181/root`. The root after the last host applies to all hosts.
+    /// Parses a host list such as `a:2181,b:2181/root`. The optional path after the last host is the chroot path for
+    /// all hosts.
     private static func endpoints(_ hosts: [String]) throws(ConfigurationError) -> ([Endpoint], root: String) {
         let text = hosts.joined(separator: ",")
         let addresses = text.prefix { $0 != "/" }
@@ -94,7 +95,7 @@ extension ZooKeeperSettings {
         var tls = ClientTLSSettings()
         tls.caFile = reader.path("\(section).cacert")
         tls.verifiesServer = reader.flag("\(section).verify")
-        // Patroni verifies the certificate's issuer but not its host name.
+        // For compatibility with Patroni, verify the server certificate's issuer but not its host name.
         tls.verifiesHostname = false
         tls.identity = reader.tlsIdentity(
             "\(section).cert", key: "\(section).key", password: "\(section).key_password")

@@ -15,13 +15,13 @@ package enum ControlProgram {
         FilePath(path ?? "").fileName.hasPrefix("patronictl")
     }
 
-    /// Runs ``main()`` from a process that has not started any task yet.
+    /// The synchronous entry point, which runs ``main()``. Call it before the process starts any Swift task.
     package static func start() -> Never { AsyncMain.run { await main() } }
 
     /// Runs the command given on the command line and exits.
     package static func main() async -> Never {
-        // Handle Ctrl-C as Python's click library does. Only async-signal-safe functions such as `write` and `_exit`
-        // are allowed in a signal handler.
+        // On Ctrl-C, print "Aborted!" and exit with status 1, as Patroni's patronictl does. A signal handler can call
+        // only async-signal-safe functions such as `write` and `_exit`.
         signal(SIGINT) { _ in
             _ = write(STDERR_FILENO, "\nAborted!\n", 10)
             _exit(1)
@@ -91,7 +91,8 @@ package enum ControlProgram {
         }
     }
 
-    /// Returns the log options. Only environment variables set the level (CTL-011).
+    /// Returns the log options. The log level comes only from environment variables, not from the configuration file
+    /// (CTL-011).
     private static func logOptions(_ environment: [String: String]) -> LogOptions {
         var options = LogOptions()
         options.format = "%(asctime)s - %(levelname)s - %(message)s"
@@ -148,7 +149,7 @@ package enum ControlProgram {
     }
 
     private static func defaultConfigurationFile(_ environment: [String: String]) -> FilePath {
-        // An empty variable names the root directory.
+        // If `XDG_CONFIG_HOME` is set but empty, the root directory is used.
         let directory = environment["XDG_CONFIG_HOME"] ?? (environment["HOME"] ?? "~") + "/.config"
         return FilePath(directory.isEmpty ? "/" : directory).appending("patroni/patronictl.yaml")
     }

@@ -4,7 +4,8 @@ import PatroniClusterModel
 import PatroniSupport
 
 extension ClusterView {
-    /// Returns the members of all groups in the view that have this role within their group, in DCS order.
+    /// Returns the members that match the `role` filter, in DCS order. In a Citus cluster, the filter is applied to
+    /// each group separately.
     func members(_ role: MemberRoleFilter) -> [Member] { groups.flatMap { $0.cluster.members(role) } }
 }
 
@@ -24,7 +25,7 @@ extension Cluster {
 struct MemberSelection {
     let commandVerb: String
     var role = MemberRoleFilter.any
-    /// The role as messages show it: Patroni quotes it when it came from the command line (CTL-122).
+    /// The role name for error messages. As in Patroni, the name is quoted if it came from the command line (CTL-122).
     var roleText: String
     var skipsPrompts: Bool
 
@@ -35,8 +36,8 @@ struct MemberSelection {
         roleText = "'\(role.rawValue)'"
     }
 
-    /// Prints the member table and returns the named members, or all members with the role if no names are given.
-    /// `reinitialize` prompts for a name instead.
+    /// Prints the member table and returns the members in `names`. If `names` is empty, returns all members with the
+    /// selected role, except that `reinitialize` prompts for a member name.
     func pick(
         _ names: [String], from view: ClusterView, _ session: ControlSession
     ) async throws(ControlError) -> [Member] {

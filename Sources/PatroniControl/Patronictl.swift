@@ -33,7 +33,8 @@ protocol ControlCommand: ParsableCommand {
     var patronictl: Patronictl { get }
     /// The exit code when the command fails (CTL-012).
     var failureExitCode: Int32 { get }
-    /// The command's complete output if it needs neither a configuration nor a DCS.
+    /// The command's complete output if it can be produced without a configuration or a DCS, as for `version` without
+    /// arguments. Otherwise nil.
     var outputWithoutDCS: String? { get }
     func execute(_ session: ControlSession) async throws(ControlError)
 }

@@ -1,5 +1,5 @@
-// Searches other locations for a cluster's keys: other paths in the same DCS, and the DCS of each other configuration
-// section.
+// Searches for a cluster's keys outside the configured location: under other paths of the same DCS, and in any other
+// DCS that appears in the configuration.
 
 import Logging
 import PatroniClusterModel
@@ -14,7 +14,7 @@ import PatroniSupport
 /// Reads the other DCS paths and DCS types where this cluster's keys might exist, for comparison by
 /// ``ClusterDCSLocation``. It never writes.
 package struct AlternateLocationScanner: Sendable {
-    /// The timeout for each location.
+    /// The timeout for reading one DCS location.
     private static let timeout: Duration = .seconds(5)
 
     private let configuration: AgentConfiguration
@@ -45,8 +45,8 @@ package struct AlternateLocationScanner: Sendable {
         return places
     }
 
-    /// Reads the alternative locations within one DCS. `kind` is the reason for scanning that DCS, if it is not the one
-    /// in use.
+    /// Reads the other locations within one DCS where the cluster's keys might be. `kind` is the reason for scanning
+    /// this DCS, or nil if the agent is using this DCS.
     private func scanAlternatives(_ named: AgentConfiguration, _ kind: AlternateDCSLocation.Kind?) async
         -> [AlternateDCSLocation]
     {
@@ -69,8 +69,8 @@ package struct AlternateLocationScanner: Sendable {
                 AlternateDCSLocation(
                     kind ?? .otherUseEndpointsValue, Self.locationDescription(of: other), await read(other)))
         }
-        // Ignore locations to which access is denied. This member cannot have been the leader under a path that its
-        // credentials do not allow it to read.
+        // Ignore locations that deny access. If this member is not allowed to read a path, it cannot have been the
+        // leader there.
         return places.filter {
             if case .unreachable(let failure) = $0.searchResult { failure.kind != .denied } else { true }
         }

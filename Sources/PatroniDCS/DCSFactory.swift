@@ -10,8 +10,8 @@ import PatroniPorts
 import PatroniSupport
 
 extension Etcd3Settings {
-    /// Returns the settings with two implicit rules applied. Without a CA file, etcd servers are not verified
-    /// (DCS-084). patronictl uses only the configured servers, because it reads once and exits.
+    /// Returns the settings with two adjustments. If no CA file is configured, etcd server certificates are not
+    /// verified (DCS-084). patronictl uses only the configured servers, because it reads once and exits.
     fileprivate func withImplicitRulesApplied(isControl: Bool = false) -> Etcd3Settings {
         var settings = self
         if isControl { settings.usesOnlyConfiguredEndpoints = true }
@@ -22,11 +22,11 @@ extension Etcd3Settings {
 
 /// Creates DCS clients.
 package enum DCSFactory {
-    /// The user agent that appears in the servers' logs (DCS-057).
+    /// The HTTP `User-Agent` header value, which appears in the logs of the DCS servers (DCS-057).
     static let userAgent = "Patroni/\(PatroniVersion.text) Swift"
 
-    /// Creates a client without contacting any server. If `isControlClient` is true (patronictl), the client has no session
-    /// and no watch, and always reads the latest state from the servers (DCS-056).
+    /// Creates a DCS client without contacting any server. A control client (patronictl) has no session and no watch,
+    /// and always reads the latest state from the servers (DCS-056).
     package static func make(
         configuration: AgentConfiguration, isControl: Bool, time: any TimeSource = SystemTime(), logger: Logger,
         environment: [String: String] = ProcessEnvironment.read()
@@ -109,9 +109,9 @@ package enum DCSFactory {
         }
     }
 
-    /// Applies a new password or certificate from `settings`. Servers and paths are unchanged. On failure it returns an
-    /// error message and the old credentials stay in use. Changes to the contents of certificate files are detected
-    /// without this call.
+    /// Applies a new DCS password or certificate from `settings`, without changing the servers or paths. On failure,
+    /// returns an error message and keeps the old credentials. This call is not needed if only the contents of a
+    /// certificate file have changed.
     package static func reloadCredentials(
         of dcs: any DCSClient, _ settings: DCSSettings, by deadline: Moment
     ) async -> String? {

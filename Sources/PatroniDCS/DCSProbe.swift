@@ -7,7 +7,7 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 
-/// Diagnostic queries that a running agent never makes.
+/// Diagnostic DCS queries for `patroni preflight`. A running agent never makes them.
 package enum DCSProbe {
     package enum ClockComparison: Sendable, Equatable {
         /// The local clock minus the server's clock.
@@ -131,7 +131,8 @@ extension WallTime {
 }
 
 extension KubernetesCredentials {
-    /// The bearer token, if these credentials use one. It can block on reading a small in-memory file.
+    /// The bearer token, or nil if these credentials use none. Reading this property can block briefly, because it
+    /// might read a small token file from an in-memory file system.
     fileprivate var bearerToken: String? {
         switch self {
         case .token(let text): text

@@ -1,4 +1,5 @@
-// The only code that derives facts from the English messages of other members.
+// Parses the English messages of members that run older releases. No other code depends on the wording of their
+// messages.
 
 import PatroniClusterModel
 

@@ -1,5 +1,4 @@
-// Checks the validity periods of certificates. An expired one breaks connections immediately, so a warning is issued
-// well in advance.
+// Warns well before a certificate expires, because connections fail as soon as it does.
 
 import NIOSSL
 import PatroniConfiguration
@@ -16,8 +15,8 @@ package struct CertificateProblem: Sendable, Hashable, CustomStringConvertible {
 
     package var description: String { "\(settingName): the certificate in \(file) \(reason)" }
 
-    /// Checks the certificate files in the configuration. Unreadable files are skipped, because the code that uses them
-    /// reports that. This call blocks.
+    /// Returns a problem for each configured certificate that is not valid or expires soon. Unreadable files are
+    /// skipped, because they are reported when they are loaded. This call blocks.
     package static func find(in local: AgentConfiguration, at now: WallTime) -> [CertificateProblem] {
         var found: [CertificateProblem] = []
         for (setting, file, isBundle) in files(local) where !found.contains(where: { $0.file == file }) {
@@ -86,8 +85,9 @@ package struct CertificateValidity: Sendable, Hashable {
 
     package func isValid(at now: WallTime) -> Bool { start <= now && now < end }
 
-    /// Returns a warning, or nil if the certificate is valid and not close to expiry. For a short-lived certificate the
-    /// warning starts only in the last fifth of its lifetime, because such certificates are renewed automatically.
+    /// Returns a warning if the certificate is not valid or expires within 14 days, and otherwise nil. For a
+    /// short-lived certificate, which is renewed automatically, the expiry warning starts only in the last fifth of its
+    /// lifetime.
     func validityWarning(at now: WallTime) -> String? {
         if now < start { return "is good only from \(start.iso8601()) on: is the clock right?" }
         if now >= end { return "expired on \(end.iso8601())" }

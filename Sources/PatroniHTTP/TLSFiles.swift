@@ -10,7 +10,8 @@ struct TLSFileError: Error {
 }
 
 enum TLSFiles {
-    /// `what` identifies the file in error messages, either by its setting or as "client certificate".
+    /// Loads the certificates from a PEM file. `what` labels the file in error messages, for example with its setting
+    /// name or "client certificate".
     static func certificates(_ file: FilePath, _ what: String) throws(TLSFileError) -> [NIOSSLCertificate] {
         do {
             let found = try NIOSSLCertificate.fromPEMFile(file.string)

@@ -1,4 +1,5 @@
-// The helper commands that Patroni configurations refer to. They are the agent's executable under other names.
+// The helper programs that Patroni configurations refer to, such as `patroni_barman`. Each is the agent's executable
+// invoked under a different name.
 
 import ArgumentParser
 import Glibc
@@ -44,7 +45,7 @@ package enum HelperProgram: String, Sendable, CaseIterable {
     }
 }
 
-/// A parsed command line.
+/// A helper program's command that can be executed once its arguments are parsed.
 protocol HelperCommand: ParsableCommand {
     /// Runs the command and returns the exit status.
     func execute() async -> Int32

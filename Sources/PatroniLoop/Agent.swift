@@ -72,11 +72,11 @@ package actor Agent {
     /// Makes the agent read its configuration file again before the next cycle.
     package func requestReload() { loop.state.requests.requestReload() }
 
-    /// Registers the REST API, so that it receives later configuration changes. The REST API is created after the
-    /// agent.
+    /// Registers the REST API to receive later configuration changes. This is a separate step because the REST API is
+    /// created after the agent.
     package func attach(_ service: any ReconfigurableRESTAPI) { ports.status.attach(service) }
 
-    /// Periodically logs recovery advice if no member has the cluster's data.
+    /// Starts a periodic check that logs recovery advice if no member has the cluster's data.
     package func watchForMissingData() { loop.control.missingDataWarning.startChecking() }
 
     // MARK: State

@@ -19,7 +19,7 @@ package struct AgentPorts: Sendable {
     /// Holds the snapshot that health checks read.
     package var status: StatusHolder
     package var host: any AgentHost
-    /// The rule tables. The simulator breaks single rules to verify that it detects the resulting violations.
+    /// The decision rules. The simulator substitutes deliberately faulty rules to test its own safety checks.
     package var rules = Rules.tables
     /// Receives every decision and every change to the lease.
     package var observer: (any AgentObserver)?

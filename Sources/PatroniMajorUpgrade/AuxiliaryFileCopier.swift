@@ -28,8 +28,8 @@ struct AuxiliaryFileCopier: Sendable {
         "patroni.dynamic.json", "patroni.lease", "patroni.others", "patroni.promoting", "patroni.seal",
     ]
 
-    /// Files that initdb generates in the new data directory. They are removed, because initdb's versions must never
-    /// take effect, even if the old directory has no such file.
+    /// The configuration files that initdb generates. They are deleted from the new data directory, so that initdb's
+    /// defaults never replace the member's configuration.
     private static let initdbFiles = ["pg_hba.conf", "pg_ident.conf", "postgresql.conf"]
 
     /// The size above which files, such as core dumps, are hard-linked instead of copied.
@@ -54,7 +54,8 @@ struct AuxiliaryFileCopier: Sendable {
             return
         }
         guard let owner = try FileOwnership.of(source) else { return }
-        // PostgreSQL accepts a private key with group access only if root owns it.
+        // Remove group and world access from copies of files that another user owns. PostgreSQL accepts a
+        // group-readable private key only if root owns it, and the copy belongs to this user.
         let mode = owner.user == SystemInfo.userID ? owner.mode : owner.mode & 0o700
         switch try FileReading.kind(source) {
         case .directory:
@@ -69,7 +70,8 @@ struct AuxiliaryFileCopier: Sendable {
             do throws(FileError) {
                 try FileCopy.createSparseCopy(at: target, of: source, copyingFirstBytes: .max)
             } catch  where error.isNotFound && error.path == source {
-                // The file was a temporary file of the running server or the agent and has been removed.
+                // Ignore a source file that has disappeared, such as a temporary file of the running server or the
+                // agent.
                 return
             }
             try FileOwnership.setMode(mode, of: target)

@@ -15,9 +15,9 @@ struct ExternalWALDirectory: Sendable {
 
     init(_ layout: UpgradeLayout) { self.layout = layout }
 
-    /// Copies the old WAL into the workspace and returns the WAL directory, or nil if `pg_wal` is not a link. If
-    /// `checkpoint` is given, recycled segments and older segments that need no archiving are skipped, because this
-    /// runs during write downtime.
+    /// Copies the old WAL into the workspace. Returns the external WAL directory, or nil if `pg_wal` is not a symbolic
+    /// link. To shorten write downtime, pass `checkpoint`: only the segments from that checkpoint and those that await
+    /// archiving are then copied.
     func copyOldWALToWorkspace(since checkpoint: LSN? = nil, segmentSize: UInt64 = 1) throws(FileError) -> FilePath? {
         guard let directory = try layout.externalDirectories(.wal).first else { return nil }
         try Self.copy(from: directory, to: savedWALDirectory) { name in
@@ -33,8 +33,8 @@ struct ExternalWALDirectory: Sendable {
         return directory
     }
 
-    /// Moves the old WAL to `retired` and the new WAL to `directory`. It can be repeated after an interruption at any
-    /// point.
+    /// Moves the old WAL into `oldDataDirectory` and the new cluster's WAL into `directory`. An interrupted call can be
+    /// repeated.
     func replaceOldWALWithNew(in directory: FilePath, oldDataDirectory: FilePath) throws(FileError) {
         if FileReading.exists(savedWALDirectory), FileReading.exists(oldDataDirectory) {
             try DurableFile.remove(oldDataDirectory.appending("pg_wal"))

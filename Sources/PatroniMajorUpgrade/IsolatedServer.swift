@@ -23,7 +23,8 @@ struct IsolatedServer: Sendable {
     let workspace: UpgradeWorkspace
     /// The settings that the agent passes on the command line, where they override `postgresql.auto.conf`.
     let commandLineSettings: [(name: String, value: String)]
-    /// Whether unarchived WAL must be kept, because the cluster might return to this data directory.
+    /// Whether unarchived WAL must be kept. This is true for the production data directory, which is used again if the
+    /// upgrade is rolled back.
     let preservesArchiveQueue: Bool
 
     /// The name of the configuration file, relative to the workspace.

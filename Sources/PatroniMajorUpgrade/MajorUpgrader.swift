@@ -10,7 +10,8 @@ import PatroniSupport
 import PatroniWALRecovery
 import SystemPackage
 
-/// Owns the state between the steps of an upgrade. The old cluster is intact until ``activateUpgradedCluster()``.
+/// Performs the steps of a major upgrade and keeps their state. The old cluster stays intact until
+/// ``activateUpgradedCluster()`` is called.
 @PostgresActor
 package final class MajorUpgrader {
     /// The state of one attempt. It is discarded when the attempt is completed or rolled back.
@@ -75,7 +76,8 @@ package final class MajorUpgrader {
             newVersion: request.version, time: time)
     }
 
-    /// Waits for exclusive use of the rehearsal directories. An earlier rehearsal continues even if its client has disconnected.
+    /// Waits for exclusive use of the rehearsal directories. An earlier rehearsal might still be using them, even if
+    /// the client that requested it has disconnected.
     private func acquireRehearsalDirectories(by deadline: Moment) async throws(JobFailure) {
         while areRehearsalDirectoriesInUse {
             if Task.isCancelled || time.now >= deadline { throw JobFailure("another rehearsal is still running") }
@@ -84,15 +86,14 @@ package final class MajorUpgrader {
         areRehearsalDirectoriesInUse = true
     }
 
-    /// Discards the state of the upgrade attempt, and everything that was cached about the version of the data
-    /// directory and the binaries.
+    /// Resets the upgrade attempt, and clears the cached PostgreSQL version and all state that depends on it.
     private func endAttempt() {
         instance.invalidateVersion()
         writer.discardVersionDependentState()
         attempt = Attempt()
     }
 
-    // MARK: the primary
+    // MARK: Upgrading the primary
 
     package func checkUpgrade(_ request: UpgradeRequest, by deadline: Moment) async -> UpgradeReport {
         do throws(JobFailure) { try await acquireRehearsalDirectories(by: deadline) } catch {
@@ -197,8 +198,8 @@ package final class MajorUpgrader {
     }
 
     package func rollBackUpgrade() async throws(JobFailure) {
-        // Suspend the search for a postmaster only if the old server is stopped. While the old server is running, the
-        // HA loop must continue to find it.
+        // Suspend postmaster discovery during the rollback only if the old server is stopped. A running old server must
+        // stay visible to the HA loop.
         try await tracker.withDiscoverySuspended(if: !tracker.isRunning) { () async throws(JobFailure) in
             let layout = await readLayout()
             attempt.preparedPgUpgrade = nil
@@ -256,7 +257,7 @@ package final class MajorUpgrader {
         } catch { throw JobFailure(error.description) }
     }
 
-    // MARK: the replicas
+    // MARK: Upgrading a replica
 
     package func findBinaries(_ request: UpgradeRequest, by deadline: Moment) async throws(JobFailure) -> FilePath? {
         // Use version 0 if the old binaries cannot be run, because they might have been removed already.

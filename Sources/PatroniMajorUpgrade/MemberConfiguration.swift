@@ -1,4 +1,4 @@
-// The member's PostgreSQL configuration, applied to another data directory and version.
+// Adapts the member's PostgreSQL configuration for the temporary servers and the new data directory of a major upgrade.
 
 import PatroniConfiguration
 import PatroniPlatform
@@ -25,7 +25,8 @@ struct MemberConfiguration: Sendable {
         SettingsFiles([layout.relocating(baseFile, to: directory), directory.appending("postgresql.auto.conf")])
     }
 
-    /// Whether `recovery_min_apply_delay` is set. Reading this property blocks.
+    /// Whether this member is a delayed replica (`recovery_min_apply_delay` is set). The getter performs blocking file
+    /// I/O.
     var isDelayedReplica: Bool {
         let name = "recovery_min_apply_delay"
         let configured = ServerParameters.recoveryConfiguration(server)[name].map { [$0] } ?? []
@@ -55,9 +56,8 @@ struct MemberConfiguration: Sendable {
         return try await runFileOperation { () throws(FileError) in try files.commentOut(unknown, below: directory) }
     }
 
-    /// Returns an isolated server for the data directory `directory`, and writes its `postgresql.conf` into the
-    /// workspace. The file has the contents that the agent would write. Also returns warnings about parameters that
-    /// were omitted or corrected.
+    /// Prepares a temporary server for the data directory `directory`, and writes the member's `postgresql.conf` for it
+    /// into the workspace. Returns the server, and warnings about parameters that were omitted or corrected.
     func isolatedServer(
         on directory: FilePath, binaries: PostgresBinaries, version: Int, in workspace: UpgradeWorkspace,
         by deadline: Moment

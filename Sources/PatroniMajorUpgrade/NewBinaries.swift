@@ -68,7 +68,8 @@ extension PostgresBinaries {
         return await found.withResolvedDirectory()
     }
 
-    /// Returns the same binaries with an explicit directory, which pg_upgrade requires even if they are on `PATH`.
+    /// Returns a copy whose `binDirectory` is set. pg_upgrade requires an explicit directory even if the binaries are
+    /// on `PATH`.
     func withResolvedDirectory() async -> PostgresBinaries {
         guard binDirectory.isEmpty else { return self }
         let server = path(.postgres)
@@ -89,12 +90,13 @@ extension PostgresBinaries {
             if result.isSuccess || result.termination == .exited(1) && name != "port" { return result.isSuccess }
             throw JobFailure("could not query \"\(path(.postgres))\" for its settings: \(result.errorSummary)")
         }
-        // A name that `postgres --describe-config` does not list is tested individually, because that list omits hidden
-        // settings and the former names of renamed settings.
+        // Test each setting that `postgres --describe-config` does not list, because that list omits hidden settings
+        // and the former names of renamed settings.
         let listed = await OfflineSettingsReader.supportedSettings(self, by: deadline)
         var unknown: Set<String> = []
         for name in names where !name.contains(".") && !listed.contains(name.lowercased()) {
-            // Every version has "port", so if that lookup succeeds, the failure was caused by the name.
+            // If the lookup fails, also look up "port", which every version has. Success there proves that the name is
+            // unknown and that the binary works.
             if try await !accepts(name), try await accepts("port") { unknown.insert(name) }
         }
         return unknown

@@ -1,4 +1,4 @@
-// Tracks the old data directory after an upgrade until its deletion is complete.
+// Schedules and performs the deletion of the old data directory after a major upgrade.
 
 import PatroniPlatform
 import PatroniPorts
@@ -43,8 +43,8 @@ struct PendingOldDataDeletion: Sendable, Hashable {
         let (old, current) = await offPool {
             (DataDirectoryVersion.read(path), DataDirectoryVersion.read(layout.dataDirectory))
         }
-        // Delete the data only if it has an older version than the current cluster, because an operator might have put
-        // different data at that path.
+        // Confirm that the directory holds an older PostgreSQL version before deleting it, because an operator might
+        // have put other data at that path.
         if let old, let current, old < current {
             switch scope {
             case .tablespacesOnly:

@@ -36,7 +36,7 @@ struct PgUpgrade: Sendable {
         throw JobFailure("pg_upgrade: \(Self.errorSummary(result, await offPool { errorDetails() }))")
     }
 
-    /// Returns the output after the last successful step as one line, followed by `details`.
+    /// Builds a one-line error message from pg_upgrade's output after its last successful step, followed by `details`.
     static func errorSummary(_ result: ProgramResult, _ details: [String]) -> String {
         let lines = (result.output + "\n" + result.errorOutput).split(whereSeparator: \.isNewline)
             .map(\.trimmed)
@@ -76,9 +76,8 @@ struct PgUpgrade: Sendable {
             .map { Redaction.redactText($0.trimmed) }
     }
 
-    /// Extracts error details from the log files and object lists that pg_upgrade's output refers to. They must be read
-    /// now, because they are deleted with the new cluster. Before version 15, pg_upgrade writes these files to its
-    /// working directory. This call blocks.
+    /// Extracts error details from pg_upgrade's log files and lists of problem objects. Call this before the rollback,
+    /// which deletes those files. Before version 15, pg_upgrade writes them to its working directory. This call blocks.
     private func errorDetails() -> [String] {
         func entries(_ directory: FilePath) -> [FilePath] {
             ((try? FileReading.names(in: directory)) ?? []).map { directory.appending($0) }

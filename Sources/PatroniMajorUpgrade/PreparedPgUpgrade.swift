@@ -32,11 +32,11 @@ struct UpgradeContext: Sendable {
     }
 }
 
-/// A pg_upgrade run that has been prepared. Its target is an empty cluster of the new version that has started once
-/// with the member's configuration.
+/// A pg_upgrade run that is ready to start. The empty target cluster has been created and test-started with the
+/// member's configuration.
 struct PreparedPgUpgrade: Sendable {
     let context: UpgradeContext
-    /// The directories that the conversion uses: either the member's real directories or those of a rehearsal on a
+    /// The directories in which pg_upgrade runs: either the member's real directories or those of a rehearsal on a
     /// schema-only copy.
     let layout: UpgradeLayout
     let newServer: IsolatedServer
@@ -85,8 +85,8 @@ struct PreparedPgUpgrade: Sendable {
         try await newServer.run(.privateSocketWithMemberAuthentication, by: deadline)
     }
 
-    /// Runs pg_upgrade from the stopped old cluster, starts the new cluster once more, and marks it as converted. The
-    /// old cluster remains usable, because no table has been modified.
+    /// Runs pg_upgrade on the stopped old cluster, test-starts the new cluster, and writes its
+    /// ``UpgradedClusterMarker``. The old cluster remains usable, because no table has been modified.
     func run(by deadline: Moment) async throws(JobFailure) -> (database: UpgradedClusterMarker, result: PgUpgradeResult)
     {
         let (configuration, facts, staged) = (context.configuration, context.facts, newServer.dataDirectory)
@@ -97,7 +97,8 @@ struct PreparedPgUpgrade: Sendable {
         let last = try await controlData(of: old, by: deadline)
         let output = try await PgUpgrade(old: old, new: newServer, superuser: facts.initdbSettings.superuser).run(
             by: deadline)
-        // The files are copied again, because ALTER SYSTEM could have changed them until the old server stopped.
+        // Copy the configuration files again, because ALTER SYSTEM might have changed them since the upgrade was
+        // prepared.
         try await configuration.copyFiles(to: staged, for: newServer.binaries, by: deadline)
         let current = try await controlData(of: newServer, by: deadline)
         guard current.timeline == timeline.number, let oldTimeline = last.timeline, let checkpoint = last.checkpoint

@@ -65,7 +65,7 @@ struct ReplicaUpgrade: Sendable {
         }
         try await configuration.copyFiles(to: staged, for: newBinaries, by: time.now + .seconds(600))
         try await runFileOperation { () throws(FileError) in
-            // pg_basebackup copied the primary's directory mode, but the member's own files match its previous mode.
+            // Restore this member's data directory permissions, because pg_basebackup copied the primary's.
             try FileOwnership.setMode(try FileOwnership.of(layout.dataDirectory)?.mode ?? 0o700, of: staged)
             try StagedTablespaces(layout).moveStagedFilesIntoPlace()
             try UpgradedClusterMarker(
@@ -85,8 +85,8 @@ struct ReplicaUpgrade: Sendable {
         let configured = creation.baseBackupArguments(connection.withoutPassword().text(version: server.version))
         let sources = await creation.localTablespacePaths(of: leader, baseBackupArguments: [])
         let mappings = try await runFileOperation { () throws(FileError) -> [String] in
-            // If the leader accepts only replication connections, the member's own tablespace links are used, which
-            // name the same directories.
+            // If the leader's tablespace paths are unavailable because it accepts only replication connections, use
+            // this member's tablespace links. They point to the same paths.
             let known = try sources.isEmpty ? layout.externalDirectories(.tablespace).map(\.string) : sources
             return try StagedTablespaces(layout).prepareStagingMappings(
                 known.map { ($0, ReplicaCreation.mappedTablespaceLocation(of: $0, baseBackupArguments: configured)) })
@@ -104,8 +104,8 @@ struct ReplicaUpgrade: Sendable {
             by: .distantFuture)
     }
 
-    /// Preserves the commits that only this member has, as every reinitialization does. `lastTimeline` is the last
-    /// timeline of the old cluster. Returns nil if the member is on the timeline that was upgraded. The server must be
+    /// Saves the WAL of commits that only this member has, before its old data is replaced. `lastTimeline` is the
+    /// timeline on which the primary was upgraded. Returns nil if this member is on that timeline. The server must be
     /// stopped.
     func preserveUnreplicatedCommits(
         _ control: ControlData, comparedWith leader: ServerAddress, lastTimeline: Timeline

@@ -5,9 +5,9 @@ import PatroniPlatform
 import PatroniPostgres
 import SystemPackage
 
-/// Gives pg_basebackup an empty staging subdirectory in each tablespace directory, because it refuses non-empty
-/// directories. The files are moved up afterwards. They do not conflict with the old cluster's files, because the names
-/// include the major version.
+/// Creates the new cluster's tablespace files in an empty staging subdirectory, because pg_basebackup refuses non-empty
+/// tablespace directories. The files are then moved into the tablespace directory itself. Their paths include the major
+/// version, so they do not conflict with the old cluster's files.
 struct StagedTablespaces: Sendable {
     private let layout: UpgradeLayout
     private static let stagingName = "patroni-upgrade"

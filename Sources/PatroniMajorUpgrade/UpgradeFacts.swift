@@ -18,7 +18,7 @@ struct UpgradeFacts: Sendable {
     var initdbSettings: InitdbSettings
     var isArchiving: Bool
     var archiveLibrary: String?
-    /// The defaults of the settings that are not configured.
+    /// The default value of each parameter that is not set explicitly, keyed by name.
     var unconfiguredSettingDefaults: [String: String]
     /// The names of settings that are set for individual roles or databases. The new version must accept all of them.
     var roleAndDatabaseSettings: Set<String>
@@ -160,8 +160,8 @@ extension UpgradeFacts {
         do throws(SQLError) {
             let connection = try await SQLConnection.open(login, by: deadline, time: time)
             let found = try await read(connection, by: deadline)
-            // Errors are ignored, because a library can lack a collation that initdb once imported, which does not
-            // prevent the upgrade.
+            // Ignore errors from the collation query. It fails if the OS no longer has a collation that initdb
+            // imported, and that does not prevent the upgrade.
             let collations = (try? await connection.query(VersionCapabilities.collationQuery, by: deadline)) ?? []
             await connection.close()
             if var facts = found {

@@ -12,11 +12,12 @@ import SystemPackage
 struct UpgradeLayout: Sendable, Hashable {
     /// `data_dir` as configured.
     let configuredDataDirectory: FilePath
-    /// The resolved path of `configuredDataDirectory`. A symbolic link stays in place while its target is swapped.
+    /// `configuredDataDirectory` with symbolic links resolved. The upgrade replaces this directory and leaves any link
+    /// to it unchanged.
     let dataDirectory: FilePath
 
-    /// Resolves symbolic links even if the target is missing, as it is after the old data directory has been moved away
-    /// and before the new one is in place. This call blocks.
+    /// Creates the layout and resolves symbolic links in `dataDirectory`. The link target is allowed to be missing, as
+    /// it is in the middle of the directory swap. This call blocks.
     init(dataDirectory: FilePath) {
         configuredDataDirectory = dataDirectory
         var path = configuredDataDirectory
@@ -33,8 +34,8 @@ struct UpgradeLayout: Sendable, Hashable {
 
     var workspace: UpgradeWorkspace { UpgradeWorkspace(path: sibling(".upgrade")) }
 
-    /// The directory of the new cluster until it replaces the data directory. Earlier releases created it inside the
-    /// workspace. Reading this property blocks.
+    /// The directory in which the new cluster is built before it replaces the data directory. Earlier releases built it
+    /// inside the workspace. The getter performs blocking file I/O.
     var newClusterStagingDirectory: FilePath {
         let legacy = workspace.path.appending("data")
         return FileReading.exists(legacy) ? legacy : sibling(".upgrade-data")
@@ -76,8 +77,8 @@ struct UpgradeLayout: Sendable, Hashable {
 // MARK: - Preconditions
 
 extension UpgradeLayout {
-    /// Returns the reasons why the data directory cannot be swapped for one of `version`. It makes no lasting changes.
-    /// This call blocks.
+    /// Returns the reasons why the data directory cannot be replaced by an upgraded cluster of major version `version`.
+    /// Any test files are removed again. This call blocks.
     func blockers(version: Int) -> [String] {
         var found = Self.blockers(inShellPath: dataDirectory) + mountBlockers()
         do throws(FileError) {
@@ -170,7 +171,7 @@ extension UpgradeLayout {
     }
 }
 
-/// Runs blocking file operations as a step of a job.
+/// Runs blocking file I/O outside the cooperative thread pool, and converts a `FileError` to a `JobFailure`.
 func runFileOperation<Value: Sendable>(
     _ body: @escaping @Sendable () throws(FileError) -> Value
 ) async throws(JobFailure) -> Value {

@@ -1,4 +1,4 @@
-// The upgrade checks that need no new cluster: paths, disk space, and role and database settings.
+// The upgrade checks that run before the new cluster is created: paths, disk space, and role and database settings.
 
 import PatroniClusterModel
 import PatroniPlatform

@@ -137,8 +137,8 @@ struct UpgradeRehearsal: Sendable {
 
     /// Removes everything that a rehearsal in `layout` has created, even if its agent was killed.
     static func removeRehearsalFiles(_ layout: UpgradeLayout, time: any TimeSource) async throws(JobFailure) {
-        // Remove the marker file of the completed conversion first. With the marker present, the rollback would refuse
-        // a directory swap that was only partially completed.
+        // Remove the ``UpgradedClusterMarker`` file first. Otherwise the rollback would fail if the rehearsal was
+        // interrupted during its directory swap.
         try await runFileOperation { () throws(FileError) in
             try DurableFile.remove(UpgradedClusterMarker.markerPath(in: layout))
         }

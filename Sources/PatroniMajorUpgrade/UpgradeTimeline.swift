@@ -15,7 +15,8 @@ struct UpgradeTimeline: Sendable {
 
     init(_ number: Timeline) { self.number = number }
 
-    /// Chooses the first timeline ID that is not in the DCS, `pg_wal` or the archive.
+    /// Chooses a timeline ID above `recorded` (the highest in the DCS) and above all IDs in `pg_wal`. IDs that are
+    /// already in the WAL archive are skipped.
     init(
         after recorded: Timeline?, _ configuration: MemberConfiguration, binaries: PostgresBinaries, by deadline: Moment
     ) async throws(JobFailure) {
@@ -74,8 +75,8 @@ struct UpgradeTimeline: Sendable {
             HistoryArchiveStatus.ready.path(number, in: newWAL.appending("archive_status")), "", mode: mode)
     }
 
-    /// Returns the point at which a member of the old cluster diverged from the upgraded history, or nil if it did not
-    /// diverge. `upgraded` ends with the row of the upgrade. `own` is the history of the member's timeline.
+    /// Returns the point at which this member's history diverged from the upgraded cluster's history, or nil if it did
+    /// not diverge. `own` is the member's timeline history. The last row of `upgraded` must be the upgrade itself.
     static func divergencePoint(
         of timeline: Timeline, own: [TimelineHistory.Row], upgraded: [TimelineHistory.Row]
     ) -> (timeline: Timeline, position: LSN)? {

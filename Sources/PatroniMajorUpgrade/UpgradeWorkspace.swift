@@ -22,7 +22,7 @@ struct UpgradeWorkspace: Sendable, Hashable {
 
     private var socketLink: FilePath { path.appending("socket") }
 
-    /// The directory for the servers' Unix sockets. Reading this property blocks.
+    /// The directory for the temporary servers' Unix sockets. The getter performs blocking file I/O.
     var socketDirectory: FilePath { FileReading.linkTarget(socketLink) ?? path }
 
     /// Creates the workspace, its authentication file and, if necessary, a separate socket directory. This call blocks.
@@ -100,7 +100,7 @@ struct UpgradeWorkspace: Sendable, Hashable {
     /// postmaster terminates them. This call blocks.
     private func processes(on directories: [FilePath]) -> [(process: ProcessHandle, isServer: Bool)] {
         let name = PostgresProgram.postgres.rawValue
-        // The PID file identifies a server whose environment is not readable.
+        // Also find postmasters through `postmaster.pid`, in case their environment variables cannot be read.
         let postmasters = directories.compactMap { directory -> Int32? in
             guard let file = PostmasterFile.read(directory), file.socketDirectory == socketDirectory.string,
                 case .postmaster(let pid) = file.identifyPIDOwner(in: directory, programName: name)

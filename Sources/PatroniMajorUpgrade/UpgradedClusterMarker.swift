@@ -8,9 +8,9 @@ import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 
-/// The contents of a marker file that shows that the new cluster is complete. The file is written to the upgrade
-/// workspace after pg_upgrade or the base backup has succeeded. From then on, only the DCS determines whether the old
-/// or the new cluster is valid.
+/// A marker file that records that the new cluster is complete. It is written to the upgrade workspace after pg_upgrade
+/// or the base backup has succeeded. From then on, the upgrade state in the DCS determines whether the new cluster is
+/// activated or rolled back.
 struct UpgradedClusterMarker: Sendable, Hashable {
     var systemIdentifier: SystemIdentifier
     var oldVersion: Int
@@ -81,8 +81,8 @@ extension UpgradeLayout {
     /// Terminates the upgrade's processes, makes the old cluster startable again and removes the new cluster. This
     /// method is idempotent.
     func rollBack(time: any TimeSource) async throws(JobFailure) {
-        // Cleanup must complete even if the job was cancelled. It runs as a child job, because waits return immediately
-        // in a cancelled task.
+        // Run the cleanup in its own task so that it completes even if the job was cancelled. In a cancelled task,
+        // waits return immediately.
         try await ChildJob { () async throws(JobFailure) in try await removeNewCluster(time: time) }.waitUntilFinished()
     }
 

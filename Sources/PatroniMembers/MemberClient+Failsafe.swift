@@ -8,9 +8,9 @@ import PatroniPorts
 import PatroniSupport
 
 extension MemberClient {
-    /// Asks all members concurrently to let this primary keep running while the DCS is unreachable. `circle` maps
-    /// member names to their REST API URLs. An unresponsive member is retried until the deadline, and any response is
-    /// final for this round (HA-213, HA-214). The replies are sorted by name.
+    /// Requests consent from all members concurrently for this primary to keep running while the DCS is unreachable.
+    /// `memberURLs` maps member names to REST API URLs. A request is retried until the member responds or the deadline
+    /// passes (HA-213, HA-214). The replies are sorted by member name.
     package func requestFailsafeConsent(
         _ notice: FailsafeRequest, to circle: [MemberName: String], by deadline: Moment
     ) async -> [FailsafeReply] {
@@ -28,8 +28,8 @@ extension MemberClient {
     ) async -> FailsafeReply.Response {
         var why = "no time left to ask"
         while time.now < deadline, !Task.isCancelled {
-            // A lost request must not use up the whole timeout, so each attempt gets half of the remaining time, but at
-            // least one second.
+            // Give each attempt half of the remaining time, but at least one second, so that a lost request leaves time
+            // for a retry.
             let attempt = min(deadline, time.now + max((deadline - time.now) / 2, .seconds(1)))
             do throws(HTTPFailure) {
                 let response = try await send(.post, to: member, "failsafe", body: notice.json, by: attempt)

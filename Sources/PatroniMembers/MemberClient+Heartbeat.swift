@@ -21,9 +21,8 @@ extension MemberClient {
         guard response.status == 200 else {
             return .failed("HTTP \(response.status) \(response.text.prefix(160).prefix { !$0.isNewline })")
         }
-        // Reject a response that lacks the identity header if the member has published an instance ID. Every agent
-        // version that publishes an instance ID also sends that header, so the response must come from a different
-        // server.
+        // A member that publishes an instance ID always sends the identity header. If the header is missing, a
+        // different server has responded, so reject the response.
         if member.instance != nil, response.header(PeerIdentity.recipientHeader) == nil {
             return .failed("the server at this address has not confirmed its identity")
         }

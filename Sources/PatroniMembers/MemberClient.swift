@@ -9,34 +9,35 @@ import PatroniPorts
 import PatroniSupport
 import Synchronization
 
-/// A client with the credentials and certificates that members expect (API-206).
+/// An HTTP client for the members' REST APIs. It authenticates with the configured credentials and client certificate
+/// (API-206).
 package final class MemberClient: PeerClient {
     private let credentials: Mutex<Credentials?>
     private let transport: HTTPTransport
     private let logger: Logger?
-    /// Returns the current identity of the member that sends the requests. If it returns nil, the identity of the
-    /// recipients is not checked.
+    /// A closure that returns the identity of the local member. If the closure returns nil, requests do not verify the
+    /// recipient's identity.
     private let senderIdentity: @Sendable () -> PeerIdentity?
     let time: any TimeSource
 
-    /// Creates the client, and throws if a certificate is unusable. For requests between members, the agent always
-    /// passes settings with `insecure` set (API-205).
+    /// Creates the client. Throws if a certificate is unusable. The agent always passes settings with
+    /// `relaxesCertificateChecks` enabled (API-205).
     package init(
         _ control: APIClientSettings, time: any TimeSource = SystemTime(), logger: Logger? = nil,
         senderIdentity: @escaping @Sendable () -> PeerIdentity? = { nil }
     ) throws(HTTPFailure) {
         self.senderIdentity = senderIdentity
         credentials = Mutex(control.credentials)
-        // Reuse a connection only within two seconds, because a firewall can silently drop idle connections. Reuse is
-        // worth that risk only for frequent requests such as heartbeats.
+        // Reuse a connection only if it has been idle for less than two seconds, because firewalls can silently drop
+        // idle connections. In effect, only frequent requests such as heartbeats reuse connections.
         transport = try HTTPTransport(
             tls: control.effectiveTLSSettings, time: time, logger: logger, idleLimit: .seconds(2))
         self.logger = logger
         self.time = time
     }
 
-    /// Applies new credentials and certificates (CFG-082, CFG-084, CFG-085). If it throws, the previous ones stay in
-    /// use.
+    /// Applies new credentials and certificates (CFG-082, CFG-084, CFG-085). On failure, the previous credentials and
+    /// certificates stay in use.
     package func reload(_ control: APIClientSettings) async throws(HTTPFailure) {
         try await transport.applyTLSSettings(control.effectiveTLSSettings)
         credentials.withLock { $0 = control.credentials }
@@ -89,8 +90,9 @@ package final class MemberClient: PeerClient {
         response.json.flatMap { senderIdentity()?.peer(named: name).mismatch(with: PeerIdentity(statusPage: $0)) }
     }
 
-    /// Returns why the response cannot be attributed to `member`, or nil if it can. If the response has no identity
-    /// header, as with Patroni or an older agent version, the member's status is fetched to check its identity.
+    /// Verifies that the response came from `member`. Returns a description of the mismatch, or nil if none is found.
+    /// Patroni and older agent versions send no identity header, so their identity is checked with an additional status
+    /// request.
     func identityMismatch(in response: HTTPClientResponse, from member: Member, by deadline: Moment) async -> String? {
         guard senderIdentity() != nil, response.header(PeerIdentity.recipientHeader) == nil else { return nil }
         let page = try? await send(.get, to: member, "patroni", by: min(deadline, time.now + .milliseconds(500)))
@@ -127,7 +129,8 @@ package final class MemberClient: PeerClient {
         return try await transport.send(request, by: deadline)
     }
 
-    /// Sends a `GET` and streams the response body. The deadline applies to the response header.
+    /// Sends a `GET` request and streams the response body. The deadline applies only until the response headers
+    /// arrive.
     package func stream(_ endpoint: String, from member: Member, headBy deadline: Moment) async throws(HTTPFailure)
         -> HTTPStream
     {
@@ -141,8 +144,8 @@ package final class MemberClient: PeerClient {
         try? await send(.get, to: member, path, by: deadline).json
     }
 
-    /// Returns whether an agent responds at this member's address. It is checked before this agent takes the same name
-    /// (DCS-058).
+    /// Returns whether an agent is responding at the address of `member`. A starting agent uses this check to detect
+    /// that its member name is already in use (DCS-058).
     package func isAlive(_ member: Member, by deadline: Moment) async -> Bool {
         let deadline = min(deadline, time.now + .seconds(3))
         guard let response = try? await send(.get, to: member, "liveness", by: deadline), response.status != 421 else {
@@ -163,11 +166,11 @@ package final class MemberClient: PeerClient {
 
     private func makeAuthorizedRequest(_ method: HTTPRequest.Method, _ url: String) -> HTTPRequest {
         var request = HTTPRequest(method, url)
-        // Allow GET requests six extra seconds for DNS, because one lost DNS packet delays the resolver by five
-        // seconds. Heartbeats and failsafe requests keep their deadlines.
+        // Extend the deadline of GET requests by up to six seconds for DNS resolution, because one lost DNS packet
+        // delays the resolver by five seconds. Heartbeats and failsafe requests get no extension.
         if method == .get { request.maximumDeadlineExtensionForDNS = .seconds(6) }
-        // This user agent makes a member return a fresh status instead of a cached one, because LSNs are compared
-        // before a promotion.
+        // This User-Agent header makes the member return its current status instead of a cached one. The LSN comparison
+        // before a promotion needs current values.
         request.headers.append(("User-Agent", "Patroni/\(PatroniVersion.text)"))
         if let credentials = credentials.withLock({ $0 }) {
             request.addBasicAuthentication(username: credentials.username, password: credentials.password)
@@ -177,8 +180,8 @@ package final class MemberClient: PeerClient {
 }
 
 extension APIClientSettings {
-    /// The effective TLS settings. With `insecure`, any server certificate is accepted. If a client certificate is
-    /// configured, however, `insecure` disables only the host name check.
+    /// The effective TLS settings. `relaxesCertificateChecks` disables verification of the server certificate. If a
+    /// client certificate is configured, it disables only the host name check.
     fileprivate var effectiveTLSSettings: ClientTLSSettings {
         var tls = tls
         if relaxesCertificateChecks {

@@ -1,4 +1,5 @@
-// Replaces a file so that a reader finds the old contents or the new ones. Blocking: call it off the cooperative pool.
+// Replaces a file atomically, so that a reader never sees partial contents. All functions block and must run off
+// Swift's cooperative thread pool.
 
 import Glibc
 import SystemPackage
@@ -9,11 +10,11 @@ package enum AtomicFile {
     package enum Policy: Sendable, Hashable {
         /// Flushes the file and its directory. The temporary name is unique, so concurrent writers are safe.
         case durable
-        /// Flushes to disk like `durable`, but uses a fixed name for the temporary file. If a command is killed,
-        /// running it again therefore removes the leftover temporary file. If `group` is not nil, the file is assigned
-        /// to that group before any contents are written.
+        /// Flushes to disk like `durable`, but the temporary file has a fixed name. If a killed command leaves that
+        /// file behind, the next write removes it. If `group` is not nil, the file is assigned to that Unix group
+        /// before any contents are written.
         case durableWithFixedTemporaryName(group: UInt32?)
-        /// Flushes nothing. This policy suits files that are written often and have no meaning after the host has crashed.
+        /// Does not call fsync. Use this policy for files that are written often and are not needed after a host crash.
         case unsynced
     }
 

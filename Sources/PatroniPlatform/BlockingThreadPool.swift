@@ -3,8 +3,8 @@
 import Dispatch
 import Synchronization
 
-/// Runs every call on a thread immediately. The most recently used thread is reused first, so that surplus threads stay
-/// idle and exit.
+/// A thread pool that starts each call immediately, on a new thread if none is idle. The most recently used thread is
+/// reused first, so that surplus threads stay idle and exit.
 final class BlockingThreadPool: Sendable {
     /// The shared pool. Its idle timeout slightly exceeds the default `loop_wait`, so an idle agent creates no new
     /// threads.
@@ -37,15 +37,16 @@ final class BlockingThreadPool: Sendable {
         switch assignment {
         case .wake(let semaphore): semaphore.signal()
         case .newThread:
-            // The stack is large enough for every blocking call, and its memory is committed only when used.
+            // Use a 2 MiB stack, which is enough for every blocking call. The kernel allocates only the pages that are
+            // used.
             let code = DedicatedThread.start(name: "blocking", stackBytes: 2 << 20) { self.runWorker() }
             if code == 0 { return }
             let others = state.withLock { state in
                 state.threadCount -= 1
                 return state.threadCount
             }
-            // No thread could be started. If other threads exist, one of them runs the work when it becomes free. If
-            // there are none, crash with a message, because the work would otherwise hang silently.
+            // Crash if the new thread could not be started and the pool has no other thread, because the queued call
+            // would hang silently. If other threads exist, one of them runs the call later.
             precondition(others > 0, "cannot start a thread: \(Errno(code).description)")
         }
     }
@@ -62,7 +63,8 @@ final class BlockingThreadPool: Sendable {
                 body()
                 continue
             }
-            // The last thread never exits, so that work can continue if the system cannot create threads.
+            // The pool's last thread waits without a timeout, so that the pool still works if the system can no longer
+            // create threads.
             if isLast {
                 semaphore.wait()
             } else if semaphore.wait(timeout: .now() + threadIdleTimeout) == .timedOut, retireIdleThread(semaphore) {
@@ -71,8 +73,9 @@ final class BlockingThreadPool: Sendable {
         }
     }
 
-    /// Removes an idle thread from the pool and returns true. If the thread has just been given work or is the last
-    /// thread, this method instead waits until the thread has work and returns false.
+    /// Tries to remove an idle thread from the pool, and returns true if the thread must exit. A thread that has just
+    /// been given work, or is the last one, stays in the pool. In that case the method waits for work and returns
+    /// false.
     private func retireIdleThread(_ semaphore: DispatchSemaphore) -> Bool {
         let isLeaving = state.withLock { state -> Bool in
             guard state.threadCount > 1, let index = state.idleThreadSemaphores.firstIndex(where: { $0 === semaphore })
@@ -86,8 +89,8 @@ final class BlockingThreadPool: Sendable {
     }
 }
 
-/// Limits the number of concurrent blocking calls and queues the rest in order, so that a failed disk cannot occupy all
-/// threads.
+/// Limits how many blocking calls run at once, so that calls that hang on a failed disk cannot occupy all threads.
+/// Additional calls wait in a FIFO queue.
 final class BlockingCallLimiter: Sendable {
     private struct State {
         var runningCallCount = 0

@@ -9,10 +9,11 @@ import SystemPackage
 /// must be separate processes, because init reaps every child and would consume the exit statuses of the agent's
 /// subprocesses.
 package struct ContainerInit: Sendable {
-    /// The minimum time that the agent must have run to be restarted after it is killed. For earlier failures the
-    /// restart is left to the container runtime, which handles backoff better.
+    /// A killed agent is restarted only if it had run for at least this long. Otherwise the container exits, so that
+    /// the container runtime restarts it with backoff.
     static let minimumAgentUptimeForRestart = Duration.seconds(10)
-    /// How long PostgreSQL may take to stop after the agent has exited and left it running, as in maintenance mode.
+    /// How long init waits for PostgreSQL to shut down if the agent has exited without stopping it, as happens in
+    /// maintenance mode.
     static let postgresShutdownTimeout = Duration.seconds(60)
 
     private let executable: FilePath
@@ -22,8 +23,8 @@ package struct ContainerInit: Sendable {
     /// Uses this process's executable and command line.
     package init(time: any TimeSource = SystemTime()) {
         let this: FilePath = "/proc/self/exe"
-        // The real path gives the child the correct process name. /proc/self/exe is the fallback if that path is hidden
-        // or deleted.
+        // Prefer the resolved path of the executable, because it gives the child the correct process name. Use
+        // /proc/self/exe if the resolved path is inaccessible or deleted.
         executable = FileReading.linkTarget(this).flatMap { FileReading.exists($0) ? $0 : nil } ?? this
         commandLine = CommandLine.arguments
         self.time = time
@@ -38,7 +39,7 @@ package struct ContainerInit: Sendable {
         case running(Agent)
         /// The agent has received a termination signal.
         case stopping(Agent)
-        /// The agent has exited and these postmasters are shutting down. No other process is waited for.
+        /// The agent has exited, and init is waiting only for the postmasters with these PIDs to shut down.
         case waitingForPostgresShutdown(status: Int32, servers: [Int32])
 
         var agent: Agent? {
@@ -87,7 +88,8 @@ package struct ContainerInit: Sendable {
         return Agent(pid: pid, started: time.now)
     }
 
-    /// Reaps all exited children. Returns an exit status if this process can exit too.
+    /// Reaps all exited children. Returns the container's exit status once the agent and PostgreSQL have both exited,
+    /// and otherwise nil.
     private func reapExitedChildren(_ state: inout State) -> Int32? {
         while true {
             if case .waitingForPostgresShutdown(let status, let servers) = state, servers.isEmpty { return status }
@@ -113,7 +115,8 @@ package struct ContainerInit: Sendable {
         let status = signal == 0 ? code : 128 + signal
         let children = ProcessTable.children(of: SystemInfo.processID)
         let servers = children.filter { Self.isPostmaster($0.pid) }
-        // Other processes, such as the background jobs of a script, are terminated with the container.
+        // Send SIGTERM to all children other than postmasters, such as the background jobs of a script, because the
+        // container is about to exit.
         for process in children where !servers.contains(process) { kill(process.pid, SIGTERM) }
         for server in servers {
             Self.log("the agent has ended and left PostgreSQL (pid \(server.pid)); asking it for a fast shutdown")

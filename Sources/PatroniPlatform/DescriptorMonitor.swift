@@ -4,7 +4,8 @@ import CPlatform
 import Glibc
 import Synchronization
 
-/// Monitors the few descriptors that are idle for long periods, such as those for signals and process exits.
+/// Runs a callback when a file descriptor becomes readable. It is used for the few, mostly idle descriptors that report
+/// signals and process exits.
 final class DescriptorMonitor: Sendable {
     static let shared = DescriptorMonitor()
 

@@ -10,10 +10,10 @@ package struct SpawnError: Error, Sendable, Hashable, CustomStringConvertible {
     package var description: String { "could not start \(executable): \(cause)" }
 }
 
-/// Starts subprocesses in their own session. A subprocess inherits only the descriptors that the caller passes. By
-/// default, these are this process's stdout and stderr.
+/// Starts each subprocess in a new Unix session. A subprocess inherits only the file descriptors that the caller
+/// passes, which by default are this process's stdout and stderr.
 package enum DetachedProcess {
-    /// Starts the executable at the given path as a child of this process. The returned handle reaps it.
+    /// Starts the executable as a child of this process. The returned handle reaps the child when it exits.
     package static func start(
         _ executable: FilePath, _ arguments: [String], environment: [String: String], input: Int32? = nil,
         output: Int32? = nil, errorOutput: Int32? = nil
@@ -26,7 +26,8 @@ package enum DetachedProcess {
             }
         }
         guard code == 0 else { throw SpawnError(executable: executable, cause: Errno(code)) }
-        // Only this process can reap its child, so a handle exists even if the child has already exited.
+        // Creating the handle succeeds even if the child has already exited, because the child remains a zombie until
+        // this process reaps it.
         guard let handle = ProcessHandle(pid: pid, isOurChild: true) else {
             throw SpawnError(executable: executable, cause: .noSuchProcess)
         }
@@ -35,8 +36,8 @@ package enum DetachedProcess {
         return handle
     }
 
-    /// Starts the executable at the given path as a child of PID 1 or of the nearest subreaper. The handle has no exit
-    /// status.
+    /// Starts the executable as an orphan, which PID 1 or the nearest subreaper adopts. The returned handle cannot
+    /// report the exit status.
     package static func startOrphan(
         _ executable: FilePath, _ arguments: [String], environment: [String: String]
     ) throws(SpawnError) -> ProcessHandle {

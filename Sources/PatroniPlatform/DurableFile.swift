@@ -1,4 +1,5 @@
-// Removes, renames and flushes files and directories. Blocking: call it off the cooperative pool.
+// Removes, renames and flushes files and directories. All functions block and must run off Swift's cooperative thread
+// pool.
 
 import Glibc
 import SystemPackage

@@ -31,8 +31,8 @@ package final class Fencer: Sendable {
     ) throws(Errno) -> (Fencer, earlier: KillRecord?) {
         let earlier = runningFencers(guarding: directory)
         let fencer = try Fencer(directory)
-        // Set the postmaster first. The inherited deadline might already have passed, in which case the fencer acts
-        // immediately.
+        // Set the postmaster before the deadline, because the fencer kills PostgreSQL immediately if the inherited
+        // deadline has already passed.
         if let server {
             fencer.setPostmaster(server)
         } else if let known = earlier.compactMap(\.page.postmaster).first {
@@ -61,14 +61,13 @@ package final class Fencer: Sendable {
     package func setDeadline(_ deadline: Moment?) {
         let before = sharedMemory.deadline
         sharedMemory.setDeadline(deadline)
-        // Wake the fencer for every new deadline. A fencer that is waiting for an earlier deadline would notice the
-        // change by itself, but a fencer that has already killed PostgreSQL sleeps indefinitely and would miss the new
-        // deadline.
+        // Wake the fencer whenever a new deadline is set. After it has killed PostgreSQL, the fencer sleeps
+        // indefinitely and would otherwise miss the new deadline.
         if deadline != nil, deadline != before { _ = try? process.send(cfencer_wake_signal()) }
     }
 
-    /// Sets the time from which the agent will keep PostgreSQL suspended. If the whole host is suspended at that time,
-    /// the fencer kills PostgreSQL as soon as the host resumes.
+    /// Informs the fencer of the time at which the agent plans to suspend PostgreSQL. If the host itself is paused at
+    /// that time, the fencer kills PostgreSQL as soon as the host resumes.
     package func expectPostgresSuspended(from moment: Moment?) {
         let before = sharedMemory.expectedPostgresSuspensionTime
         sharedMemory.expectPostgresSuspended(from: moment)
@@ -79,9 +78,8 @@ package final class Fencer: Sendable {
         }
     }
 
-    /// Sets the postmaster that the fencer kills, together with all its children regardless of their names and working
-    /// directories. Until a postmaster is set, the fencer searches for processes named `postgres` in the data
-    /// directory.
+    /// Sets the postmaster that the fencer kills at the deadline, together with all of its children. Until a postmaster
+    /// is set, the fencer instead kills processes named `postgres` whose working directory is the data directory.
     package func setPostmaster(_ postmaster: ProcessHandle) {
         // If /proc hides the postmaster's start time, pass 0. That value matches no process, so ``canKillPostmaster``
         // becomes false.
@@ -99,8 +97,8 @@ package final class Fencer: Sendable {
     /// fencer has not checked yet.
     package var canKillPostmaster: Bool? { sharedMemory.postmaster == nil ? nil : sharedMemory.canKillPostmaster }
 
-    /// Returns the reason why a fencer running as this user could not kill the postmaster, or nil if it could. For a
-    /// fencer that is already running, ``canKillPostmaster`` gives the confirmed answer. This call blocks.
+    /// Predicts whether a fencer started by this user could kill the postmaster. Returns the reason if it could not,
+    /// and otherwise nil. For a running fencer, use ``canKillPostmaster`` instead. This call blocks.
     package static func reasonCannotKill(_ postmaster: ProcessHandle) -> String? {
         if ProcessTable.entry(postmaster.pid) == nil {
             return "/proc hides PostgreSQL (pid \(postmaster.pid)) from this user"
@@ -149,8 +147,8 @@ final class FencerSharedMemory: Sendable {
         return nanoseconds == .max ? nil : Moment(nanoseconds: nanoseconds)
     }
 
-    /// The fencer's deadline, or nil if the fencer has already enforced it. An enforced deadline no longer applies,
-    /// because any PostgreSQL server that is running now was started after the kill.
+    /// The fencer's deadline, or nil if the fencer has already killed PostgreSQL for that deadline. Such a deadline
+    /// must not apply to a server that was started after the kill.
     var unenforcedDeadline: Moment? {
         var processes: Int32 = 0
         guard let deadline, cfencer_fenced_at(page, &processes) < deadline.nanoseconds else { return nil }

@@ -27,7 +27,7 @@ package enum FileCopy {
         _ count: Int, from input: Int32, _ source: FilePath, to output: Int32, _ path: FilePath
     ) throws(FileError) {
         var remaining = count
-        // The kernel shares the blocks, or at least copies them without going through this process.
+        // Try an in-kernel copy first, which uses reflinks if possible and never passes the data through this process.
         while remaining > 0 {
             let done = cplatform_copy_range(input, output, remaining)
             if done < 0, errno == EINTR { continue }

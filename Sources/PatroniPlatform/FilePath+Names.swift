@@ -1,4 +1,4 @@
-// The path operations that this product needs in addition to those of swift-system.
+// Helpers for `FilePath` that swift-system lacks: the parent directory, the file name and appending a suffix.
 
 import SystemPackage
 
@@ -13,6 +13,6 @@ extension FilePath {
     /// The last component, or an empty string if the path has no components.
     package var fileName: String { lastComponent?.string ?? "" }
 
-    /// Returns the path of a sibling, whose name is the last component followed by `suffix`.
+    /// Returns this path with `suffix` appended to its file name.
     package func appendingSuffix(_ suffix: String) -> FilePath { FilePath(string + suffix) }
 }

@@ -159,7 +159,7 @@ package enum FileReading {
         }
     }
 
-    /// Returns whether the path exists and is accessible. Any error returns false.
+    /// Returns whether the path exists. Any error, such as a missing permission, gives false.
     package static func exists(_ path: FilePath) -> Bool { access(path.string, F_OK) == 0 }
 
     /// Returns whether both paths refer to the same file or directory.

@@ -23,8 +23,8 @@ package struct FileStamp: Sendable, Hashable {
         modificationNanoseconds = info.st_mtim.tv_nsec
     }
 
-    /// Returns whether files can be linked and renamed between the two directories, or nil if either is missing. This
-    /// call blocks.
+    /// Returns whether both paths are on the same file system, as hard links and renames require. Returns nil if either
+    /// path is missing. This call blocks.
     package static func areOnSameFileSystem(_ one: FilePath, _ other: FilePath) -> Bool? {
         guard let one = FileStamp(one), let other = FileStamp(other) else { return nil }
         return one.device == other.device

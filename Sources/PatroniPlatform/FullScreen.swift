@@ -24,8 +24,8 @@ package enum FullScreen {
         return columns > 0 && rows > 0 ? Size(columns: Int(columns), rows: Int(rows)) : Size(columns: 80, rows: 24)
     }
 
-    /// Enters full-screen mode. The terminal is restored at the latest when the process exits, even if a signal
-    /// terminates it.
+    /// Switches the terminal to full-screen mode. The original mode is restored automatically when the process exits,
+    /// even if a signal terminates it.
     package static func enter() throws(Errno) {
         let code = cplatform_screen_enter()
         if code != 0 { throw Errno(code) }

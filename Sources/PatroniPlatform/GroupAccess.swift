@@ -16,12 +16,14 @@ package enum GroupAccess {
         let mode = fileMode(for: path)
         let file = open(path.string, O_WRONLY | O_CREAT | O_CLOEXEC, mode)
         guard file >= 0 else { throw FileError("create", path, .last) }
-        // Ignore a failure to set the mode, because the file now exists and PostgreSQL might already have acted on it.
+        // Ignore a failure of `fchmod`, because the file has been created and PostgreSQL might already have reacted to
+        // its presence.
         _ = fchmod(file, mode)
         close(file)
     }
 
-    /// Creates a directory unless it exists, with group access if its parent has it, regardless of the umask.
+    /// Creates a directory unless it exists. If the parent directory allows group access, the new directory does too,
+    /// regardless of the umask.
     package static func createDirectory(_ path: FilePath) throws(FileError) {
         if FileReading.exists(path) { return }
         try FileTree.create(path)

@@ -11,8 +11,8 @@ package enum HostResolver {
         of host: String, by deadline: Moment, time: any TimeSource = SystemTime()
     ) async -> [String] {
         let pending = PendingValue<[String]>()
-        // Use the thread pool directly instead of `offPool`, so that lookups at a hung name server cannot use up the
-        // threads that `offPool` allows for file operations.
+        // Bypass `offPool`, which limits the number of concurrent calls. Otherwise lookups that hang on an unresponsive
+        // name server could block file operations.
         BlockingThreadPool.shared.run { pending.resolve(addresses(of: host)) }
         return await pending.value(by: deadline, time: time) ?? []
     }

@@ -22,7 +22,7 @@ package struct LogFields: Sendable, Equatable {
 
     package init(_ fields: [Field]) { self.fields = fields }
 
-    /// Extracts the fields from a plain-text log format.
+    /// Creates one JSON field for each `%(name)` placeholder in a plain-text log format.
     package init(in format: String) {
         fields = format.split(separator: "%(", omittingEmptySubsequences: false).dropFirst().compactMap { part in
             part.firstIndex(of: ")").map { Field(String(part[..<$0])) }

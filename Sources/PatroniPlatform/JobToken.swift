@@ -1,4 +1,4 @@
-// Tracks whether a long-running background job, such as a promotion, is still allowed to continue. The job checks this
+// Tracks whether a background job, such as a promotion, is still allowed to continue. A job checks its token
 // immediately before every irreversible step.
 
 import Glibc
@@ -34,7 +34,7 @@ package final class JobToken: Sendable {
 
     package var isCancelled: Bool { state.withLock { $0.isCancelled } }
 
-    /// Whether a time limit is set for running PostgreSQL as a primary. The limit is the expiry of the leader lock.
+    /// Whether this token has a leader lock expiry time, after which PostgreSQL must not run as a primary.
     package var hasLeaseDeadline: Bool { state.withLock { $0.leaseExpiry != nil } }
 
     /// Returns whether the lease that allows a primary to run has expired.
@@ -50,8 +50,8 @@ package final class JobToken: Sendable {
     }
 }
 
-/// Like ``offPool(_:)``, but throws instead of running `body` if the job was cancelled while the call was queued, for
-/// example behind a failed disk.
+/// Runs a blocking file change with ``offPool(_:)``. Throws without running `body` if the current job has been
+/// cancelled by the time a thread is available, which can take long if a disk has failed.
 package func changeFileUnlessJobCancelled<Value: Sendable>(
     _ path: FilePath, _ body: @escaping @Sendable () throws(FileError) -> Value
 ) async throws(FileError) -> Value {

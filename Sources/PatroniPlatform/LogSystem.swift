@@ -36,8 +36,8 @@ package struct LogOptions: Sendable, Equatable {
 package enum LogSystem {
     private static let shared = SharedLog()
 
-    /// Installs this backend for every `Logger(label:)` in the process. All levels are logged until ``configure(_:)``
-    /// changes that (CFG-054). Call this once, before any logging.
+    /// Installs this logging backend for the whole process. Call it once, before any logging. By default, messages of
+    /// all levels are logged until ``configure(_:)`` sets a level (CFG-054).
     package static func bootstrap(_ options: LogOptions = LogOptions()) {
         configure(options)
         LoggingSystem.bootstrap { label in PatroniLogHandler(label: label, log: shared) }

@@ -150,8 +150,8 @@ private final class LogSink {
         if target.rotatedFileCount == 0 {
             unlink(path.string)
         } else {
-            // Find the first unused file number, so that only existing files are renamed even if the configured file
-            // count is large.
+            // Find the first unused suffix number, so that the loop below renames only files that exist, even if
+            // `rotatedFileCount` is large.
             var free = 1
             while free < target.rotatedFileCount, access("\(path).\(free)", F_OK) == 0 { free += 1 }
             for number in stride(from: free - 1, to: 0, by: -1) {
@@ -170,7 +170,8 @@ private final class LogSink {
             if count < 0 {
                 if errno == EINTR { continue }
                 if errno == EAGAIN {
-                    // Another process that shares standard error has made it non-blocking.
+                    // EAGAIN means that another process has made the shared standard error non-blocking. Wait until it
+                    // is writable, then retry.
                     var entry = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
                     poll(&entry, 1, 1000)
                     continue

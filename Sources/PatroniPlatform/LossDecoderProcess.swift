@@ -1,11 +1,13 @@
-// Decodes saved diverged WAL in a child process, so that the row contents cannot crash the agent or exhaust its memory.
+// Decodes the WAL of lost transactions in a child process, so that the row data in that WAL cannot crash the agent or
+// exhaust its memory.
 
 import Glibc
 import PatroniClusterModel
 import Synchronization
 import SystemPackage
 
-/// Runs this executable again. The child writes ``LostTransactionStreamEvent`` lines to a pipe and is killed when this object is released.
+/// A child process that runs this executable as a WAL decoder and writes ``LostTransactionStreamEvent`` lines to a
+/// pipe. The child is killed when this object is released.
 package final class LossDecoderProcess: Sendable {
     /// The command-line argument that makes this executable run as the WAL decoder. It is followed by the directory
     /// that contains the saved WAL.

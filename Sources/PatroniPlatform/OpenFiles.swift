@@ -3,12 +3,12 @@
 import Glibc
 
 package enum OpenFiles {
-    /// The soft limit on open files that the process requests, because the default soft limit is far below the hard
-    /// limit. A much higher value has no benefit, and would slow down a child process that closes all inherited
-    /// descriptors.
+    /// The value to which the process raises its soft limit on open files. A much higher value has no benefit, and
+    /// would slow down child processes that close every possible descriptor at startup.
     private static let desiredLimit: rlim_t = 32_768
 
-    /// The effective limit. The first access raises the soft limit as far as is allowed and useful.
+    /// The maximum number of files that this process can open. The first access raises the soft limit to
+    /// `desiredLimit`, or to the hard limit if that is lower.
     package static let limit: Int = {
         var limit = rlimit()
         guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 else { return 1024 }

@@ -2,7 +2,7 @@
 
 import PatroniSupport
 
-/// The options of a program and its subcommands that take a value.
+/// The names of all command-line options that take a value, including those of subcommands.
 package struct OptionNames: Sendable {
     /// The option names, including their leading dashes.
     package let namesTakingValue: Set<String>

@@ -4,7 +4,7 @@ import CPlatform
 import Glibc
 import Synchronization
 
-/// A pipe whose ends are each closed at most once.
+/// A Unix pipe. Closing one of its ends more than once is safe.
 package struct Pipe: Sendable {
     package final class End: Sendable {
         private let value: Mutex<Int32>

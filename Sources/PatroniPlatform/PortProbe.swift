@@ -11,8 +11,8 @@ package enum PortProbe {
         case unknownHost(String)
     }
 
-    /// Connects and disconnects immediately. `*` means every local address. The timeout applies to each address of the
-    /// host.
+    /// Opens a TCP connection and closes it immediately. The host `*` stands for the wildcard addresses of this node.
+    /// The timeout applies separately to each IP address of the host.
     package static func probe(_ host: String, _ port: Int, timeout: Duration) -> Reachability {
         var hints = addrinfo()
         hints.ai_family = AF_UNSPEC

@@ -3,8 +3,8 @@
 import CPlatform
 
 extension ProcessHandle {
-    /// While writes are blocked, each write to a regular file fails with EFBIG. New children inherit the block. Returns false if
-    /// the process has exited or the limit could not be changed.
+    /// Blocks or unblocks file writes in the process and in children that it starts later. A blocked write to a regular
+    /// file fails with EFBIG. Returns false if the process has exited or its resource limit could not be changed.
     @discardableResult
     package func setFileWritesBlocked(_ isBlocked: Bool) -> Bool {
         !hasExited && cplatform_block_file_writes(pid, isBlocked ? 1 : 0) == 0

@@ -42,7 +42,8 @@ package final class ProcessHandle: Sendable {
         if !isOurChild, entry?.isAlive != true { return nil }
     }
 
-    /// Creates a handle for a newly started process that another process reaps. It might have exited already.
+    /// Creates a handle for a newly started orphan process, which this process does not reap. The orphan might already
+    /// have exited.
     init(orphan pid: Int32) {
         let fd = cplatform_pidfd_open(pid)
         let isReaped = fd < 0 && errno == ESRCH

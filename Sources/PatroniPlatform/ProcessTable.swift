@@ -96,10 +96,11 @@ package enum ProcessTable {
         return nil
     }
 
-    /// Parses `/proc/PID/stat`. The name can contain spaces and parentheses, so the fields are counted from the last
-    /// closing parenthesis.
+    /// Parses the contents of `/proc/PID/stat`. The process name can contain spaces and parentheses, so the other
+    /// fields are counted from the last closing parenthesis.
     ///
-    /// It works on bytes for speed, because without pidfd every wait for an exit calls this twenty times a second.
+    /// The parser works on bytes for speed. On systems without pidfd, it runs twenty times a second for each process
+    /// that is being waited for.
     static func parse(_ stat: [UInt8]) -> ProcessEntry? {
         func number<Number: FixedWidthInteger>(_ field: ArraySlice<UInt8>) -> Number? {
             Number(String(decoding: field, as: UTF8.self))

@@ -2,7 +2,8 @@
 
 import Glibc
 
-/// The pipes of one subprocess. All output is read, but only its beginning is stored.
+/// The stdin, stdout and stderr pipes of one subprocess. All output is read, but output beyond the capture limit is not
+/// stored.
 final class ProgramPipes: Sendable {
     private let input: (ours: Pipe.End, theirs: Pipe.End, text: [UInt8])?
     private let output: Pipe?
@@ -36,7 +37,7 @@ final class ProgramPipes: Sendable {
     var childOutput: Int32? { output?.writing.descriptor }
     var childErrors: Int32? { errors?.writing.descriptor }
 
-    /// Closes this process's copies of the child's pipe ends. The streams cannot reach EOF while they are open.
+    /// Closes the parent's copies of the pipe ends that the child uses. Otherwise the pipes would never reach EOF.
     func closeChildEnds() {
         input?.theirs.close()
         output?.writing.close()
@@ -46,13 +47,14 @@ final class ProgramPipes: Sendable {
     /// Stops the transfer and discards the remaining output.
     func cancel() { cancellationEvent.signal() }
 
-    /// Transfers data until the subprocess and all processes that inherited its output have closed it.
+    /// Writes the subprocess's input and reads its output until EOF. EOF occurs when the subprocess and all descendants
+    /// have closed stdout and stderr.
     func communicate() async -> (output: String, errors: String) {
         let texts = await offPool {
             self.communicateBlocking(input: self.input?.ours, until: self.cancellationEvent.descriptor)
         }
-        // The pipes are drained in the background, because processes that a script left running would otherwise get
-        // SIGPIPE.
+        // Keep reading the pipes in the background. Otherwise a process that the script left running would get SIGPIPE
+        // when it writes output.
         if copiesOutputToAgentStreams { Task { await offPool { _ = self.communicateBlocking(input: nil, until: -1) } } }
         return texts
     }
@@ -111,8 +113,8 @@ final class ProgramPipes: Sendable {
         }
     }
 
-    /// Writes up to `PIPE_BUF` bytes, which a writable pipe accepts without blocking. Returns false if the reader has
-    /// closed the pipe.
+    /// Writes at most `PIPE_BUF` bytes, so that the write does not block once poll has reported the pipe as writable.
+    /// Returns false if the reader has closed the pipe.
     private func write(_ rest: inout ArraySlice<UInt8>, to descriptor: Int32) -> Bool {
         let piece = rest.prefix(Int(PIPE_BUF))
         let count = piece.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }

@@ -27,8 +27,8 @@ package struct ProgramResult: Sendable, Hashable {
 
     package var isSuccess: Bool { termination == .exited(0) }
 
-    /// A one-line error message: the last line of standard error that is marked as an error, or otherwise its last
-    /// line.
+    /// A one-line error message. It is the last stderr line that contains a marker such as `error:` or `FATAL:`. If no
+    /// line has a marker, it is the last line that is not a hint.
     package var errorSummary: String {
         let lines = errorOutput.split(whereSeparator: \.isNewline).map {
             Redaction.redactText(String($0.drop(while: \.isWhitespace).dropLast(while: \.isWhitespace)))
@@ -41,7 +41,7 @@ package struct ProgramResult: Sendable, Hashable {
 
 /// The reason why a subprocess produced no result.
 package enum ProgramError: Error, Sendable, Hashable, CustomStringConvertible {
-    /// It could not be started.
+    /// The subprocess could not be started.
     case notStarted(executable: String, reason: String)
     /// The process was still running at the deadline and was terminated with its descendants.
     case timedOut(executable: String)

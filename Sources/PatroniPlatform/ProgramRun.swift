@@ -8,7 +8,8 @@ package struct ProgramRun: Sendable {
     /// The time between SIGTERM and SIGKILL (HA-164).
     static let sigtermGracePeriod = Duration.seconds(10)
 
-    /// The wait status for exit code 255. An unknown exit status is treated as a failure.
+    /// The wait status that is assumed if the real one is unknown. It encodes exit code 255, so the run counts as
+    /// failed.
     private static let unknownWaitStatus: Int32 = 0xff00
 
     let commandLine: [String]
@@ -31,8 +32,8 @@ package struct ProgramRun: Sendable {
     /// descendants receive SIGTERM, and SIGKILL 10 seconds later (HA-164).
     package func result(by deadline: Moment) async throws(ProgramError) -> ProgramResult {
         let path = try await offPool { [executable] () throws(ProgramError) in try Self.locate(executable) }
-        // A cancelled task starts no process, because pg_rewind would corrupt the data directory if it were terminated
-        // right after starting.
+        // Do not start the process if the task is already cancelled. The process would be terminated immediately, and
+        // an interrupted pg_rewind would corrupt the data directory.
         if Task.isCancelled { throw .cancelled(executable: executable) }
         guard let pipes = ProgramPipes(input: input, output: output) else {
             throw .notStarted(executable: executable, reason: "\(Errno.last)")
@@ -42,8 +43,8 @@ package struct ProgramRun: Sendable {
         let reading = Task { await pipes.communicate() }
         if await process.waitForExit(by: deadline), !Task.isCancelled {
             let ending = ProgramResult.Termination(waitStatus: process.exitStatus ?? Self.unknownWaitStatus)
-            // If a signal killed the process, kill the rest of its session, because the process could not terminate its
-            // own children. For example, the child of pg_basebackup would keep writing WAL files.
+            // If a signal killed the process, kill the other processes in its session too, because its children would
+            // otherwise keep running. For example, the child of pg_basebackup would keep writing WAL files.
             if case .signalled = ending { await killSession(process.pid) }
             // Wait at most 5 seconds for the remaining output, because processes that were deliberately left running
             // can keep the pipes open indefinitely.

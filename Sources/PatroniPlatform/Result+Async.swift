@@ -1,5 +1,5 @@
-// Captures the outcome of asynchronous work. `defer` cannot await, so asynchronous cleanup goes between this call and
-// `get()`.
+// Wraps the outcome of an async closure in a `Result`. Callers can then run async cleanup, which `defer` does not
+// allow, before they rethrow with `get()`.
 
 extension Result {
     package static func of(_ work: () async throws(Failure) -> Success) async -> Self {

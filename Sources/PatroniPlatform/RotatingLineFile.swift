@@ -5,9 +5,9 @@ import PatroniSupport
 import Synchronization
 import SystemPackage
 
-/// A thread-safe, rotating line file. The current file and one rotated file together hold at most twice
-/// `maximumFileSize` bytes. Lines that cannot be written are dropped, and the error handler is called for the first of
-/// consecutive failures.
+/// A thread-safe, append-only text file that is rotated when it reaches `maximumFileSize` bytes. One rotated file is
+/// kept. Lines that cannot be written are dropped. If several writes fail in a row, only the first failure is reported
+/// to the error handler.
 package final class RotatingLineFile: Sendable {
     /// The path and the maximum size of one file.
     package struct Destination: Sendable, Hashable {
@@ -35,7 +35,7 @@ package final class RotatingLineFile: Sendable {
     /// The open file, which only one thread uses at a time.
     private let file = Mutex(OpenLineFile())
     private let maximumQueuedLines: Int
-    /// The error handler. It is called on the writer thread, once per series of consecutive failures.
+    /// Called on the writer thread when a write fails. It is not called again until a write has succeeded.
     private let onError: @Sendable (String) -> Void
 
     /// Creates a file that queues at most `maximumQueuedLines` lines. If the destination is nil, lines are dropped.
@@ -73,7 +73,8 @@ package final class RotatingLineFile: Sendable {
 
     private func drain() {
         while let (lines, place, lost) = takeQueuedLines() {
-            // The lines are produced outside the lock, because that takes time and can write to this file again.
+            // Call the line-producing closures outside the lock, because they can be slow and can themselves write to
+            // this file.
             let texts = lines.compactMap { $0() }
             let problem = file.withLock { file in
                 var problem: String?

@@ -49,7 +49,7 @@ package enum SignalStream {
             let code = cplatform_signal_to_descriptor(signal.number, writing.fd)
             if code != 0 { throw Errno(code) }
         }
-        // The write end stays open until the stream terminates. Closing it stops the reader.
+        // This closure keeps the pipe's write end open until the stream terminates. The reader then gets EOF and stops.
         continuation.onTermination = { @Sendable _ in
             for signal in signals { cplatform_signal_default(signal.number) }
             withExtendedLifetime(writing) {}

@@ -1,4 +1,4 @@
-// The only code that reads a clock.
+// The time source protocol, and its implementation with the system clocks.
 
 import Glibc
 import PatroniSupport
@@ -10,8 +10,8 @@ package protocol TimeSource: Sendable {
     var wallTime: WallTime { get }
     /// Sleeps until the deadline. Returns early, without an error, if the task is cancelled.
     func sleep(until deadline: Moment) async
-    /// Calls the handler at `deadline` unless the alarm is cancelled first. An alarm that is cancelled at its deadline
-    /// can still fire.
+    /// Calls the handler at `deadline` unless the alarm is cancelled first. If the cancellation coincides with the
+    /// deadline, the handler might still run.
     func alarm(at deadline: Moment, _ handler: @escaping @Sendable () -> Void) -> Alarm
 }
 
@@ -25,7 +25,7 @@ package struct Alarm: Sendable {
 }
 
 extension TimeSource {
-    /// Returns between 0.5 and 1.5 times `delay`, so that members do not act simultaneously.
+    /// Returns a pseudo-random delay between 0.5 and 1.5 times `delay`, so that members do not act simultaneously.
     package func jittered(_ delay: Duration) -> Duration {
         // Use the low digits of the clock as the random number. They differ even between members on the same host,
         // which read the clock at different times.
@@ -70,7 +70,8 @@ package struct SystemTime: TimeSource {
     /// Sleeps until the deadline. If the deadline passes while the system is suspended, the sleep ends as soon as the
     /// system resumes, because `ContinuousClock` uses `CLOCK_BOOTTIME` timers.
     package func sleep(until deadline: Moment) async {
-        // The runtime keeps the timer of a cancelled sleep until it expires, so a sleep without a deadline sets no timer.
+        // For an infinite deadline, wait for cancellation without a timer. Swift's runtime frees a timer only when it
+        // expires, even if the sleep is cancelled.
         if deadline >= .distantFuture {
             let (stream, continuation) = AsyncStream<Void>.makeStream()
             for await _ in stream {}

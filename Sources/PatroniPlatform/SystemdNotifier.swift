@@ -3,11 +3,11 @@
 import Glibc
 import Synchronization
 
-/// systemd, or another service manager that sets `NOTIFY_SOCKET` (CFG-515).
+/// Sends notifications to systemd, or to another service manager that sets `NOTIFY_SOCKET` (CFG-515).
 package final class SystemdNotifier: Sendable {
     private let socketPathBytes: [UInt8]
-    /// The time without a message after which the service manager kills this process, or nil if its watchdog is
-    /// disabled.
+    /// The timeout of the systemd watchdog, or nil if that watchdog is disabled. systemd kills this process if it
+    /// receives no keepalive for this long.
     package let watchdogTimeout: Duration?
     /// The messages that are queued because the service manager was not reading.
     private let unsentMessages = Mutex<[String]>([])
@@ -32,7 +32,8 @@ package final class SystemdNotifier: Sendable {
         self.watchdogTimeout = watchdogTimeout
     }
 
-    /// Sends a message without blocking. Undelivered messages are retried in order with the next one.
+    /// Sends a message without blocking. If the socket is full, the message is queued and sent in order on a later
+    /// call.
     package func notify(_ message: String) {
         unsentMessages.withLock { queue in
             queue.append(message)

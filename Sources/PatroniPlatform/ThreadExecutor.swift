@@ -30,9 +30,10 @@ package enum DedicatedThread {
     }
 }
 
-/// A serial executor that never uses the cooperative pool, so its actor can block without stalling other tasks.
+/// A serial executor that runs jobs outside Swift's cooperative thread pool, so that an actor using it can block
+/// without stalling other tasks.
 ///
-/// It occupies a thread only while it has jobs.
+/// The executor occupies a thread only while it has jobs.
 package final class ThreadExecutor: SerialExecutor {
     private struct Queue {
         var jobs: [UnownedJob] = []
@@ -55,7 +56,8 @@ package final class ThreadExecutor: SerialExecutor {
         if needsThread { BlockingThreadPool.shared.run { self.run() } }
     }
 
-    /// Traps if called from another thread, because blocking work must never run on the cooperative pool.
+    /// Crashes unless it is called on this executor's thread. This ensures that blocking work never runs on Swift's
+    /// cooperative thread pool.
     package func preconditionOnThread() {
         let executorThread = thread.load(ordering: .relaxed)
         precondition(executorThread == SystemInfo.threadID, "blocking work has left its own thread")
@@ -75,7 +77,8 @@ package final class ThreadExecutor: SerialExecutor {
     }
 }
 
-/// Runs a short blocking call, such as a file operation, off the cooperative pool and returns its result.
+/// Runs a short blocking call, such as a file operation, on a thread outside Swift's cooperative thread pool and
+/// returns its result.
 package func offPool<Value: Sendable, Failure: Error>(
     _ body: @escaping @Sendable () throws(Failure) -> Value
 ) async throws(Failure) -> Value {
@@ -89,8 +92,9 @@ package func offPool<Value: Sendable, Failure: Error>(
     return try result.get()
 }
 
-/// Like `offPool`, but returns nil at the deadline. The call then continues and its result is discarded. Use this for
-/// calls that can hang on a failed disk.
+/// Runs a blocking call outside Swift's cooperative thread pool, and returns nil if it has not finished by the
+/// deadline. The call then keeps running, and its result is discarded. Use this for calls that can hang on a failed
+/// disk.
 package func offPool<Value: Sendable>(
     by deadline: Moment, time: any TimeSource = SystemTime(), _ body: @escaping @Sendable () -> Value
 ) async -> Value? {
@@ -99,6 +103,5 @@ package func offPool<Value: Sendable>(
     return await pending.value(by: deadline, time: time)
 }
 
-/// Limits the number of concurrent `offPool` calls, so that calls that hang on a failed disk cannot occupy the threads
-/// that other work needs.
+/// Allows at most 64 concurrent `offPool` calls, so that a failed disk cannot tie up all threads.
 private let blockingCalls = BlockingCallLimiter(limit: 64)

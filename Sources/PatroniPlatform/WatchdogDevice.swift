@@ -10,21 +10,24 @@ import SystemPackage
 package struct WatchdogDevice: Sendable {
     package enum Driver: Sendable, Hashable {
         case linux
-        /// A named pipe that a test reads. Each kernel request is replaced by a line of text (HA-373).
+        /// A fake watchdog for tests. The device is a named pipe, and each ioctl is replaced by writing a line of text
+        /// to it (HA-373).
         case testPipe
     }
 
     package let path: FilePath
     package let name: String
     package let supportsSettingTimeout: Bool
-    /// Whether the driver claims that the device can be disabled. ``disarm()`` shows whether that is true.
+    /// Whether the driver reports that the watchdog can be disabled. The report can be wrong, and only ``disarm()``
+    /// gives the actual result.
     package internal(set) var canBeStopped: Bool
     /// The number of seconds that the device waits for the next ``keepAlive()``.
     package private(set) var timeoutSeconds: Int
     private let driver: Driver
     private let descriptor: Int32
 
-    /// Returns the reason why `path` cannot be opened, as far as that can be determined without arming the device.
+    /// Returns the reason why the device at `path` cannot be opened, or nil if none is found. It checks only existence
+    /// and write permission, because opening the device would arm the watchdog.
     package static func reasonCannotOpen(_ path: FilePath) -> String? {
         if !FileReading.exists(path) { return "\(path) is not there" }
         return SystemInfo.isWritable(path) ? nil : "this user may not write to \(path)"
@@ -47,8 +50,8 @@ package struct WatchdogDevice: Sendable {
         (self.path, self.driver, self.descriptor) = (path, driver, descriptor)
     }
 
-    /// Sets the timeout and restarts the countdown. The driver can round the value, and ``timeoutSeconds`` has the
-    /// result.
+    /// Sets the timeout and restarts the countdown. The driver might round the value, so read ``timeoutSeconds`` for
+    /// the effective timeout.
     package mutating func setTimeout(_ seconds: Int) throws(FileError) {
         switch driver {
         case .linux:
@@ -65,8 +68,8 @@ package struct WatchdogDevice: Sendable {
     /// Restarts the countdown.
     package func keepAlive() throws(FileError) { try Self.write("1", descriptor, path) }
 
-    /// Stops the countdown and keeps the device open. Returns false if that is impossible, as with a driver loaded with
-    /// `nowayout`. Closing such a device resets the host.
+    /// Stops the countdown and keeps the device open. Returns false if the countdown cannot be stopped, as with a
+    /// driver loaded with `nowayout`. In that case, closing the device leads to a host reset.
     package func disarm() -> Bool {
         switch driver {
         case .testPipe: return canBeStopped

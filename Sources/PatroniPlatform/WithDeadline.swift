@@ -23,7 +23,8 @@ package final class PendingValue<Value: Sendable>: Sendable {
     private struct State {
         var value: Value?
         var waiters: [(number: Int, continuation: CheckedContinuation<Value?, Never>)] = []
-        /// The ID of the most recent waiter. IDs keep a late timer from resuming a different waiter.
+        /// The ID of the most recent waiter. Each waiter has a unique ID, so that its timeout cannot resume another
+        /// waiter.
         var lastWaiterID = 0
     }
 

@@ -15,7 +15,7 @@ package protocol APIBackend: Sendable {
     /// Returns this member's recent flight record entries.
     func flightLog() async -> FlightLog
 
-    /// Returns the sources of a setting's value, or nil if there is no such setting.
+    /// Explains where a setting's value comes from. Returns nil if there is no such setting.
     func explain(_ setting: String) async -> SettingExplanation?
 
     /// Returns the records of diverged WAL that this member has discarded, newest first.

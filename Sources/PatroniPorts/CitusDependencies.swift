@@ -21,8 +21,8 @@ package struct CitusDependencies: Sendable {
 
 /// Updates `pg_dist_node` on the Citus coordinator. It is used while this member is the coordinator's primary.
 package protocol CitusNodeTable: Sendable {
-    /// Starts to update `pg_dist_node` to the `desired` topology, given the time at which that topology was read from
-    /// the DCS. The method returns without waiting for the update.
+    /// Starts updating `pg_dist_node` to the `desired` topology, and returns without waiting. `observedAt` is when the
+    /// topology was read from the DCS.
     func reconcile(_ desired: [CitusTopology], observedAt seen: Moment) async
     /// Handles a notification from a worker's primary, given the current topology of that worker's group. If the
     /// worker's primary is about to stop, the method returns once client statements are paused.

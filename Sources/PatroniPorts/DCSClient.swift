@@ -13,9 +13,8 @@ package protocol DCSClient: Sendable {
     var dcsType: String { get }
     var capabilities: DCSCapabilities { get }
 
-    /// Reads all of the cluster's keys as one consistent view that includes this member's own writes. It can come from
-    /// a watch cache and lack other members' latest writes, which is enough for an HA cycle that makes no leadership
-    /// decision.
+    /// Reads a consistent snapshot of the cluster's keys, including this member's own writes. The snapshot might come
+    /// from a watch cache and miss other members' latest writes, so do not use it for leadership decisions.
     func readCluster(by deadline: Moment) async throws(DCSError) -> Cluster
     /// Reads the cluster from the DCS servers, including every acknowledged write. Every leadership decision requires
     /// this read.
@@ -34,12 +33,13 @@ package protocol DCSClient: Sendable {
     func renewLeader(reporting status: ClusterStatus?, by deadline: Moment) async -> LeaderLockResponse
     /// Releases the leader lock if this member holds it. If `position` is given, the status is written first (DCS-049).
     func releaseLeader(position: LSN?, by deadline: Moment) async -> WriteOutcome
-    /// Writes `/sync` if it has the given version, and takes the leader lock from any holder. Without the
-    /// `transactions` capability the lock is written second, and might be missing if the result is `unknown`.
+    /// Takes the leader lock from its current holder and writes `/sync`, provided that `/sync` still has the version
+    /// `ifVersion`. A DCS without transactions writes `/sync` first, so after an `unknown` result the lock might not
+    /// have been taken.
     func takeOver(_ sync: SyncState, ifVersion: KeyVersion, by deadline: Moment) async -> LeaderLockResponse
-    /// Writes the `successors` key if it has the given version, and takes the leader lock, for a sealed failover with
-    /// asynchronous replication. The lock is taken only from `leader`, because without the `transactions` capability an
-    /// election can happen between the two writes.
+    /// Takes the leader lock from `leader` and writes the `successors` key, provided that the key still has the version
+    /// `ifVersion`. This is the sealed failover for asynchronous replication. The lock is never taken from another
+    /// holder, because a DCS without transactions allows an election between the two writes.
     func takeOver(
         from leader: MemberName, writing successors: TakeoverList, ifVersion: KeyVersion, by deadline: Moment
     ) async -> LeaderLockResponse
@@ -53,14 +53,14 @@ package protocol DCSClient: Sendable {
     func removeMember(by deadline: Moment) async -> WriteOutcome
     /// Writes the leader's status. Nil fields keep their last value, and an unchanged status is not written.
     func writeStatus(_ status: ClusterStatus, by deadline: Moment) async -> WriteOutcome
-    /// Writes the history only if `last` is still stored, so that a leader whose host was suspended cannot replace a
-    /// newer history.
+    /// Writes the timeline history, provided that the DCS still contains `last`. This prevents a former leader whose
+    /// host was frozen from overwriting a newer history.
     func writeHistory(_ history: TimelineHistory, over last: TimelineHistory?, by deadline: Moment) async
         -> WriteOutcome
     /// Reserves `timeline` for a promotion, but only if `last` is still the most recently reserved timeline ID in the
     /// DCS.
     func claimTimeline(_ timeline: Timeline, after last: Timeline?, by deadline: Moment) async -> WriteOutcome
-    /// Writes the plan of a major upgrade, only if `last` is still stored.
+    /// Writes the plan of a major upgrade, provided that the DCS still contains the plan `last`.
     func writeUpgrade(_ plan: MajorUpgrade, over last: MajorUpgrade?, by deadline: Moment) async -> WriteOutcome
     func writeFailsafe(_ members: [MemberName: String], by deadline: Moment) async -> WriteOutcome
 
@@ -69,8 +69,8 @@ package protocol DCSClient: Sendable {
     /// Writes the `failover` key. A nil request clears the key to `{}`.
     func writeFailover(_ request: FailoverRequest?, ifVersion: KeyVersion?, by deadline: Moment) async -> WriteOutcome
     func writeConfiguration(_ values: JSONObject, ifVersion: KeyVersion?, by deadline: Moment) async -> WriteOutcome
-    /// Writes the configuration only if it is missing or malformed, because an operator might have written it since the
-    /// leader checked (HA-023).
+    /// Writes the dynamic configuration only if the key is still missing or malformed. This avoids overwriting a
+    /// configuration that an operator has just written (HA-023).
     func restoreConfiguration(_ values: JSONObject, by deadline: Moment) async -> WriteOutcome
     /// Writes `/sync`. As in Patroni, a nil version succeeds only if the key is absent or this client has no version
     /// for it.

@@ -9,7 +9,8 @@ package enum LeaderLockRequestKind: Sendable, Hashable {
     case renewal
     /// Take the lock from any holder, because `/sync` names this member as the leader.
     case takeoverFromAnyHolder
-    /// Take the lock from this holder, or if it is free, because `successors` names this member as the leader.
+    /// Take the lock if it is free or held by the given former leader. The `successors` key already names this member
+    /// as the leader.
     case takeoverAsSuccessor(of: String)
 
     package func canTakeLock(from holder: String?) -> Bool {

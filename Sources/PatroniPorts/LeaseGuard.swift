@@ -9,12 +9,12 @@ import PatroniSupport
 package protocol LeaseGuard: Sendable {
     /// Allows PostgreSQL to accept writes until `end`, or indefinitely if it is nil.
     func allowWrites(until end: Moment?)
-    /// Sets the deadline for the watchdog, which can only reset the host. Unlike the deadline of
-    /// ``allowWrites(until:)``, it also applies to a primary that no other member could replace, and it is nil as soon
-    /// as no write is possible.
+    /// Sets the time by which the watchdog resets the host. This deadline differs from that of ``allowWrites(until:)``
+    /// in two ways. It applies even if no other member could replace the primary, and it is cleared as soon as
+    /// PostgreSQL cannot accept writes.
     func setWatchdogDeadline(_ end: Moment?)
-    /// Sets the time at which the agent will suspend PostgreSQL, unless the agent sets a later time first. If the host
-    /// is frozen past that time, PostgreSQL must not continue to write when the host resumes.
+    /// Sets the time at which the agent plans to suspend PostgreSQL. The agent can postpone it with another call. If
+    /// the host is frozen past that time, PostgreSQL must not accept writes when the host resumes.
     func setSuspensionDeadline(_ moment: Moment?)
     /// Whether a separate process terminates PostgreSQL at the deadline set by ``allowWrites(until:)``.
     var hasFencer: Bool { get }
@@ -23,7 +23,7 @@ package protocol LeaseGuard: Sendable {
     var promotionObstacle: String? { get async }
     /// Why even a running primary must step down, or nil if it can continue.
     var stepDownReason: String? { get }
-    /// Returns the fencing event since the last call, or nil if there was none.
+    /// Returns and clears the record that the fencer has terminated PostgreSQL, or returns nil if it has not.
     func takeFencingEvent() -> FencingEvent?
     /// A short status for operators, or nil if there is nothing to report.
     var statusSummary: String? { get }

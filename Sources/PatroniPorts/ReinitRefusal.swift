@@ -17,7 +17,8 @@ package struct ReinitRefusal: Sendable, Hashable {
         self.isJobInProgress = isJobInProgress
     }
 
-    /// Reads a response. Patroni and earlier releases send no header.
+    /// Creates the refusal from an HTTP response. `headerValue` is nil if the response comes from Patroni or from an
+    /// earlier release of patroni-swift.
     package init(body: String, headerValue: String?) {
         self.init(
             body,

@@ -20,7 +20,7 @@ struct MaintenanceDaemon {
     private var witnessRenewal: WitnessCertificateRenewal
     private var witnessSigner: WitnessCertificateSigner
     private var retryTimes: [Job: Moment] = [:]
-    /// The most recent error of each job, until the job succeeds.
+    /// The most recent error of each failing job. The entry is removed when the job succeeds.
     private var lastErrorByJob: [Job: String] = [:]
     private var loggedProblems: [String] = []
     private var etcdPID: Int32?
@@ -47,7 +47,8 @@ struct MaintenanceDaemon {
         }
     }
 
-    /// Runs a job unless a command is modifying the node. A job that fails is retried after a minute.
+    /// Runs a job, or skips it if a `patroni` command holds the node's lock. A job that fails is retried after a
+    /// minute.
     private mutating func attempt(_ job: Job, _ work: (inout Self) async throws(NodeError) -> Void) async {
         guard retryTimes[job].map({ host.time.now >= $0 }) ?? true, let lock = NodeLock(host.layout.lockFile) else {
             return

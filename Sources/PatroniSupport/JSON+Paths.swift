@@ -6,7 +6,8 @@ extension JSONObject {
         return path.count == 1 ? self[key] : self[key]?.object?.value(at: path.dropFirst())
     }
 
-    /// All values other than non-empty objects, in order, each with its dot-separated key path.
+    /// The leaf values of the nested objects, in order, each with its dot-separated key path. An empty object counts as
+    /// a leaf.
     package var leaves: [(path: String, value: JSON)] {
         pairs.flatMap { key, value -> [(path: String, value: JSON)] in
             guard let inner = value.object, !inner.isEmpty else { return [(key, value)] }

@@ -6,7 +6,7 @@ package protocol HasDefaults: Codable {
 }
 
 extension JSON {
-    /// Decodes the value that this JSON was encoded from.
+    /// Decodes this JSON as a value of `type`.
     package func decoded<T: Decodable>(_ type: T.Type) throws(RecordDecodingError) -> T {
         do {
             return try TreeDecoder(json: self, codingPath: []).decodeValue(type)

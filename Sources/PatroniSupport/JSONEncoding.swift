@@ -10,8 +10,8 @@ extension JSON {
 
     private static let startOfYear10000InMicroseconds: Int64 = 253_402_300_800_000_000
 
-    /// Returns the special encoding of time and JSON values, or nil for types that use their `Codable` encoding.
-    /// ``JSON/decoded(_:)`` accepts the special encoding as well as the `Codable` one.
+    /// Returns the custom encoding of a `Moment`, `WallTime`, `Duration` or JSON value, or nil if the value uses its
+    /// `Codable` encoding. ``JSON/decoded(_:)`` accepts both encodings.
     fileprivate static func encodeSpecialType(_ value: some Encodable) -> JSON? {
         switch value {
         case let json as JSON: json

@@ -1,6 +1,6 @@
 // Monotonic time as a value. The decision logic never reads a clock, and receives the time as a parameter.
 
-/// An instant on the host's monotonic clock that includes time spent in suspend (`CLOCK_BOOTTIME`).
+/// An instant on the host's monotonic clock (`CLOCK_BOOTTIME`). The clock keeps advancing while the host is suspended.
 package struct Moment: Sendable, Hashable, Comparable, Codable, CustomStringConvertible {
     package let nanoseconds: Int64
 

@@ -98,8 +98,9 @@ private struct DateTimeParser {
         return true
     }
 
-    /// Reads a date such as `2033-05-18`. If the year comes last, the day and month must be equal or one must be
-    /// greater than 12. Returns nil if the tokens are not three separated numbers.
+    /// Reads a date such as `2033-05-18`. A date that ends with the year is accepted only if the order of day and month
+    /// is unambiguous: they are equal, or one is greater than 12. Returns nil if the tokens are not three numbers with
+    /// separators.
     private mutating func readSeparatedDate(firstNumber one: Int, digitCount digits: Int) -> Bool? {
         let ahead = Array(tokens.prefix(4))
         guard ahead.count == 4, ahead[0] == ahead[2], case .punctuation(let separator) = ahead[0],

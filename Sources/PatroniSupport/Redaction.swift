@@ -43,7 +43,7 @@ package enum Redaction {
             out += rest[..<mark.upperBound]
             rest = rest[mark.upperBound...]
             let authority = rest.prefix { !" /?#'\"".unicodeScalars.contains($0) }
-            // A password can contain an unescaped slash, so everything before the last `@` in the word is removed.
+            // Remove everything up to the last `@` in the URL, because a password can contain an unescaped slash.
             let word = rest.prefix { !" '\"".unicodeScalars.contains($0) }
             if let at = authority.lastIndex(of: "@") ?? word.lastIndex(of: "@") {
                 rest = rest[word.index(after: at)...]

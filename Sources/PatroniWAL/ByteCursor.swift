@@ -16,7 +16,7 @@
 
     @usableFromInline package var remaining: Int { end - position }
 
-    // The decoder calls this method for every field, so the compiler must be able to specialize it in other modules.
+    // This method is `@inlinable` for speed, because the WAL decoder in another module calls it for every field.
     @inlinable package mutating func next<Number: FixedWidthInteger & BitwiseCopyable>(_ type: Number.Type) -> Number {
         let size = MemoryLayout<Number>.size
         defer { skip(size) }

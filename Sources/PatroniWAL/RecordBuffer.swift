@@ -2,9 +2,8 @@
 
 import PatroniClusterModel
 
-/// A buffer for one WAL record, whose memory use does not depend on the size of user data. Transaction records are
-/// always retained in full. The only other record that can exceed ``maximumRetainedBytes`` is a logical decoding message,
-/// whose excess bytes are checksummed but not retained.
+/// A buffer that assembles one WAL record. Bytes beyond ``maximumRetainedBytes`` are checksummed but not kept, which
+/// affects only very large logical decoding messages. Transaction records are always kept in full.
 struct RecordBuffer {
     private static let maximumRetainedBytes = 4 << 20
     /// PostgreSQL's `XLogRecordMaxSize`.

@@ -85,8 +85,8 @@ package struct WALReader {
 
     private enum AssemblyResult {
         case record(WALRecord)
-        /// A crash left the record incomplete, and PostgreSQL wrote new WAL starting at the first page that was missing
-        /// from the record.
+        /// A crash left the record incomplete. After recovery, PostgreSQL wrote new WAL on the page where the record
+        /// should have continued.
         case abortedContinuationRecord
         case invalid
     }
@@ -136,8 +136,8 @@ package struct WALReader {
         var overwritesContinuation: Bool
     }
 
-    /// Reads the page header at `lsn`. Returns nil if the header contains a different address, which happens because a
-    /// recycled segment still has its old pages.
+    /// Reads the page header at `lsn`. Returns nil if the header is invalid or contains a different LSN, as the stale
+    /// pages of a recycled segment do.
     private mutating func readPageHeader(at lsn: UInt64) -> PageHeader? {
         guard let bytes = read(lsn, 24) else { return nil }
         var cursor = ByteCursor(bytes)

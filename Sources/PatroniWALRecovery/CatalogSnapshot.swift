@@ -10,8 +10,8 @@ package struct CatalogSnapshot: Sendable, Hashable, Codable {
         /// For a single-byte encoding, the character for each byte from 128 to 255. The string is empty if a byte has
         /// no character.
         package var nonASCIICharacters: [String]?
-        /// The file number of `pg_class`. The `pg_class` row position that is stored for each relation refers to this
-        /// file.
+        /// The `relfilenode` of `pg_class` itself. Each relation's `pgClassRowBlock` and `pgClassRowOffset` point into
+        /// this file.
         package var pgClassFileNumber: UInt32 = 0
         /// The name of one unlogged table in the database, as an example for a warning, or nil if there is none.
         package var exampleUnloggedTable: String?
@@ -35,12 +35,12 @@ package struct CatalogSnapshot: Sendable, Hashable, Codable {
         package var relkind = "r"
         package var tablespace: UInt32
         package var fileNumber: UInt32
-        /// The block number of the relation's row in `pg_class`. The next property is the row's line pointer number in
-        /// that block.
+        /// The block number of the relation's row in `pg_class`. Together with `pgClassRowOffset`, it forms the row's
+        /// `ctid`.
         package var pgClassRowBlock: UInt32 = 0
         package var pgClassRowOffset = 0
-        /// Whether the relation's definition is the same as when the timelines diverged, because none of its catalog
-        /// rows was written since then.
+        /// Whether the relation's definition is known to be unchanged since the timelines diverged. This is true if
+        /// none of its catalog rows has been modified since then.
         package var isUnchangedSinceDivergence = false
         package var isHeap = true
         /// The OID of the root of the relation's partition tree, or the relation's own OID if it is not a partition.
@@ -141,7 +141,7 @@ package struct CatalogSnapshot: Sendable, Hashable, Codable {
         }
     }
 
-    /// The lowest transaction ID that the new primary can have assigned after its promotion, or nil if it is unknown.
+    /// A lower bound for the transaction IDs that the new primary assigned after its promotion, or nil if unknown.
     package var firstXIDAfterDivergence: UInt32?
     package var databases: [Database] = []
 

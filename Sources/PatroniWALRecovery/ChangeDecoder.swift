@@ -23,8 +23,8 @@ package struct ChangeDecoder {
     private var preparedXIDs: Set<UInt32> = []
     private var changedDatabaseOIDs: Set<UInt32> = []
     private var lastCommitTime = WallTime(microseconds: 0)
-    /// The first problem found in the WAL or the catalog, or nil if there was none. Because of it, no later transaction
-    /// can be replayed exactly.
+    /// The first problem found in the WAL or the catalog, or nil if there was none. Once a problem is set, all later
+    /// transactions are marked as not replayable.
     private var firstDecodingProblem: String?
 
     package init(
@@ -59,7 +59,7 @@ package struct ChangeDecoder {
         }
     }
 
-    /// Emits the remaining sequence updates, and the warnings about unlogged tables and prepared transactions. Call
+    /// Emits the remaining `setval` statements, then warnings about unlogged tables and prepared transactions. Call
     /// this after the last WAL record.
     package mutating func finish() {
         for database in catalog.databases {

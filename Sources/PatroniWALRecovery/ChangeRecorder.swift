@@ -1,5 +1,4 @@
-// Translates WAL records into SQL and stores it in temporary storage (the spool) until it is known whether each
-// transaction commits.
+// Translates WAL records into SQL. The SQL is kept in temporary storage (the spool) until its transaction commits.
 
 import PatroniClusterModel
 import PatroniWAL
@@ -33,8 +32,8 @@ struct ChangeRecorder {
         pendingSetvalStatements.removeValue(forKey: database)?.sorted { $0.key < $1.key }.map(\.value) ?? []
     }
 
-    /// Adds the changes in one WAL record to the spool. Returns false if the record is not understood and belongs to no
-    /// transaction.
+    /// Adds the changes in one WAL record to the spool. Returns false for an unsupported record that has no transaction
+    /// ID, because the problem cannot be attributed to a single transaction.
     mutating func spoolChanges(of record: WALRecord, kind: WALRecordKind) throws(SpoolError) -> Bool {
         let xid = record.xid
         guard let parts = record.parts(format) else { return try addUnknownRecord(by: xid, database: 0) }
@@ -81,8 +80,8 @@ struct ChangeRecorder {
             if let file, record.startLSN >= divergenceLSN { recordSetvalStatement(file, &main) }
         case .genericExtensionRecord:
             if file.flatMap(relationMap.sqlGenerator(forFile:))?.relation.relkind == "i" { break }
-            // Ignore the index of a relation that was created after the timelines diverged. Its transaction is already
-            // marked as impossible to replay exactly.
+            // Ignore the record if its file was created after the timelines diverged. The transaction that created the
+            // file is already marked as not replayable.
             if file.flatMap(relationMap.relationNameIfCreatedAfterDivergence) != nil { break }
             return try addUnknownRecord(by: xid, database: file?.database ?? 0)
         case .logicalMessage:
@@ -142,9 +141,9 @@ struct ChangeRecorder {
         )
     }
 
-    /// Records a row change in a relation file for which there is no table definition. If the file was created after
-    /// the timelines diverged, the DDL that created it is recorded separately. Otherwise the effect of the change is
-    /// unknown.
+    /// Adds a row change to the spool as not replayable, because no table definition exists for its file. If the file
+    /// is new since the timelines diverged, the DDL that created it has its own entry. Otherwise the change is marked
+    /// as having an unknown effect.
     private mutating func addToUnknownRelation(
         _ change: RowChange, in file: RelationFile, by xid: UInt32
     ) throws(SpoolError) {

@@ -14,7 +14,8 @@ package struct SpoolError: Error, CustomStringConvertible {
     package init(_ description: String) { self.description = description }
 }
 
-/// The header of a spooled change, which identifies what the change affects. The SQL text follows it in the spool.
+/// The header of one change in the spool, which identifies the affected database and relation. The change's SQL text is
+/// stored after the header.
 struct SpoolEntry {
     enum Effect: UInt8 {
         /// The change affects rows of the relation. If `relation` is zero, no later transaction can depend on the
@@ -46,8 +47,8 @@ struct ChangeSpool {
     /// The most recent entries, which have not been written to `storage` yet. They start at the offset `storedSize`.
     private var buffer: [UInt8] = []
     private var readCache: (start: Int, bytes: [UInt8]) = (0, [])
-    /// An index that tells a scan where to start. No entry before `offset` has a transaction ID above `highestXID`.
-    /// Removing an element is safe and only makes scans longer.
+    /// Starting points for scans. Each element guarantees that all spool entries before `offset` have transaction IDs
+    /// of at most `highestXID`. Removing an element is safe and only makes scans longer.
     private var scanIndex: [(highestXID: UInt32, offset: Int)] = []
     private var highestXID: UInt32?
 

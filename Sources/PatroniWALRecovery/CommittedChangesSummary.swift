@@ -20,7 +20,7 @@ package struct CommittedChangesSummary: Sendable, Hashable {
     package var newFiles: Set<RelationFile> = []
     /// The relation files removed by DROP, TRUNCATE or a table rewrite.
     package var removedFiles: Set<RelationFile> = []
-    /// The removed files whose transaction created no new file, which means that their tables were dropped.
+    /// The files of dropped tables. A removed file counts as dropped if its transaction created no new file.
     package var droppedTableFiles: Set<RelationFile> = []
     /// The new pg_class rows, for new or rewritten tables.
     package var newPgClassRows: Set<PgClassRow> = []
@@ -29,10 +29,9 @@ package struct CommittedChangesSummary: Sendable, Hashable {
     package var endOfWAL = LSN.zero
     /// The files of sequences, and the files that extensions wrote with generic WAL records.
     package var sequenceAndExtensionFiles: Set<RelationFile> = []
-    /// Whether a counted transaction might have begun before the first WAL record that was read, so that some of its
-    /// changes are not counted.
+    /// Whether the row counts might be too low because a transaction began before the start of the scanned WAL.
     package var mightMissEarlierChanges = false
-    /// The lowest transaction ID that the new primary can have assigned after its promotion, or nil if it is unknown.
+    /// A lower bound for the transaction IDs that the new primary assigned after its promotion, or nil if unknown.
     package var firstXIDAfterDivergence: UInt32?
 
     /// A table, identified by database OID and table OID.

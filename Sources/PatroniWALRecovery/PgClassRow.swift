@@ -1,4 +1,5 @@
-// A new pg_class row from the WAL. It provides the name of a table that no longer exists in any catalog.
+// A `pg_class` row decoded from the WAL. It supplies the name of a table that the current primary's catalog does not
+// contain.
 
 import PatroniWAL
 

@@ -22,8 +22,8 @@ struct RelationMap {
     private let format: WALFormat
     private var sqlGenerators: [Key: TableSQLGenerator] = [:]
     private var relationOIDByFile: [RelationFile: UInt32] = [:]
-    /// The OID of the relation that each `pg_class` row describes. The rows are tracked from the point at which the
-    /// timelines diverged.
+    /// Maps the position of each `pg_class` row to the OID of the relation that it describes. The map is updated for
+    /// every change after the timelines diverged.
     private var relationOIDByPgClassRow: [TupleID: UInt32] = [:]
     /// For each transaction ID, the relation file that the transaction has created since it last changed `pg_class`.
     private var lastCreatedFileByXID: [UInt32: RelationFile] = [:]
@@ -60,8 +60,8 @@ struct RelationMap {
         relationOIDByFile[file].flatMap { sqlGenerator(forRelation: $0, in: file.database) }
     }
 
-    /// Returns the OID of the system catalog that is stored in the file, or zero for a shared catalog that was
-    /// rewritten.
+    /// Returns the OID of the system catalog stored in `file`, or nil if the file is not a catalog. Returns zero for a
+    /// rewritten shared catalog, whose OID is unknown.
     func systemCatalogOID(of file: RelationFile) -> UInt32? {
         if let relation = sqlGenerator(forFile: file)?.relation { return relation.isCatalog ? relation.oid : nil }
         return file.fileNumber < 16384 ? file.fileNumber : file.database == 0 ? 0 : nil

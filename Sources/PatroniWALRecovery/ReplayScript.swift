@@ -7,8 +7,8 @@ import PatroniSupport
 package protocol LostTransactionRenderer: Sendable {
     mutating func begin(_ divergedWAL: DivergedWAL) -> String
     mutating func render(_ event: LostTransactionStreamEvent) -> String
-    /// Ends the output for the current range of diverged WAL. If a transaction is incomplete, it is ended in a way that
-    /// prevents it from being applied.
+    /// Returns the text that ends the output for the current diverged WAL. An incomplete transaction is rolled back or
+    /// marked as not replayable.
     mutating func endDivergedWAL() -> String
     /// Returns the final piece of the output.
     ///
@@ -16,8 +16,8 @@ package protocol LostTransactionRenderer: Sendable {
     mutating func finish(gaps: [String]) -> String
 }
 
-/// Renders a psql script in which a transaction's statements are executable only if the transaction can be replayed
-/// exactly. All other text is escaped and placed in line comments.
+/// Renders decoded transactions as a psql script. Transactions that can be replayed exactly become executable SQL. All
+/// other text is escaped and placed in SQL comments.
 package struct ReplayScript: LostTransactionRenderer {
     private var sessionSetupStatements: [String] = []
     private var connectedDatabase: String?
@@ -160,8 +160,8 @@ package struct LostTransactionJSONRenderer: LostTransactionRenderer {
         return ""
     }
 
-    /// Ends the JSON object of the current transaction. The transaction's metadata is written after its statements,
-    /// because an incomplete transaction gets an additional reason why it cannot be replayed.
+    /// Ends the JSON object of the current transaction. The metadata is written last, because only now is it known
+    /// whether all statements were received.
     private mutating func endTransaction(isWhole: Bool) -> String {
         guard var transaction = currentTransaction.take() else { return "" }
         if !isWhole { transaction.reasonsNotToExecute.append("the rest of this transaction was not received") }

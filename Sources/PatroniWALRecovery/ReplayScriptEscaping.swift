@@ -4,8 +4,8 @@ import PatroniSupport
 
 /// Escaping functions whose result is always a single line without control characters.
 package enum ReplayScriptEscaping {
-    /// Takes a name that PostgreSQL has already quoted. If the name contains control characters, this function rewrites
-    /// its quoted parts in the `U&"…"` syntax with escapes.
+    /// Makes an identifier that PostgreSQL has already quoted safe to print. Control characters are escaped with the
+    /// `U&"…"` syntax.
     package static func escapedIdentifier(_ quoted: String) -> String {
         guard quoted.unicodeScalars.contains(where: \.isControlOrInvisible) else { return quoted }
         var result = ""
@@ -27,8 +27,8 @@ package enum ReplayScriptEscaping {
         return result
     }
 
-    /// The psql command that connects to a database. psql interprets quotes, `=` and URI prefixes in a name, so any name
-    /// that is not plain is passed in a URI.
+    /// Returns the psql `\connect` command for a database. A name with special characters is passed in a URI, because
+    /// psql would interpret quotes, `=` and URI prefixes.
     package static func connectCommand(_ database: String) -> String {
         let escaped = database.urlEscaped(keepingSlashes: false)
         if escaped == database, !database.isEmpty, !database.hasPrefix("-") { return "\\connect \"\(database)\"" }

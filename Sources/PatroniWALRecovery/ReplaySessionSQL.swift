@@ -16,9 +16,9 @@ enum ReplaySessionSQL {
         'Rows were changed after the failover, or this transaction was already replayed.'; END IF; END$$;
         """
 
-    /// SQL functions that turn stored bytes into a value of any varlena type. They use `byteasend`, which returns its
-    /// argument unchanged. The type must have the same OID as on the old primary, because stored values can contain
-    /// type OIDs.
+    /// SQL functions that cast raw on-disk bytes to any varlena type. The cast reuses the internal function
+    /// `byteasend`, which returns its argument unchanged. The type must have the same OID as on the old primary,
+    /// because stored values can contain type OIDs.
     private static let storedValueFunctions = [
         """
         CREATE OR REPLACE FUNCTION pg_temp.retype(bytea, anyelement) RETURNS anyelement LANGUAGE internal IMMUTABLE \
@@ -31,9 +31,11 @@ enum ReplaySessionSQL {
         """,
     ]
 
-    /// Returns the SQL function `before_fork`, which tests whether a row's `xmin` precedes the divergence of the
-    /// timelines. An `xmin` far in the future counts as older, because frozen rows keep their `xmin` across a
-    /// wraparound. An `xmin` in the near future does not, because it can belong to a concurrent transaction.
+    /// Returns the definition of the SQL function `before_fork`, which tests whether a row was written before the
+    /// timelines diverged.
+    ///
+    /// An `xmin` far in the future counts as old, because frozen rows keep their `xmin` across a wraparound. An `xmin`
+    /// in the near future counts as new, because it can belong to a concurrent transaction.
     private static func beforeForkFunction(_ xid: UInt32) -> String {
         """
         CREATE OR REPLACE FUNCTION pg_temp.before_fork(xid) RETURNS boolean LANGUAGE sql STABLE AS \

@@ -55,8 +55,8 @@ struct RowChange {
     }
 }
 
-/// Parses the record layouts of `heapam_xlog.h`. Below `wal_level = logical`, a page image replaces the data of the new
-/// row.
+/// A parser for the heap WAL records defined in `heapam_xlog.h`. Unless `wal_level` is `logical`, a record with a
+/// full-page image omits the new row, which must then be read from the image.
 private struct HeapRecordParser {
     let record: WALRecord
     let block: WALRecord.Block
@@ -120,8 +120,7 @@ private struct HeapRecordParser {
         change.oldTuple = flags & 0x04 != 0 ? HeapTuple(record, &mainData) : stored
         if flags & 0x08 != 0 { change.oldReplicaIdentity = HeapTuple(record, &mainData) }
         change.keepsUniqueColumns = lockBits & 0x10 == 0
-        // With `wal_level = logical`, an update record includes the old replica identity whenever that has changed. If
-        // the record does not include it, the identity is unchanged.
+        // With `wal_level = logical`, an update record includes the old replica identity only if the identity changed.
         change.keepsReplicaIdentity = flags & 0x1C == 0x10
         change.newTuple =
             blockData.remaining > 0 ? updatedTuple(flags: flags, from: stored) : tupleFromPageImage(at: newID)

@@ -3,8 +3,8 @@
 import PatroniSupport
 import PatroniWAL
 
-/// Common types become ordinary literals. A value of any other type is passed to PostgreSQL in its stored form, so no
-/// decoder is needed for it.
+/// Formats column values as SQL expressions. Common types become ordinary literals. Other types are passed to
+/// PostgreSQL as raw on-disk bytes, so they need no decoder.
 struct SQLLiteralFormatter {
     private let isUTF8: Bool
     private let nonASCIICharacters: [String]
@@ -30,8 +30,8 @@ struct SQLLiteralFormatter {
         }
     }
 
-    /// Returns a string literal for text in the database encoding. Bytes that are written as escapes are interpreted by
-    /// PostgreSQL.
+    /// Returns a SQL string literal for text in the database encoding. Bytes that cannot be converted to Unicode are
+    /// written as `\x` escapes.
     func quote(encoded bytes: [UInt8]) -> String {
         if Self.needsNoEscaping(bytes) { return "'" + String(decoding: bytes, as: UTF8.self) + "'" }
         if isUTF8, let text = String(validating: bytes, as: UTF8.self) { return Self.quote(text) }
@@ -91,8 +91,8 @@ struct SQLLiteralFormatter {
         }
     }
 
-    /// Passes a value in its stored form. `pg_temp.stored_value` accepts only varlena types, so a fixed-length value is
-    /// wrapped in an array.
+    /// Returns a SQL expression that rebuilds a value from its raw on-disk bytes. A fixed-length value is wrapped in an
+    /// array, because `pg_temp.stored_value` accepts only varlena types.
     private static func storedValueExpression(_ bytes: [UInt8], _ type: ResolvedColumnType) -> String? {
         func call(_ name: String, _ oid: UInt32, _ bytes: [UInt8]) -> String {
             "pg_temp.stored_value(NULL::\(name), \(oid), '\\x\(String(decoding: ValueTextFormatter.hex(bytes), as: UTF8.self))')"

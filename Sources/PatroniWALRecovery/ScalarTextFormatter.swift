@@ -1,9 +1,10 @@
-// Formats the built-in types whose text is ASCII in their input syntax.
+// Converts stored values of built-in scalar types, such as numbers and dates, to text that PostgreSQL accepts as input.
 
 import PatroniSupport
 import PatroniWAL
 
-/// The text does not depend on session settings, except that `money` requires `lc_monetary = 'C'`.
+/// Formats scalar values as text that PostgreSQL parses the same way under any session settings. The exception is
+/// `money`, which requires `lc_monetary = 'C'`.
 enum ScalarTextFormatter {
     /// Returns nil for other types and for malformed values.
     static func text(_ bytes: [UInt8], type: UInt32) -> String? {
@@ -39,7 +40,7 @@ enum ScalarTextFormatter {
         case 1186:
             let time = cursor.next(Int64.self)
             let (days, months) = (cursor.next(Int32.self), cursor.next(Int32.self))
-            // Not every version can parse the extreme values, which also represent infinity.
+            // Reject extreme intervals, including infinity, because some PostgreSQL versions cannot parse them.
             guard time.magnitude < 1 << 62 else { return nil }
             return
                 "\(months) mons \(days < 0 ? "" : "+")\(days) days \(time < 0 ? "-" : "+")\(timeOfDay(time.magnitude))"

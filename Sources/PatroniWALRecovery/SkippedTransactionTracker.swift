@@ -1,4 +1,4 @@
-// Determines whether a committed transaction can be replayed, given the earlier transactions that cannot.
+// Detects transactions that must be left out of a replay because they might depend on an earlier skipped transaction.
 
 /// A summary of the decoded changes of one transaction: the relations that it affects and the reasons why it cannot be
 /// replayed.
@@ -29,8 +29,8 @@ struct TransactionChangeSummary {
     }
 }
 
-/// Tracks what was changed by transactions that cannot be replayed, so that later transactions that depend on them are
-/// skipped too. In each dictionary, the value is the ID of the first skipped transaction that made such a change.
+/// Tracks the tables and databases that skipped (not replayable) transactions have changed, so that dependent
+/// transactions are skipped too. Each dictionary value is the ID of the first such transaction.
 struct SkippedTransactionTracker {
     /// The tables with skipped changes, keyed by partition root.
     private var firstSkippedXIDByTable: [CommittedChangesSummary.TableID: UInt32] = [:]
@@ -48,7 +48,8 @@ struct SkippedTransactionTracker {
             map.sqlGenerator(forRelation: $0, in: database)
         }) {
             if let xid = firstSkippedDDLXIDByDatabase[database], writer.dependsOnOtherObjects { return xid }
-            // A replay does not check foreign keys, so it must skip changes to linked tables as well.
+            // Also skip the transaction if a table linked by a foreign key has skipped changes, because a replay does
+            // not enforce foreign keys.
             for root in [writer.relation.partitionRootOID] + writer.relation.foreignKeyLinkedTableOIDs {
                 if let xid = firstSkippedXIDByTable[.init(database: database, oid: root)] { return xid }
             }

@@ -66,7 +66,7 @@ struct TableSQLGenerator {
 
     /// Returns the SQL for one row change.
     ///
-    /// - Parameter chunks: Removes and returns the TOAST chunks that the transaction has written for a value ID.
+    /// - Parameter toastChunks: Removes and returns the TOAST chunks that the transaction has written for a value ID.
     func sql(for change: RowChange, toastChunks: (UInt32) -> [UInt8]?) -> ChangeSQL {
         var problem = tableWideReplayObstacle
         if [change.newTuple, change.oldTuple].contains(where: { $0?.columnCount ?? 0 > relation.columns.count }) {

@@ -18,8 +18,8 @@ struct TupleCache {
         var size = 200
     }
 
-    /// The size in bytes at which the cache evicts pages. When `recent` reaches this size, it replaces `older`, whose
-    /// pages are dropped.
+    /// The size limit of `recentPages` in bytes. At this limit, `olderPages` is evicted and `recentPages` takes its
+    /// place.
     private static let evictionThresholdBytes = 8 << 20
 
     private var recent: [PageID: Page] = [:]

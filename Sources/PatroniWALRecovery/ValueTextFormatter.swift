@@ -2,7 +2,8 @@
 
 import PatroniWAL
 
-/// Text is handled as bytes in the database encoding. In every server encoding, a byte below 128 is an ASCII character.
+/// Formats stored column values as text in the database encoding. Working on bytes is safe, because a byte below 128 is
+/// an ASCII character in every server encoding.
 struct ValueTextFormatter {
     /// The maximum text length. Text can be much longer than the stored value, for example for `1e100000`.
     static let lengthLimit = 2 * ColumnValue.maximumBytesPerRow + 2

@@ -43,8 +43,8 @@ enum WALRecordKind {
             switch info & 0x70 {
             case 0x00, 0x10, 0x20, 0x40: self = .rowChanges
             case 0x50: self = .confirmSpeculativeInsert
-            // The remaining operations are row locks, in-place updates of statistics, and TRUNCATE, whose effect other
-            // records also show.
+            // The remaining heap operations are row locks, in-place statistics updates and TRUNCATE. A TRUNCATE is
+            // detected from other records.
             default: self = .noTableChange
             }
         case (Manager.sequence, 0x00): self = .sequenceUpdate

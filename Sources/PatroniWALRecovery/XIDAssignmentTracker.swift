@@ -6,8 +6,8 @@ import PatroniWAL
 struct XIDAssignmentTracker {
     /// Transactions with this ID or a later one began after the first observed record.
     private var firstFullyObservedXID: UInt32?
-    /// The lowest transaction ID that the new primary can have assigned. It is one more than the highest ID in the WAL
-    /// before the timelines diverged, because the new primary has replayed that WAL.
+    /// A lower bound for the transaction IDs that the new primary assigned after its promotion. The value is one more
+    /// than the highest ID in the WAL before the divergence, because the new primary has replayed that WAL.
     private(set) var firstXIDAfterDivergence: UInt32?
 
     mutating func observe(_ record: WALRecord, _ format: WALFormat, fork: LSN) {

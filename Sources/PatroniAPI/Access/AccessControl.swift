@@ -28,7 +28,8 @@ struct AccessControl: Sendable {
         hasAllowlist = !settings.allowlist.isEmpty
     }
 
-    /// Whether a password or a certificate is required. An address alone does not identify a client.
+    /// Whether clients must present a password or a certificate. An IP allowlist alone does not count as
+    /// authentication.
     var authenticatesClients: Bool { requiresCertificate || expectedAuthorization != nil }
 
     /// Returns an error for each invalid allowlist entry. Such entries match no client.
@@ -38,8 +39,8 @@ struct AccessControl: Sendable {
         }
     }
 
-    /// Returns the error response, or nil if the client is authorized. If `countsMembers` is false, the members'
-    /// addresses neither grant nor deny access (API-028).
+    /// Returns the error response, or nil if the client is authorized. If `countsMembers` is false,
+    /// `allowlist_include_members` is ignored (API-028).
     func accessDeniedResponse(
         _ request: ServerRequest, members: [Member], countsMembers: Bool = true
     ) async -> ServerResponse? {

@@ -62,8 +62,8 @@ struct RestartBody: Sendable, Hashable {
 struct RequestRejection: Error, Sendable, Hashable {
     var status: Int
     var text: String
-    /// The members that could be the switchover candidate, if known. They are sent in a header instead of in the
-    /// message, because clients match the exact text of the message.
+    /// The members that are valid switchover candidates, if known. They are sent in a response header, because clients
+    /// depend on the exact text of the message.
     var candidates: [MemberName] = []
 
     init(_ status: Int, _ text: String, candidates: [MemberName] = []) {

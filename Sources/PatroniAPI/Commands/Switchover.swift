@@ -25,7 +25,8 @@ struct SwitchoverRequest: Sendable, Hashable {
     var candidate: MemberName?
     var scheduledAt: ScheduledTime?
 
-    /// Validates the body in the same order as Patroni, so that the same error is reported if there are several.
+    /// Parses and validates the request body. The checks run in Patroni's order, so that a body with several errors
+    /// gets the same response as from Patroni.
     init(_ action: Action, body: JSONObject, isPaused: Bool, now: WallTime) throws(RequestRejection) {
         leader = Self.name(body, "leader")
         candidate = Self.name(body, "candidate") ?? Self.name(body, "member")
@@ -84,8 +85,8 @@ struct SwitchoverCommand: Sendable {
         }
     }
 
-    /// Returns the members that could take over according to the DCS alone. Throws if there is none (API-148 to
-    /// API-152).
+    /// Returns the promotion candidates, based only on the cluster state in the DCS. Throws if there are none (API-148
+    /// to API-152).
     private func candidates(for request: SwitchoverRequest) throws(RequestRejection) -> [Member] {
         if let leader = request.leader, cluster.leader?.name != leader {
             throw RequestRejection(412, "leader name does not match")

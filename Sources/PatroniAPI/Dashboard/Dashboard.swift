@@ -24,7 +24,7 @@ actor Dashboard {
     private var samples = ChartSampleBuffer()
     private var peers = PeerStatusCache()
     private var absentMembers = AbsentMemberTracker()
-    /// The last cluster state read from the DCS, which might currently be unreachable.
+    /// The cluster state from the last successful DCS read. It is kept while the DCS is unreachable.
     private var lastCluster: Cluster?
     /// The result of the write probe on this member, if it is the leader.
     private var localWriteReport: WriteReport?
@@ -59,14 +59,15 @@ actor Dashboard {
 
     // MARK: Viewers
 
-    /// Returns a stream with the complete state followed by its changes.
+    /// Returns the event stream for a new dashboard viewer. The first event has the complete state, and later events
+    /// have only the changes.
     func events() async -> AsyncStream<[UInt8]> {
         if viewers.isEmpty {
             await refreshForFirstViewer()
             sentState = await collectState()
         }
-        // A viewer that falls behind would permanently miss a change, so its connection is closed and the page
-        // reconnects.
+        // Buffer at most eight events. If a slow viewer overflows the buffer, its connection is closed, so that the
+        // page reconnects and receives the complete state again.
         let (stream, viewer) = AsyncStream.makeStream(of: [UInt8].self, bufferingPolicy: .bufferingOldest(8))
         lastViewerID += 1
         let number = lastViewerID
@@ -80,9 +81,9 @@ actor Dashboard {
         return stream
     }
 
-    /// Discards the other members' cached responses, which might be stale, and polls the members again. It waits at
-    /// most five seconds, so that a hanging member does not delay the page for long. That is long enough for the write
-    /// probe, which detects a blocked write after four seconds.
+    /// Discards the cached responses of the other members and polls them again. It waits at most five seconds, so that
+    /// an unresponsive member does not delay the page for long. The write probe needs four of those seconds to detect a
+    /// blocked write.
     private func refreshForFirstViewer() async {
         (peers, localWriteReport, lastCluster) = (PeerStatusCache(), nil, nil)
         _ = await collectState()
@@ -98,7 +99,8 @@ actor Dashboard {
             let current = await collectState()
             var changes = JSONObject(current.pairs.filter { sentState[$0.key] != $0.value }.map { ($0.key, $0.value) })
             sentState = current
-            // Send an event even if nothing changed, because the page treats a lack of events as a dead agent.
+            // Skip an event without changes only if one was sent recently. The page considers the agent down if events
+            // stop arriving.
             if changes.isEmpty, time.now - lastSentAt < .milliseconds(1800) { continue }
             changes["at"] = .string(time.wallTime.iso8601())
             broadcast(changes)
@@ -124,7 +126,8 @@ actor Dashboard {
         let snapshot = await liveStatus.status(since: time.now - .seconds(1), timeout: .milliseconds(500)).snapshot
         let log = await backend.flightLog()
         let etcd = await EtcdReport.read(scope: snapshot.scope, by: snapshot.name, time: time)
-        // If the DCS is unreachable, the first viewer starts from the last cluster state that the HA loop read.
+        // If the DCS is unreachable and no cluster state is cached here yet, use the last state with a leader that the
+        // HA loop read.
         if let cluster = snapshot.cluster ?? (lastCluster == nil ? snapshot.lastClusterWithLeader : nil) {
             lastCluster = cluster
             absentMembers.update(with: cluster, at: time.wallTime)

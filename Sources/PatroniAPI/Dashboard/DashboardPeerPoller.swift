@@ -10,8 +10,8 @@ struct DashboardPeerPoller {
     let backend: any APIBackend
     let time: any TimeSource
 
-    /// Queries all members concurrently. Only the leader and members that accept writes are queried for a write probe.
-    /// Data that is not requested again keeps its previous value.
+    /// Fetches the status of all members concurrently. `GET /writes` is requested only from the leader and from members
+    /// that accept writes. If a member's `/why` page is not fetched, the one in `previous` is kept.
     func poll(
         _ members: [Member], leader: MemberName?, previous: [MemberName: MemberResponse], includesHistory: Bool
     ) async -> [MemberName: MemberResponse] {

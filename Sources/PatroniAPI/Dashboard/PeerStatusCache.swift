@@ -6,9 +6,8 @@ import PatroniSupport
 
 struct PeerStatusCache {
     private(set) var responses: [MemberName: MemberResponse] = [:]
-    /// When each member last reached the DCS. If a member has not responded since the first viewer opened the
-    /// dashboard, the time of the first poll is used, because the member might have reached the DCS just before that
-    /// poll.
+    /// The time at which each member last contacted the DCS. For a member that has never responded to the dashboard,
+    /// this is the time of the first poll, as an upper bound.
     private(set) var lastDCSContact: [MemberName: WallTime] = [:]
     private var polledAt: Moment?
     private var whyPagesPolledAt: Moment?

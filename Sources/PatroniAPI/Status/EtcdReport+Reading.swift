@@ -16,11 +16,12 @@ extension EtcdReport {
         return EtcdReport(json)?.replacedByWarningIfStale(from: member, at: time.wallTime)
     }
 
-    /// The maintenance service's metrics; empty on a node that `patroni init` or `join` has not set up.
+    /// Returns the Prometheus metrics that the etcd maintenance service has written. The result is empty unless
+    /// `patroni init` or `patroni join` has set up this node.
     static func readMetrics(scope: String) async -> [UInt8] {
         let path = metricsPath(scope: scope)
-        // Check for the file on the calling thread. The path is on tmpfs, so the check does not block, and agents
-        // without the file avoid a thread switch.
+        // Check whether the file exists before calling `offPool`, to save a thread switch on nodes without the file.
+        // The path is on tmpfs, so the check does not block.
         guard FileReading.exists(FilePath(path)) else { return [] }
         return await offPool { (try? FileReading.bytes(FilePath(path))) ?? [] }
     }

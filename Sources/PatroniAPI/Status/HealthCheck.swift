@@ -7,7 +7,7 @@ import PatroniConfiguration
 import PatroniPorts
 import PatroniSupport
 
-/// The rules of all health checks, without I/O.
+/// Decides whether each health check endpoint passes, given a status snapshot. It performs no I/O.
 struct HealthCheck: Sendable {
     /// The query parameters of a check. Only the first value of each key is used.
     typealias Query = [(name: String, value: String)]
@@ -28,7 +28,8 @@ struct HealthCheck: Sendable {
             || path.containsBytes("read-write")
     }
 
-    /// Returns true for 200 and false for 503. Paths match by substring, in this order (API-035 to API-046, API-192).
+    /// Returns whether the health check at `path` passes (HTTP 200) or fails (503). The path is matched by substring,
+    /// in the order of the conditions below (API-035 to API-046, API-192).
     func passes(_ path: String, _ query: Query = []) -> Bool {
         let path = path == "/" ? "/primary" : path
         let leader = leaderChecks
@@ -50,7 +51,8 @@ struct HealthCheck: Sendable {
             return leads || replica()
         }
         if path.containsBytes("health") { return server.isRunning }
-        // Only the DCS records which standbys are synchronous (API-046, API-199).
+        // The remaining checks fail if the DCS is unreachable, because only the DCS records which standbys are
+        // synchronous (API-046, API-199).
         guard snapshot.cluster != nil else { return false }
         switch path {
         case "/sync", "/synchronous": return server.isSyncStandby && replica()
@@ -135,8 +137,8 @@ struct HealthCheck: Sendable {
 
     // MARK: Probes
 
-    /// The result of `/liveness`: whether the HA loop is still running. The next HA cycle can be overdue by `ttl` on a
-    /// primary, and by twice `ttl` on a replica (API-056).
+    /// Whether the HA loop is still running, as reported by `/liveness`. The loop counts as stuck once its next cycle
+    /// is overdue by `ttl` on a primary, or by twice `ttl` on a replica (API-056).
     var isLoopAlive: Bool {
         if snapshot.settings.isPaused { return true }
         let isPrimary = snapshot.role == .primary && snapshot.server.hasPostmaster
@@ -144,9 +146,10 @@ struct HealthCheck: Sendable {
         return now < snapshot.nextCycleDueAt + timeout
     }
 
-    /// Evaluates `/readiness`. Returns the reason to log, or nil if the member is ready (API-057 to API-059). A leader
-    /// whose PostgreSQL is down or unresponsive fails this probe, which removes its pod from Kubernetes Services
-    /// immediately. The pod's role label would stay until the leader lock expires.
+    /// Evaluates `/readiness`. Returns why the member is not ready, or nil if it is ready (API-057 to API-059).
+    ///
+    /// A leader is not ready if its PostgreSQL is down or unresponsive. Kubernetes then removes the pod from Services
+    /// immediately, although its role label remains until the leader lock expires.
     func notReadyReason(_ query: Query = []) -> String? {
         if leaderChecks.isLeader { return server.isRunning ? nil : "PostgreSQL of the leader is \(server.stateText)" }
         if snapshot.state != .running { return "PostgreSQL is not running" }

@@ -19,7 +19,7 @@ final class LiveStatusCache: Sendable {
         /// Completes when the running PostgreSQL query returns.
         var pendingQuery: PendingValue<Void>?
         var rendered: RenderedStatus?
-        /// The sequence number of the published status from which `rendered` was built.
+        /// The generation number of the published status from which `renderedStatus` was built.
         var renderedStatusGeneration = 0
     }
 
@@ -37,14 +37,14 @@ final class LiveStatusCache: Sendable {
     /// Returns the cached status without waiting, or nil if PostgreSQL has to be queried first.
     func cachedStatus(at now: Moment) -> RenderedStatus? { cachedStatus(since: now - Self.lifetime) }
 
-    /// Returns the status based on a query that was sent at or after `since`. If PostgreSQL does not respond within the
-    /// timeout, the status lacks that result.
+    /// Returns this member's status, using a PostgreSQL query that was sent at or after `since`. If the query times
+    /// out, a result up to three seconds old is used instead. Without one, PostgreSQL is reported as unresponsive.
     func status(since: Moment, timeout: Duration) async -> RenderedStatus {
         let end = time.now + timeout
         while true {
             if let rendered = cachedStatus(since: since) { return rendered }
-            // If a query is already running, wait for it even if it started too early to satisfy this caller, because
-            // only one query runs at a time.
+            // Only one query runs at a time. If the running query started before `since`, wait for it to finish and
+            // start a new one in the next iteration.
             guard let query = joinOrStartQuery(since: since) else { continue }
             guard await query.value(by: end, time: time) != nil else { break }
         }
@@ -110,8 +110,8 @@ final class RenderedStatus: Sendable {
 
     init(_ snapshot: StatusSnapshot) { self.snapshot = snapshot }
 
-    /// Returns the body of a page. A rendered page is reused only briefly, because leases and failsafe mode expire with
-    /// time.
+    /// Returns the body of a page. A rendered page is cached only briefly, because its contents change when the leader
+    /// lock or failsafe mode expires.
     func body(_ page: Page, at now: Moment, writes: WriteReport? = nil) -> [UInt8] {
         pages.withLock { pages in
             if let made = pages[page], now - made.at < LiveStatusCache.lifetime { return made.body }

@@ -1,4 +1,4 @@
-// `GET /metrics`: a snapshot as Prometheus text, with Patroni's names, order and descriptions.
+// Renders `GET /metrics` in the Prometheus text format, with Patroni's metric names, order and descriptions.
 
 import PatroniClusterModel
 import PatroniDiagnostics
@@ -124,9 +124,9 @@ enum Metrics {
             "patroni_is_paused", "Value is 1 if auto failover is disabled, 0 otherwise.", snapshot.settings.isPaused)
     }
 
-    /// Adds the sealed failover metrics. They are omitted unless the settings allow for sealed failover, so that the
-    /// page otherwise matches Patroni's. Alert rules identify a synchronous cluster by the presence of
-    /// `patroni_sealed_failover_possible`, so an asynchronous cluster reports `patroni_successors` instead.
+    /// Adds the sealed failover metrics, but only if the settings allow sealed failover, so that other clusters get the
+    /// same page as from Patroni. An asynchronous cluster reports `patroni_successors` instead of
+    /// `patroni_sealed_failover_possible`, because alert rules use the latter to recognize a synchronous cluster.
     private static func addSealedFailoverMetrics(_ snapshot: StatusSnapshot, to page: inout Page) {
         guard snapshot.settings.isSynchronous || snapshot.settings.allowsAsyncSealedFailover else { return }
         let isPossible = snapshot.cluster.map { $0.sealedFailoverObstacleForReports(snapshot.settings) == nil } ?? false

@@ -1,5 +1,5 @@
-// Adds persistent problems, such as a full volume or a failed clone, to the `GET /why` response. Otherwise the agent's
-// retries in later HA cycles would hide them.
+// Adds persistent problems, such as a full volume or a failed clone, to the `GET /why` response, so that they stay
+// visible while the agent keeps retrying.
 
 import PatroniClusterModel
 import PatroniDiagnostics
@@ -21,8 +21,8 @@ extension WhyPage {
         }
     }
 
-    /// Why this member cannot rejoin the cluster after its timeline has diverged. This reason is reported in preference
-    /// to the failed PostgreSQL starts that it causes.
+    /// The reason why this member cannot rejoin the cluster after its timeline has diverged, or nil if there is none.
+    /// It takes precedence over PostgreSQL start failures, which are only a symptom.
     var rewindProblem: ReportedMemberProblem? {
         guard snapshot.state != .creatingReplica,
             snapshot.server.running.map({ $0.isStreaming || $0.isPrimary }) != true

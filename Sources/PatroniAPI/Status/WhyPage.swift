@@ -13,7 +13,7 @@ struct WhyPage: Sendable {
     var now: WallTime
     var etcd: EtcdReport?
 
-    /// The number of individual changes that are listed in addition to the summaries.
+    /// The maximum number of flight record entries in the `recent` list of the response.
     static let recentChangeLimit = 20
 
     var json: JSONObject {
@@ -45,7 +45,8 @@ struct WhyPage: Sendable {
         return out
     }
 
-    /// The members and settings as last read. `patronictl` uses them to find the members while the DCS is unreachable.
+    /// The members' API URLs and the cluster settings from the last successful DCS read. `patronictl` uses them to find
+    /// the members while the DCS is unreachable.
     private var lastKnownCluster: JSONObject? {
         guard let cluster = snapshot.cluster ?? snapshot.lastClusterWithLeader else { return nil }
         var settings = cluster.configuration?.values ?? JSONObject()
@@ -67,8 +68,8 @@ struct WhyPage: Sendable {
         return ["possible": .bool(obstacle == nil), "obstacle": obstacle.map { .string("\($0)") } ?? .null]
     }
 
-    /// The agent's most recent failed background job, such as a reinitialization. It lets the client that requested the
-    /// job detect the failure.
+    /// The agent's most recent failed background job, such as a reinitialization. A client reads this to find out
+    /// whether the job that it requested has failed.
     private var lastFailedJob: JSONObject? {
         for entry in log.entries.reversed() {
             guard case .jobEnded(let job, .failed(let why), _) = entry.event else { continue }
@@ -84,8 +85,8 @@ struct WhyPage: Sendable {
         rewindProblem ?? lastCycleProblem ?? snapshot.duplicateMemberNameWarning.map { ReportedMemberProblem($0) }
     }
 
-    /// The problem that the last HA cycle reported, or nil if that cycle gave no warning. Cycles that only waited for a
-    /// timeline comparison or a PostgreSQL start are skipped, so that the warning that caused them stays visible.
+    /// The warning from the most recent HA cycle, or nil if it had none. Cycles that only waited for a timeline
+    /// comparison or a PostgreSQL start are skipped, so that they do not hide an earlier warning.
     private var lastCycleProblem: ReportedMemberProblem? {
         for case let cycle? in log.entries.reversed().map(\.cycle) {
             guard let reason = cycle.steps.last?.verdict.decision.reason else { return nil }
@@ -97,7 +98,7 @@ struct WhyPage: Sendable {
         return nil
     }
 
-    /// One line with the outcome of each recent change.
+    /// The last report line of each recent flight record entry, which states the entry's outcome.
     private var recentLines: [TransitionReport.Line] {
         log.entries.suffix(Self.recentChangeLimit).compactMap { $0.reportLines(after: $0.cycle).last }
     }

@@ -6,9 +6,9 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// Caches the results of the probes that test whether PostgreSQL accepts writes. Every probe opens a connection. A
-/// probe that commits also writes a few bytes of WAL, which an idle cluster would otherwise not have to archive. Each
-/// kind of probe is therefore cached separately, and the read-only kind never triggers a write.
+/// Caches the results of the probes that test whether PostgreSQL accepts writes. Every probe opens a connection, and a
+/// commit probe also writes WAL that has to be archived. Commit probes and read-only probes are cached separately, so
+/// that requesting a read-only probe never causes a write.
 actor WriteProbeCache {
     /// How long a report is cached. It is short, because an administrator who has just fixed a problem checks again
     /// immediately.

@@ -14,9 +14,9 @@ struct ConfigurationDraft {
     /// Further steps for the administrator, each written as a comment.
     var administratorNotes: [String] = []
 
-    /// Creates a draft for a new cluster on this host. `address` is the address at which other hosts reach it. If it is
-    /// nil, the draft uses the host name and listens on all addresses. `version` is the major version of PostgreSQL, or
-    /// nil if it is not installed (CFG-308).
+    /// Creates a draft configuration for a new cluster on this host (CFG-308). `address` is this host's externally
+    /// reachable IP address. If `address` is nil, the draft advertises the host name and listens on all addresses.
+    /// `version` is the PostgreSQL major version, or nil if PostgreSQL is not installed.
     init(host: String = SystemInfo.hostName, address: String?, version: Int? = nil, binaries: FilePath = "") {
         let (own, listen) = (address ?? host, address ?? "0.0.0.0")
         let version = version ?? .max
@@ -30,8 +30,8 @@ struct ConfigurationDraft {
             AgentControlledParameter.all.compactMap { parameter in parameter.defaultValue.map { (parameter.name, $0) } }
         )
         parameters["wal_level"] = "replica"
-        // Set the value 64 only before PostgreSQL 19 or if the version is unknown. From PostgreSQL 19 on, the default
-        // is 128 because locks are counted differently.
+        // Set `max_locks_per_transaction` to 64 unless the version is known to be 19 or later. PostgreSQL 19 counts
+        // locks differently and defaults to 128.
         if version < 19 || version == .max { parameters["max_locks_per_transaction"] = 64 }
         if version < 13 { parameters["wal_keep_segments"] = 8 } else { parameters["wal_keep_size"] = "128MB" }
         tree = [

@@ -38,16 +38,16 @@ struct GenerateConfigurationCommand {
         try draft.write(to: path)
     }
 
-    /// Returns the address at which other hosts reach this one. Loopback addresses are skipped, because Debian maps the
-    /// host name to one.
+    /// Returns this host's externally reachable IP address by resolving its host name. Loopback addresses are skipped,
+    /// because Debian maps the host name to a loopback address.
     private static func detectHostAddress() async -> String? {
         let addresses = await HostResolver.addresses(of: SystemInfo.hostName, by: SystemTime().now + .seconds(5))
             .filter { !$0.hasPrefix("127.") && $0 != "::1" && !$0.hasPrefix("fe80") }
         return addresses.first { !$0.contains(":") } ?? addresses.first.map { "[\($0)]" }
     }
 
-    /// Builds the connection string. The password is written to the file, so the user is prompted for it even if the
-    /// server does not require it (CFG-310).
+    /// Builds the superuser connection string. If no password is given, it prompts for one even if the server requires
+    /// none, because the generated configuration file includes the password (CFG-310).
     private func connectionString(_ text: String?) async throws -> ConnectionString {
         var login = try ConnectionString(userInput: text ?? "")
         let known = environmentSettings["postgresql"]?["authentication"]?["superuser"]

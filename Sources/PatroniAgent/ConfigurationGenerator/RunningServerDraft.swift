@@ -13,7 +13,8 @@ extension ConfigurationDraft {
         "archive_command", "restore_command", "archive_cleanup_command", "recovery_end_command",
         "ssl_passphrase_command",
     ]
-    /// The parameters that are set elsewhere in the file or are managed by the agent.
+    /// The PostgreSQL parameters that are not imported, because another Patroni setting covers them or the agent
+    /// manages them.
     private static let excludedParameters: Set<String> = [
         "cluster_name", "config_file", "data_directory", "hba_file", "hot_standby", "ident_file", "listen_addresses",
         "port", "primary_conninfo", "primary_slot_name", "promote_trigger_file", "recovery_min_apply_delay",
@@ -41,7 +42,7 @@ extension ConfigurationDraft {
             "connect_address": .string("\(address ?? SystemInfo.hostName):\(port)"),
             "authentication": [
                 "superuser": .object(Self.superuserSettings(from: login, environment: variables, server: server)),
-                // Without a dedicated user, pg_rewind runs as the superuser, which is known to exist.
+                // Omit the rewind user, which might not exist on this server. pg_rewind then connects as the superuser.
                 "rewind": .null,
             ],
         ]
@@ -58,8 +59,8 @@ extension ConfigurationDraft {
         importReplicationUser(of: server, hbaRules: access)
     }
 
-    /// Returns the cluster name without slashes, which are path separators in the DCS. Debian uses names such as
-    /// `15/main`.
+    /// Converts `cluster_name` to a scope by replacing slashes with hyphens, because slashes are path separators in the
+    /// DCS. Debian uses names such as `15/main`.
     static func scope(_ clusterName: String) -> String? {
         let parts = clusterName.split(separator: "/")
         return parts.isEmpty ? nil : parts.joined(separator: "-")
@@ -89,8 +90,8 @@ extension ConfigurationDraft {
         tree.apply(patch: ["bootstrap": ["initdb": .null]])
     }
 
-    /// Selects the replication user. Replicas need a role with REPLICATION, which the agent creates only when it
-    /// bootstraps a new cluster.
+    /// Uses an existing role with REPLICATION as the replication user, or adds a note that the administrator must
+    /// create one. The agent creates this role only when it bootstraps a new cluster.
     private mutating func importReplicationUser(of server: RunningServerConfiguration, hbaRules access: [String]) {
         if let name = server.replicationRoles.first {
             tree.apply(patch: ["postgresql": ["authentication": ["replication": ["username": .string(name)]]]])

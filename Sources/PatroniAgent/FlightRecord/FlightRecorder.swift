@@ -11,7 +11,8 @@ import Synchronization
 /// Writes state changes to a size-limited file next to the data directory, without blocking the HA loop.
 final class FlightRecorder: FlightRecording {
     private let file: RotatingLineFile
-    /// The last bytes of the flight record as it was before the agent restarted, kept until the HA loop requests them.
+    /// The end of the flight record file that the previous agent process wrote. It is kept in memory until the HA loop
+    /// calls `earlierEntries()`.
     private let recordTailFromPreviousRun: Mutex<[UInt8]>
 
     /// How many bytes are read from the end of the existing flight record at startup.

@@ -76,7 +76,7 @@ final class NotificationSender: Notifier {
     private enum DeliveryResult {
         case delivered
         case retryableFailure(String)
-        /// Another attempt would fail in the same way.
+        /// A failure that is not retried, because another attempt would fail in the same way.
         case permanentFailure(String)
     }
 
@@ -98,14 +98,13 @@ final class NotificationSender: Notifier {
         }
     }
 
-    /// Posts the notification to the webhook. The HTTP client's error messages contain only the host and never the URL
-    /// path, which holds the secret.
+    /// Posts the notification to the webhook URL.
     private func post(_ notice: OperatorNotification, to url: String, at: WallTime) async -> DeliveryResult {
         var request = HTTPRequest(.post, url)
         request.headers = [("Content-Type", "application/json"), ("User-Agent", "Patroni/\(PatroniVersion.text)")]
         request.body = Array(notice.json(scope: scope, from: memberName, at: at).text().utf8)
         do throws(HTTPFailure) {
-            // Use a new connection for each notification, because they can be months apart.
+            // Use a new connection for each notification, because months can pass between notifications.
             let transport = try HTTPTransport(time: time)
             let result = await Result.of { () async throws(HTTPFailure) in
                 try await transport.send(request, by: time.now + .seconds(10), maximumBody: 1 << 20)

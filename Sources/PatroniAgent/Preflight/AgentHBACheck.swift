@@ -1,4 +1,4 @@
-// Whether `postgresql.pg_hba` admits the agent's own connection to PostgreSQL.
+// Checks whether the rules in `postgresql.pg_hba` allow the agent's own connection to PostgreSQL.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -25,11 +25,12 @@ struct AgentHBACheck: Sendable {
     private let hasPassword: Bool
     private let database: String
     private let tlsUseByAttempt: [Bool]
-    /// The client addresses from which PostgreSQL would see the agent connect, or nil for a Unix socket.
+    /// The agent's possible source IP addresses as seen by PostgreSQL, or nil if the agent connects through a Unix
+    /// socket.
     private let clientAddresses: [IPAddress]?
 
-    /// Fails if the agent does not write `pg_hba.conf`. `systemUser` is the account that runs the agent, if it is
-    /// known.
+    /// Returns nil if the agent does not manage `pg_hba.conf`. `systemUser` is the operating system account that runs
+    /// the agent, if known.
     init?(_ postgres: PostgresSettings, systemUser: String? = SystemInfo.isSuperuser ? nil : SystemUser.current?.name)
         async
     {
@@ -60,7 +61,8 @@ struct AgentHBACheck: Sendable {
             .compactMap { IPAddress($0.hasPrefix("127.") ? "127.0.0.1" : $0) }
     }
 
-    /// Whether the rules admit the agent. The result is `unknown` unless it is the same for every address of the host.
+    /// Whether the pg_hba rules allow the agent to connect. The result is `unknown` if it differs between the agent's
+    /// possible source addresses.
     var verdict: Verdict {
         let verdicts = Set(
             clientAddresses?.map { address in
@@ -78,7 +80,7 @@ struct AgentHBACheck: Sendable {
     /// Returns advice on which pg_hba rule to add and where. Pass `isLocal: true` if the local configuration file has
     /// its own `pg_hba` list, which overrides the list in the dynamic configuration.
     func remedy(isLocal: Bool) -> String {
-        // Only the method md5 accepts both kinds of password hash.
+        // Suggest md5 if an existing rule uses it, because only md5 works with both MD5 and SCRAM password hashes.
         let method = hbaRules.contains { $0.contains("md5") } ? "md5" : "scram-sha-256"
         let rule =
             clientAddresses == nil
@@ -92,7 +94,8 @@ struct AgentHBACheck: Sendable {
 
     private func verdict(for transport: Transport) -> Verdict {
         for rule in hbaRules {
-            // Quoting, continuation lines, lists that contain spaces and include directives are not interpreted.
+            // Return `unknown` for syntax that this check does not parse: quoting, continuation lines, lists that
+            // contain spaces and include directives.
             let isPlain = !rule.prefix(4).contains { $0.contains { "\"\\#".contains($0) } || $0.hasSuffix(",") }
             guard isPlain, rule.count >= 4, rule.last?.hasSuffix("\\") == false else { return .unknown }
             // The address is one field, or two if a netmask follows.

@@ -7,14 +7,15 @@ import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 
-/// A command line in the configuration. Only its first word is checked, and nothing is run.
+/// A command in the configuration, such as a callback or `archive_command`. The preflight check verifies only that its
+/// first word is executable, and never runs it.
 struct ConfiguredCommand: Sendable {
     enum Kind: Sendable {
-        /// The agent runs it without a shell.
+        /// The agent runs the command directly, without a shell.
         case runWithoutShell
-        /// The agent would run it only to bootstrap the cluster, which has already happened.
+        /// The command is needed only for bootstrap, and the cluster is already bootstrapped.
         case bootstrapOnly
-        /// PostgreSQL runs it through a shell, with the data directory as the working directory.
+        /// PostgreSQL runs the command through a shell, with the data directory as the working directory.
         case runThroughShell
     }
 
@@ -22,7 +23,8 @@ struct ConfiguredCommand: Sendable {
     let commandLine: String
     let kind: Kind
 
-    /// Returns a finding for each command that cannot be executed, or a single finding if all can. This call blocks.
+    /// Returns a finding for each configured command that is not executable, or one OK finding if all commands are
+    /// executable. This call blocks.
     static func findings(_ local: AgentConfiguration, standby: StandbyClusterSource?, isBootstrapped: Bool)
         -> [PreflightFinding]
     {
@@ -79,7 +81,7 @@ struct ConfiguredCommand: Sendable {
         "ssl_passphrase_command",
     ]
 
-    /// Shell keywords and built-in commands for which there is usually no file.
+    /// Shell keywords and built-in commands, which usually have no executable file to check.
     private static let shellKeywordsAndBuiltins: Set = [
         ".", "case", "cd", "command", "eval", "exec", "exit", "export", "for", "if", "read", "set", "source", "trap",
         "ulimit",
@@ -96,7 +98,8 @@ struct ConfiguredCommand: Sendable {
             && (word.hasPrefix("/") || !word.contains("/"))
     }
 
-    /// The finding if the command cannot be executed. It blocks on the disk.
+    /// A preflight finding if the command is not executable, and otherwise nil. This property performs blocking disk
+    /// I/O.
     private var findingIfNotExecutable: PreflightFinding? {
         guard let reasonNotExecutable else { return nil }
         return PreflightFinding(

@@ -9,8 +9,8 @@ import PatroniPostgres
 import PatroniSupport
 
 extension Preflight {
-    /// Checks the configured pg_hba rules, and tries to connect if PostgreSQL is running. Returns nil if neither check
-    /// gives a result.
+    /// Checks whether the agent can log in to PostgreSQL, by evaluating the pg_hba rules and, if PostgreSQL is running,
+    /// by connecting. Returns nil if the result is inconclusive.
     func connectionFinding(isRunning: Bool) async -> PreflightFinding? {
         let name = "agent's connection"
         let access = await AgentHBACheck(postgres)

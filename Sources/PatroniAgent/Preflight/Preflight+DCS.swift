@@ -13,7 +13,8 @@ import PatroniSupport
 import SystemPackage
 
 extension Preflight {
-    /// The number of timed reads. It is enough to reveal a slow read without burdening the DCS.
+    /// The number of DCS reads that are timed to measure latency. Seven reads reveal slow responses without loading the
+    /// DCS.
     private static let timedReadCount = 7
 
     func dcsFindings() async -> (findings: [PreflightFinding], manifest: String) {
@@ -93,16 +94,16 @@ extension Preflight {
                         "rights", .warning, "\(who) may not \(right.displayText)", remedy: "only needed for \(purpose)")
                 )
             }
-            // Emit the complete Role for each namespace with a missing permission, because applying a partial one would
-            // remove the other permissions.
+            // Print the complete Kubernetes Role for each namespace that lacks a permission. Applying a Role with only
+            // the missing permissions would revoke the existing ones.
             let namespaces = Set(missing.map(\.namespace))
             let granted = all.filter { namespaces.contains($0.namespace) }
             return (findings, KubernetesPermission.manifest(granting: granted, to: account))
         }
     }
 
-    /// Warns if the Consul agent leaves its cluster when it is stopped. Consul then invalidates the sessions that were
-    /// created through that agent, which releases the leader lock.
+    /// Warns if the Consul agent is configured to leave the Consul cluster when it stops. Leaving invalidates that
+    /// agent's sessions and therefore releases the leader lock.
     static func consulFinding(agentLeavesWhenStopped: Bool) -> PreflightFinding {
         let name = "Consul's agent"
         guard agentLeavesWhenStopped else { return .ok(name, "keeps its sessions when it is stopped") }
@@ -135,8 +136,8 @@ extension Preflight {
         return "answers, \(cluster.members.count) members, \(leader)"
     }
 
-    /// Evaluates the measured DCS response times. Every HA cycle needs a response within `retry_timeout`, and a primary
-    /// that receives none is demoted within `ttl`.
+    /// Compares the measured DCS response times with `retry_timeout` and `loop_wait`. A primary that gets no DCS
+    /// response within `retry_timeout` is demoted within `ttl`.
     static func latencyFinding(_ times: [Duration], settings: ClusterSettings) -> PreflightFinding {
         let sorted = times.sorted()
         guard let worst = sorted.last else {
@@ -169,8 +170,8 @@ extension Preflight {
         return PreflightFinding("clock", distance > .seconds(60) ? .failure : .warning, detail, remedy: remedy)
     }
 
-    /// Checks whether the cluster's keys exist at another DCS location. This matters before a member bootstraps or
-    /// takes over a cluster that appears empty at the configured location. Returns nil if there is no conflict.
+    /// Checks whether the cluster's keys exist at another DCS location, so that a member does not bootstrap or take
+    /// over a cluster that only appears to be empty. Returns nil if there is no conflict.
     private func clusterLocationFinding() async -> PreflightFinding? {
         let directory = await controlDataReader.inspect(by: time.now + .seconds(5))
         let places = AlternateLocationScanner(local, time: time)

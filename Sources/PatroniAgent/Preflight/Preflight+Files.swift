@@ -32,7 +32,8 @@ extension Preflight {
         }
     }
 
-    /// The finding for `config_dir`, or nil if the configuration is in the data directory. It blocks on the disk.
+    /// The finding for `config_dir`, or nil if the configuration is in the data directory. This property performs
+    /// blocking disk I/O.
     var configurationDirectoryFinding: PreflightFinding? {
         let directory = postgres.configDirectory
         if directory == postgres.dataDirectory { return nil }
@@ -54,7 +55,7 @@ extension Preflight {
         return .ok("config_dir", directory.string)
     }
 
-    /// The findings for the configured certificates. It blocks on the disk.
+    /// The findings for the configured certificates. This property performs blocking disk I/O.
     var certificateFindings: [PreflightFinding] {
         let named = EtcdCommonNameCheck.warning(local.dcs).map { PreflightFinding("certificates", .warning, $0) }
         return CertificateProblem.find(in: local, at: time.wallTime).map { problem in

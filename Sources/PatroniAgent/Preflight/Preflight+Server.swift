@@ -126,7 +126,8 @@ extension Preflight {
             return PreflightFinding(
                 "free space", .failure, detail, remedy: "PostgreSQL stops when it can't write its WAL: make room")
         }
-        // Warn below the space for sixteen WAL segments and a checkpoint, or below 5% of the volume.
+        // Warn if less than 1 GiB or less than 5% of the volume is free. 1 GiB leaves room for sixteen WAL segments and
+        // a checkpoint.
         if space.availableBytes < 1 << 30 || space.availableBytes < space.totalBytes / 20 {
             return PreflightFinding(
                 "free space", .warning, detail, remedy: "a replica that is away lets the WAL grow: make room")
@@ -141,8 +142,8 @@ extension Preflight {
 
     // MARK: Other directories
 
-    /// Checks that the directories the member writes to, other than the data directory, are writable. It blocks on the
-    /// disk.
+    /// Checks write permission on the directories for the password file, logs, flight record and Unix sockets. This
+    /// property performs blocking disk I/O.
     var writablePathFindings: [PreflightFinding] {
         var places = [("postgresql.pgpass", postgres.passfile.parent)]
         if let directory = local.log.options.directory { places.append(("log.dir", directory)) }

@@ -46,8 +46,8 @@ struct Preflight: Sendable {
             findings: findings + ofDCS + (await etcdFindings()), missingPermissionsManifest: manifest)
     }
 
-    /// Returns the status of the etcd that `patroni init` has set up, as reported by the patroni-care maintenance
-    /// service. Problems are only warnings, because the DCS checks determine whether the member can start.
+    /// Returns the etcd status that the patroni-care service reports, if `patroni init` has set up etcd. etcd problems
+    /// are only warnings, because separate DCS checks determine whether the member can start.
     private func etcdFindings() async -> [PreflightFinding] {
         guard let report = await EtcdReport.read(scope: local.scope, by: local.name, time: time) else { return [] }
         return (report.summary.isEmpty ? [] : [.ok("etcd", report.summary)])

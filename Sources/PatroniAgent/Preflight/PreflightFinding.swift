@@ -6,7 +6,7 @@ import PatroniSupport
 struct PreflightFinding: Sendable, Equatable {
     enum Verdict: String, Sendable, Equatable {
         case ok = "ok"
-        /// The member works, but not reliably or not for long.
+        /// The member can start, but the problem might make it unreliable or cause a failure later.
         case warning = "warn"
         /// The member cannot work.
         case failure = "FAIL"
@@ -29,7 +29,7 @@ struct PreflightFinding: Sendable, Equatable {
     static func ok(_ check: String, _ saw: String) -> PreflightFinding { PreflightFinding(check, .ok, saw) }
 }
 
-/// All findings, in the order in which they matter when a member starts.
+/// The results of all preflight checks, in the order in which a starting member would encounter the problems.
 struct PreflightReport: Sendable {
     var findings: [PreflightFinding]
     /// The manifest that a Kubernetes administrator has to apply. It is empty if no permission is missing.

@@ -6,8 +6,8 @@ import PatroniSupport
 import SystemPackage
 
 extension AgentInstance {
-    /// Creates the identity of this agent process. Its `origin` is a hash of the boot ID, the host name and the data
-    /// directory path. The host name is included because containers share the boot ID of their host.
+    /// Creates the identity of this agent process. `hostBootAndDataDirectoryID` is a hash of the boot ID, the host name
+    /// and the data directory path. The host name is included because containers share the boot ID of their host.
     init(dataDirectory: FilePath, at start: WallTime) {
         let path = FileReading.resolvingLinksInExistingPart(of: dataDirectory)
         let origin = [SystemHost.bootID ?? "", SystemInfo.hostName, path.string].joined(separator: "\n")

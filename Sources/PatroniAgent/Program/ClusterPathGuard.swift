@@ -11,13 +11,15 @@ import PatroniPorts
 import PatroniPostgres
 import PatroniSupport
 
-/// Makes the DCS appear unavailable to the agent while it is uncertain where the cluster's keys are stored. During that
-/// time the agent does not bootstrap, promote or become the leader, and replicas keep serving reads.
+/// A DCS client wrapper whose reads fail if the configured location looks empty and the cluster's keys might exist at
+/// another location. While reads fail, the agent does not bootstrap, promote or become the leader, and replicas keep
+/// serving reads.
 actor ClusterPathGuard: DCSClient {
     /// Inspects the data directory and the other possible locations of the cluster's keys.
     typealias LocationSearch = @Sendable () async -> (directory: DataDirectoryState, places: [AlternateDCSLocation])
 
-    /// The minimum intervals between two searches and between two identical log messages.
+    /// The minimum time between two searches for the cluster's keys (`asking`), and between two identical log messages
+    /// (`telling`).
     private static let searchAndLogIntervals: (asking: Duration, telling: Duration) = (.seconds(5), .seconds(60))
 
     private nonisolated let wrappedClient: any DCSClient
@@ -32,8 +34,8 @@ actor ClusterPathGuard: DCSClient {
     private var isSearching = false
     private var lastLogged: (text: String, at: Moment)?
 
-    /// Wraps the DCS client `inner`. `configuredLocation` describes the configured location of the cluster's keys, for
-    /// use in messages.
+    /// Wraps a DCS client. `configuredLocation` describes where the configuration expects the cluster's keys, for use
+    /// in messages.
     init(
         _ wrappedClient: any DCSClient, configuredLocation: String, memberName: MemberName, time: any TimeSource,
         logger: Logger,

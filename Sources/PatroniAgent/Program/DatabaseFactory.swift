@@ -1,4 +1,4 @@
-// Connects the PostgreSQL components with lost-WAL recovery and major upgrades.
+// Creates the `LocalDatabase`, including its components for lost-WAL recovery and major upgrades.
 
 import PatroniMajorUpgrade
 import PatroniPostgres

@@ -84,7 +84,8 @@ package struct PatroniCommand: AsyncParsableCommand {
         throw ExitCode(status)
     }
 
-    /// Reports the errors that Patroni also reports, and then those that would prevent this agent from starting.
+    /// Implements `--validate-config`. It first runs Patroni's validation checks, and then this agent's own startup
+    /// checks.
     private func validateAndReport(_ loaded: LocalConfiguration, _ loader: ConfigurationLoader) async throws {
         let errors = await ConfigurationCheck(ignoresListenPorts: ignoreListenPort).errors(in: loaded.values)
         for message in errors { Output.printError(message) }
@@ -98,8 +99,8 @@ package struct PatroniCommand: AsyncParsableCommand {
         if printsConfiguration { Output.write(YAML.text(.object(loaded.values)), to: STDOUT_FILENO) }
     }
 
-    /// Prints the warnings for a rejected configuration, because the cause might be a quote or an invisible character
-    /// that the error does not mention.
+    /// Prints the warnings for a rejected configuration. They can reveal a cause that the error message omits, such as
+    /// a stray quote or an invisible character.
     private static func printWarnings(_ loaded: LocalConfiguration) {
         for warning in loaded.warnings + ConfigurationWarnings.warnings(inLocal: loaded.values) {
             Output.printError("warning: \(warning)")
@@ -151,7 +152,7 @@ package struct PatroniCommand: AsyncParsableCommand {
 }
 
 extension ParsableCommand {
-    /// The process's arguments after the first `count`, which name the command.
+    /// Returns the command-line arguments without the first `count`, which are the executable and subcommand names.
     fileprivate static func ownArguments(after count: Int) -> [String] {
         OptionNames.separatingEmptyValues(Array(CommandLine.arguments.dropFirst(count)), helpDump: _dumpHelp())
     }

@@ -90,8 +90,8 @@ struct PatroniProgram: Sendable {
         return 0
     }
 
-    /// Closes the components with timeouts, so that an unresponsive DCS or a hanging callback cannot block the
-    /// shutdown.
+    /// Closes the DCS clients and waits for running callbacks. Both steps have timeouts, so that an unresponsive DCS or
+    /// a hanging callback cannot block the shutdown.
     private func close(_ ports: AgentPorts) async {
         _ = await withDeadline(time.now + Self.dcsCloseTimeout) {
             await ports.dcs.close()
@@ -103,8 +103,8 @@ struct PatroniProgram: Sendable {
     }
 
     private static let dcsCloseTimeout: Duration = .seconds(5)
-    /// How long the shutdown waits for callbacks. It allows for ten seconds to terminate a previous callback, because
-    /// on_stop does not start until that callback has ended.
+    /// How long the shutdown waits for callback scripts. This includes up to ten seconds for terminating an earlier
+    /// callback, which must exit before `on_stop` starts.
     private static let callbackDrainTimeout: Duration = .seconds(20)
 
     /// Checks the certificates every hour. A problem is logged when it first appears or changes, and again every day
@@ -128,7 +128,8 @@ struct PatroniProgram: Sendable {
         }
     }
 
-    /// Warns once for each configuration whose `pg_hba` rejects the agent's next connection.
+    /// Logs a warning if the configured `pg_hba` rules would reject the agent's next connection. The warning is
+    /// repeated only when the PostgreSQL settings change.
     private func monitorHBALockout(_ agent: Agent) async {
         var checked: PostgresSettings?
         while !Task.isCancelled {

@@ -59,7 +59,8 @@ struct FlightRecordReplay {
             do throws(RecordDecodingError) {
                 replayEntry(try FlightEntry(line: String(decoding: line, as: UTF8.self)), lineNumber: index + 1)
             } catch {
-                // A last line without a newline was interrupted while being written, which is not corruption.
+                // An unparsable last line without a newline is the result of an interrupted write, so it is not
+                // reported as corruption.
                 if isLast { isLastLineTruncated = true } else { parseErrors.append((index + 1, error.description)) }
             }
         }

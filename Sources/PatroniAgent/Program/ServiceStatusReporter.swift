@@ -24,7 +24,7 @@ final class ServiceStatusReporter: Sendable {
     func enter(_ new: ServicePhase) {
         let isAccepted = phase.withLock { phase in
             switch (phase, new) {
-            // No phase follows `stopping`, and an agent that is still starting does not report a reload.
+            // Ignore every phase change after `stopping`, and ignore a reload during startup.
             case (.stopping, _), (.starting, .reloading): return false
             default:
                 phase = new
@@ -56,8 +56,9 @@ final class ServiceStatusReporter: Sendable {
                 manager.notify("EXTEND_TIMEOUT_USEC=\(Self.timeoutExtension.inNanoseconds / 1000)")
             case .running, .reloading:
                 if manager.watchdogTimeout != nil, liveness.isCycling { manager.notify("WATCHDOG=1") }
-                // Send READY=1 again after each background job. If the job stopped a postmaster that the previous agent
-                // process had started, that postmaster has told systemd that this whole service is stopping.
+                // Send READY=1 again after each background job. The job might have stopped a postmaster from the
+                // previous agent process. Such a postmaster sends STOPPING=1 to systemd, which marks this whole service
+                // as stopping.
                 if liveness.startedJobs != jobs, phase == .running { manager.notify("READY=1") }
             }
             jobs = liveness.startedJobs

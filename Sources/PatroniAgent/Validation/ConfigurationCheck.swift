@@ -11,7 +11,8 @@ import SystemPackage
 /// Validates a configuration against this host. The checks change nothing: they only connect to ports, inspect files
 /// and run `postgres --version`.
 struct ConfigurationCheck: Sendable {
-    /// Whether ports in use are accepted, for a host on which the member is already running (CFG-293).
+    /// Whether to skip the check that the listen ports are free, as is needed if the member is already running
+    /// (CFG-293).
     var ignoresListenPorts = false
     /// The timeout for each address.
     var portProbeTimeout = Duration.seconds(5)
@@ -93,8 +94,8 @@ struct ConfigurationCheck: Sendable {
         return "does not contain '\(program)' in '\(directory.isEmpty ? "$PATH" : directory)'"
     }
 
-    /// A missing directory is valid. An existing one must be a data directory of the same version as the binaries
-    /// (CFG-302).
+    /// Returns an error unless the directory is missing, empty or a data directory of the same PostgreSQL version as
+    /// the binaries (CFG-302).
     private static func dataDirectoryError(at directory: FilePath, _ binaries: PostgresBinaries) async -> String? {
         if directory.isEmpty { return "is an empty string" }
         let files: [String]

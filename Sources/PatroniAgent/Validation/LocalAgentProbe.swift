@@ -7,7 +7,8 @@ import PatroniPlatform
 import PatroniSupport
 
 enum LocalAgentProbe {
-    /// Returns whether the REST API responds with the cluster and member name in `tree`.
+    /// Returns whether this member's agent is already running, by checking that the local REST API reports the `scope`
+    /// and `name` configured in `tree`.
     static func isRunning(_ tree: JSONObject, timeout: Duration) async -> Bool {
         guard let name = tree["name"]?.string, let scope = tree["scope"]?.string, let api = tree["restapi"],
             let listen = api["listen"]?.string, let (host, port) = Endpoint.splitHostAndPort(listen, defaultPort: 8008)
@@ -25,8 +26,8 @@ enum LocalAgentProbe {
     ) async -> JSONObject? {
         let host = ["", "*", "0.0.0.0", "::"].contains(listen.host) ? "127.0.0.1" : listen.host
         let url = "\(isTLS ? "https" : "http")://\(Endpoint(host: host, port: listen.port))/patroni"
-        // The cluster and member name in the response identify the member, so a certificate for another address is
-        // acceptable.
+        // Skip verification of the server certificate, which might be issued for another address. The member is
+        // identified by the cluster and member name in the response instead.
         var tls = client
         tls.verifiesServer = false
         guard let transport = try? HTTPTransport(tls: tls) else { return nil }

@@ -15,7 +15,8 @@ package struct CitusTopology: Sendable, Hashable {
         }
     }
 
-    /// Uses `leader` as the primary, regardless of the role that it reports. Returns nil if its address is unknown.
+    /// Builds the topology with `leader` as the primary, regardless of the role that this member reports. Returns nil
+    /// if the leader's address is unknown.
     package init?(group: Int, _ cluster: Cluster, leader: MemberName) {
         guard let primary = cluster.member(leader)?.address else { return nil }
         let standbys = cluster.members.filter { member in
@@ -24,8 +25,8 @@ package struct CitusTopology: Sendable, Hashable {
         self.init(group: group, primary: primary, secondaries: standbys.compactMap(\.address))
     }
 
-    /// Returns all workers that have a running primary. The other workers are in transition and will send a
-    /// notification.
+    /// Returns the topology of each worker group that has a running primary. The other groups are omitted, because they
+    /// notify the coordinator when their new primary is ready.
     package static func runningWorkers(_ groups: [Int: Cluster]) -> [CitusTopology] {
         groups.sorted { $0.key < $1.key }.compactMap { group, cluster in
             guard group != CitusGroup.coordinator, let leader = cluster.leaderMember, leader.role == .primary,

@@ -6,11 +6,11 @@ import PatroniSupport
 package struct AgentInstance: Sendable, Hashable, Codable {
     /// A random identifier that is unique to the process.
     package var id: String
-    /// Identifies the host, its current boot and the data directory. A restarted agent has the same value as the
-    /// previous agent process, but an agent on a cloned or rebooted host has a different value.
+    /// Identifies the host, its current boot and the data directory. The value stays the same if only the agent
+    /// restarts. It differs on a cloned host and after a reboot.
     package var hostBootAndDataDirectoryID: String
-    /// A timestamp that orders agents with the same member name. The agent with the lowest value is the original and
-    /// keeps the name. The value is initially the start time of the process.
+    /// Decides which agent keeps a member name if two agents use the same name: the lower timestamp wins. The initial
+    /// value is the start time of the process.
     package var seniorityTimestamp: WallTime
 
     private enum CodingKeys: String, CodingKey {
@@ -23,15 +23,15 @@ package struct AgentInstance: Sendable, Hashable, Codable {
         self.seniorityTimestamp = seniorityTimestamp
     }
 
-    /// Whether this agent comes before `other`. The order is total, so two agents with the same member name agree on
-    /// which of them is the original.
+    /// Whether this agent takes precedence over `other` in a conflict about a member name. Ties are broken by ID, so
+    /// both agents reach the same result.
     package func precedes(_ other: AgentInstance) -> Bool {
         (seniorityTimestamp, id) < (other.seniorityTimestamp, other.id)
     }
 
-    /// Adjusts this agent's timestamp so that it sorts after `earlier`, even if the clock of a cloned host is behind.
-    /// If `earlier` is the previous agent process with the same host, boot and data directory, this agent sorts
-    /// directly after it.
+    /// Adjusts this agent's timestamp so that it sorts after `earlier`, even if this host's clock is behind. After an
+    /// agent restart on the same host, boot and data directory, the timestamp is set one microsecond after `earlier`,
+    /// so that the restarted agent keeps its precedence.
     package mutating func adjustTimestamp(toSortAfter earlier: AgentInstance) {
         let next = earlier.seniorityTimestamp + .microseconds(1)
         seniorityTimestamp =

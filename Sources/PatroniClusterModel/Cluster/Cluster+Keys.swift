@@ -28,11 +28,12 @@ package enum ClusterKey {
     package static let sync = "sync"
     package static let history = "history"
     package static let failsafe = "failsafe"
-    /// The newest timeline assigned to a promotion (``TimelineIDReservation``). Patroni does not have this key.
+    /// The key that stores the newest timeline ID reserved for a promotion (``TimelineIDReservation``). Patroni does
+    /// not have this key.
     package static let timeline = "timeline"
     /// The plan of a major upgrade. Patroni does not have this key.
     package static let upgrade = "upgrade"
-    /// The key that lists the replicas that can take over in a sealed failover with asynchronous replication
+    /// The key that lists the replicas eligible for a sealed failover under asynchronous replication
     /// (``TakeoverList``). Patroni does not have this key.
     package static let successors = "successors"
 
@@ -48,8 +49,8 @@ extension Cluster {
     }
 }
 
-/// Parses the keys of one cluster incrementally and skips those that have not changed. With many members, a full parse
-/// would cost more than the rest of an HA cycle's observation.
+/// Parses a cluster's keys, skipping keys that are unchanged since the previous call. In a cluster with many members,
+/// parsing all keys would take longer than all other observations of an HA cycle.
 package struct IncrementalClusterParser: Sendable {
     private var keys: [String: StoredKey] = [:]
     private var cluster = Cluster()

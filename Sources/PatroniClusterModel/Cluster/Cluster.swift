@@ -56,8 +56,8 @@ package struct StoredConfiguration: Sendable, Hashable, Codable {
     /// Parses the stored configuration. Returns nil if it is not a JSON object.
     static func values(of text: String) throws(JSONError) -> JSONObject? { try JSON.parse(text).object }
 
-    /// Whether the text is a JSON object. Any other text is treated as a missing configuration, which the leader
-    /// replaces.
+    /// Whether the text is a JSON object. A `config` key with any other content is treated as missing, and the leader
+    /// overwrites it.
     package static func isJSONObject(_ text: String) -> Bool { (try? values(of: text)) != nil }
 }
 
@@ -144,8 +144,8 @@ package struct Cluster: Sendable, Hashable {
         set { keys[0].failsafe = newValue }
     }
 
-    /// The newest timeline assigned to a promotion, whether or not the promotion succeeded. It is nil if all leaders so
-    /// far have run Patroni.
+    /// The newest timeline ID reserved for a promotion, even if that promotion failed. Nil if every leader so far has
+    /// run Patroni, which does not reserve timeline IDs.
     package var newestReservedTimeline: Timeline? {
         get { keys[0].newestReservedTimeline }
         set { keys[0].newestReservedTimeline = newValue }
@@ -157,7 +157,7 @@ package struct Cluster: Sendable, Hashable {
         set { keys[0].upgrade = newValue }
     }
 
-    /// Warnings about malformed keys, for the agent's log. A malformed value is reported and never guessed.
+    /// Warnings about malformed DCS keys, for the agent's log. The parser never guesses what a malformed value means.
     package var warnings: [String] {
         get { keys[0].warnings }
         set { keys[0].warnings = newValue }

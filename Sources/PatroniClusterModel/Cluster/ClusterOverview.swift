@@ -7,8 +7,8 @@ package struct ClusterOverview: Sendable, Hashable {
     package struct Row: Sendable, Hashable {
         package var name: MemberName
         package var role: Role
-        /// The replication state if there is one and the member is not the leader, otherwise the member state. It is
-        /// empty if neither is known (API-095).
+        /// The text for the State column. For a replica, this is its replication state if known. Otherwise it is the
+        /// member state, or empty if that is unknown too (API-095).
         package var state: String
         package var apiURL: String?
         package var endpoint: Endpoint?

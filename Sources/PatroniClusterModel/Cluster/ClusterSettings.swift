@@ -10,22 +10,22 @@ package struct ClusterSettings: Sendable, Hashable, Codable {
     package var retryTimeout: Duration = .seconds(10)
     /// A replica with more lag than this is not promoted. The default is 1 MiB.
     package var maximumLagOnFailover = ByteCount(1_048_576)
-    /// Members on an older timeline do not take over.
+    /// Whether a member on an older timeline than the cluster is excluded from promotion (`check_timeline`).
     package var checkTimeline = false
     /// How long a primary can take to start before a failover begins. Zero means immediate failover. The default is 300
     /// s.
     package var primaryStartTimeout: Duration = .seconds(300)
-    /// How long a shutdown can take before it becomes immediate, or nil for no limit. It only applies in synchronous
-    /// mode.
+    /// How long a PostgreSQL shutdown can take before it is escalated to an immediate shutdown, or nil for no limit.
+    /// The timeout applies only in synchronous mode.
     package var primaryStopTimeout: Duration?
     /// Maintenance mode, in which nothing is promoted, demoted, started or stopped automatically (HA-166).
     package var isPaused = false
     package var synchronousMode: SynchronousMode = .off
     package var isSynchronousModeStrict = false
     package var synchronousNodeCount = 1
-    /// Synchronous standbys can take over from an unreachable leader before its lease expires.
+    /// Whether synchronous standbys are allowed to take over from an unreachable leader before its lease expires.
     package var allowsSealedFailover = true
-    /// Sealed failover is also used with asynchronous replication.
+    /// Whether sealed failover is also allowed with asynchronous replication.
     package var allowsAsyncSealedFailover = false
     /// How long the leader must be unreachable before a sealed failover. If nil, the default for the replication mode
     /// applies (``effectiveSealedFailoverSilence``).
@@ -33,8 +33,8 @@ package struct ClusterSettings: Sendable, Hashable, Codable {
     /// A replica with more lag than this is not made synchronous. Nil means no limit.
     package var maximumLagOnSyncNode: ByteCount?
     package var isFailsafeModeEnabled = false
-    /// How long a replica that is still receiving WAL delays the leader race after the leader lock has disappeared.
-    /// Zero disables the delay.
+    /// If a replica is still receiving WAL after the leader lock has disappeared, it waits this long before joining the
+    /// leader race. Zero disables the delay.
     package var primaryRaceBackoff: Duration = .zero
     /// The replication source of a standby cluster, or nil for a regular cluster.
     package var standbyCluster: StandbyClusterSource?
@@ -61,9 +61,10 @@ package struct ClusterSettings: Sendable, Hashable, Codable {
     /// How long before its lease expires a primary starts to shut down.
     package var shutdownMarginBeforeLeaseExpiry: Duration { min(.seconds(5), ttl / 4) }
     package var isStandbyCluster: Bool { standbyCluster != nil }
-    /// Synchronous replication is ignored in a standby cluster (HA-193).
+    /// Whether synchronous replication is in effect. Always false in a standby cluster, which ignores
+    /// `synchronous_mode` (HA-193).
     package var isSynchronous: Bool { synchronousMode != .off && !isStandbyCluster }
-    /// The leader chooses the synchronous standbys.
+    /// Whether the leader's agent chooses the synchronous standbys.
     package var managesSynchronousStandbys: Bool { isSynchronous }
 }
 

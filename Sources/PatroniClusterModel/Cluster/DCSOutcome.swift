@@ -45,15 +45,15 @@ package enum WriteOutcome: Sendable, Hashable, Codable {
 
 /// The DCS's response to a request for the leader lock.
 package enum LeaderLockResponse: Sendable, Hashable {
-    /// This member holds the lock for the given time, measured from when the request was sent. The DCS determines that
-    /// time, so it can differ from `ttl`.
+    /// This member holds the leader lock for the given duration, measured from when the request was sent. The DCS can
+    /// grant a duration other than `ttl`.
     case held(for: Duration)
     /// Another member holds the lock. The name is nil if the DCS did not report it.
     case lostTo(MemberName?)
     /// There was no response, so this member might or might not hold the lock.
     case unknown(DCSError)
 
-    /// The response without the lease duration, as the rules use it.
+    /// This response without the lease duration, which the decision rules do not need.
     package var outcome: LeaderLockOutcome {
         switch self {
         case .held: .held

@@ -2,7 +2,8 @@
 
 import PatroniSupport
 
-/// A switchover if `leader` is set, otherwise a manual failover (HA-106).
+/// An operator's request to change the leader. It is a switchover if `leader` is set, and a manual failover otherwise
+/// (HA-106).
 package struct FailoverRequest: Sendable, Hashable, Codable {
     package var leader: MemberName?
     package var candidate: MemberName?
@@ -40,7 +41,8 @@ package struct FailoverRequest: Sendable, Hashable, Codable {
             leader = object["leader"]?.string.flatMap(Self.name)
             candidate = (object["member"] ?? object["candidate"])?.string.flatMap(Self.name)
             if let schedule = object["scheduled_at"], !schedule.isFalsy {
-                // An invalid time must not be interpreted as "now".
+                // Reject the request if its scheduled time is invalid. Ignoring the time would start the operation
+                // immediately.
                 guard let time = schedule.string.flatMap({ ScheduledTime($0) }) else { return nil }
                 scheduledAt = time
             }

@@ -38,8 +38,8 @@ package struct FailsafeMap: Sendable, Hashable {
         }
     }
 
-    /// Returns the members whose consent `me` needs to continue without the DCS. Returns nil if `me` is not known to be
-    /// listed in the `failsafe` key, in which case it cannot use failsafe mode.
+    /// Returns the members that must consent before the member `me` can stay primary during a DCS outage. Returns nil
+    /// if `me` is not confirmed to be in the `failsafe` key, which rules out failsafe mode.
     package func peersThatMustConsent(for me: MemberName) -> [MemberName: String]? {
         guard confirmedMembers[me] != nil else { return nil }
         var all = confirmedMembers
@@ -48,9 +48,9 @@ package struct FailsafeMap: Sendable, Hashable {
         return all
     }
 
-    /// Returns the `failsafe` map that the leader publishes, which lists the leader and all other members. A member
-    /// whose member key has disappeared stays in the map for one `ttl`, because all member keys are briefly missing
-    /// after a DCS outage. A member outside the map can neither give its consent nor be promoted.
+    /// Returns the `failsafe` map for the leader to publish. The map lists all members, including the leader. A member
+    /// stays listed for one `ttl` after its member key disappears, because all member keys are briefly missing after a
+    /// DCS outage. An unlisted member cannot consent to failsafe mode or be promoted.
     package mutating func mapToPublish(
         members: [Member], me: MemberName, apiURL: String, at now: Moment, ttl: Duration
     ) -> [MemberName: String] {

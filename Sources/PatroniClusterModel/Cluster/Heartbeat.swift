@@ -3,29 +3,29 @@
 
 import PatroniSupport
 
-/// The timing of the heartbeats that prevent split-brain in a sealed failover, which does not wait for the leader lock
-/// to expire. A standby that receives a heartbeat promises not to take over for a limited time. The leader suspends its
-/// PostgreSQL when too few of these promises remain valid (docs/safety.md).
+/// The timing of the heartbeats that prevent split-brain in a sealed failover. A sealed failover does not wait for the
+/// leader lock to expire. Instead, each heartbeat makes a standby promise not to take over for a limited time. If too
+/// few of these promises are still valid, the leader suspends its PostgreSQL (docs/safety.md).
 package enum Heartbeat {
     package static let period: Duration = .milliseconds(500)
-    /// The minimum time, from the arrival of a heartbeat, for which a standby promises not to take over. A
-    /// ``TakeoverList`` can require a longer time.
+    /// After receiving a heartbeat, a standby does not take over for at least this long. A ``TakeoverList`` can require
+    /// a longer time.
     package static let noTakeoverPromiseDuration: Duration = .seconds(2)
-    /// The leader suspends writes this long before its standbys' promises not to take over expire, to allow for clock
-    /// drift and signal delivery.
+    /// The leader suspends writes this long before a standby is allowed to take over. The margin covers clock drift and
+    /// signal delivery.
     package static let suspensionMargin: Duration = .milliseconds(300)
-    /// With asynchronous replication, the fencer terminates a primary this long before its standbys' promises not to
-    /// take over expire, unless the agent has already suspended the primary.
+    /// With asynchronous replication, the fencer terminates the primary this long before a standby is allowed to take
+    /// over. The fencer does not act if the agent has already suspended the primary.
     package static let fencingMargin: Duration = .milliseconds(100)
 }
 
 /// A member's response to a heartbeat.
 package enum HeartbeatResponse: Sendable, Hashable {
     case promisedNoTakeover(Duration)
-    /// The member has stopped receiving WAL from this leader for a sealed failover, and waits for a newer version of
-    /// the takeover list.
+    /// The member has stopped receiving WAL from this leader in preparation for a sealed failover. It is waiting for a
+    /// newer version of the takeover list.
     case sealed
-    /// The member has seen a different leader.
+    /// The member rejects the heartbeat, because it has seen a different leader.
     case refusedBecauseOfOtherLeader
     /// The heartbeat was not processed, for example because access was denied. This does not indicate that there is
     /// another leader.
@@ -34,10 +34,11 @@ package enum HeartbeatResponse: Sendable, Hashable {
 
 /// The sealed failover status in a member key. Its presence shows that the member supports sealed failover.
 package struct SealedFailoverStatus: Sendable, Hashable, Codable {
-    /// The leader, if this member can reach neither its agent nor its PostgreSQL.
+    /// The name of the leader, if this member can reach neither the leader's agent nor the leader's PostgreSQL.
+    /// Otherwise nil.
     package var unreachableLeader: MemberName?
-    /// The version of the takeover list on which this member has sealed (stopped receiving WAL from the leader). The
-    /// member's LSN does not change after that.
+    /// The takeover list version that was current when this member sealed (stopped receiving WAL from the leader). Nil
+    /// if the member has not sealed. The LSN of a sealed member no longer changes.
     package var sealedTakeoverListVersion: KeyVersion?
     /// The members that do not accept the leader's heartbeats. Only the leader publishes this.
     package var unresponsiveMembers: [MemberName]?
@@ -67,18 +68,18 @@ package struct SealedFailoverStatus: Sendable, Hashable, Codable {
 }
 
 extension Member {
-    /// Whether the member has sealed (stopped receiving WAL from the leader) on this version of the takeover list, and
-    /// has published its LSN. If the LSN is missing, the member's PostgreSQL is unresponsive and might have more WAL
-    /// than the local server.
+    /// Whether the member has sealed (stopped receiving WAL from the leader) for this takeover list version and has
+    /// published its LSN. A member without an LSN does not count, because its unresponsive PostgreSQL might have more
+    /// WAL than the local server.
     package func hasSealed(on version: KeyVersion?) -> Bool {
         version != nil && sealedFailoverStatus?.sealedTakeoverListVersion == version && position != nil
     }
 }
 
 extension Cluster {
-    /// Returns `/sync` reduced to `me`, which is taking over, and the standbys that have sealed (stopped receiving WAL
-    /// from the old leader). The other standbys are removed, because they might still receive WAL that no other member
-    /// has, on a timeline with the same ID as the new timeline.
+    /// Returns the `/sync` state for a takeover by `me`. Besides `me`, it keeps only standbys that have sealed (stopped
+    /// receiving WAL from the old leader). An unsealed standby might still receive WAL that no other member has. That
+    /// WAL could be on a different timeline with the same ID as the new timeline.
     package func syncStateReducedToSealedStandbys(and me: MemberName) -> SyncState {
         var sealed = sync
         sealed.standbys.removeAll { name in

@@ -28,16 +28,16 @@ package struct Member: Sendable, Hashable, Codable {
     package var replicationState: String?
     package var timeline: Timeline?
     package var scheduledRestart: JSONObject?
-    /// This member has seen that the cluster is paused.
+    /// Whether this member has seen that the cluster is in maintenance mode.
     package var isPaused = false
-    /// The mechanisms that fence the member's PostgreSQL when its lease expires and the agent cannot act. Patroni does
-    /// not have this field.
+    /// The mechanisms that fence this member's PostgreSQL if the lease expires while the agent is hung or dead. Patroni
+    /// does not publish this field.
     package var fencingMechanisms: String?
     /// The member's sealed failover status, or nil if it does not support sealed failover.
     package var sealedFailoverStatus: SealedFailoverStatus?
     /// The agent process that published this key; nil for Patroni and older builds.
     package var instance: AgentInstance?
-    /// Another agent process that uses the same member name. That process adds itself to this key to report the
+    /// A second agent process that uses the same member name. The second process writes this field to report the name
     /// conflict.
     package var conflictingInstance: AgentInstance?
     /// The agent's ``MajorUpgrade/protocolVersion``; nil for Patroni and older builds.

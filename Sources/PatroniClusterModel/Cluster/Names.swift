@@ -78,10 +78,11 @@ extension MemberName {
 
     package static let maximumApplicationNameLength = 63
 
-    /// The truncated, lowercase name, for sets that must compare names as PostgreSQL does.
+    /// The name in lowercase and truncated to 63 bytes, for comparing names the way PostgreSQL compares
+    /// `application_name`.
     package var lowercasedApplicationName: String { isLowerCase ? applicationName : applicationName.lowercased() }
 
-    /// Whether the name is ASCII without uppercase letters, as nearly all names are. Such a name needs no case
-    /// conversion, which speeds up a comparison that runs every second.
+    /// Whether the name is ASCII and has no uppercase letters. This is true for nearly all names, so a name comparison
+    /// that runs every second can usually skip case conversion.
     package var isLowerCase: Bool { text.utf8.allSatisfy { $0 < 0x80 && !(0x41...0x5A).contains($0) } }
 }

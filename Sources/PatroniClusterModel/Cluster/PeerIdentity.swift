@@ -6,8 +6,8 @@ import PatroniSupport
 /// The expected or actual identity of a member. A missing field matches anything, because Patroni and older builds send
 /// fewer fields.
 package struct PeerIdentity: Sendable, Hashable {
-    /// The HTTP header in which a request names its intended recipient. If the response includes this header too, the
-    /// recipient has checked that the request was meant for it.
+    /// The HTTP header that identifies the intended recipient of a request. The recipient includes the same header in
+    /// its response to show that it has verified its identity.
     package static let recipientHeader = "patroni-recipient"
 
     // The scope and name are percent-encoded, as in the header.
@@ -48,7 +48,7 @@ package struct PeerIdentity: Sendable, Hashable {
         return (fields + systemIdentifiers.sorted().map { "sysid=\($0)" }).joined(separator: ";")
     }
 
-    /// The identity of another member of the same cluster.
+    /// Returns the expected identity of the member `name` in the same cluster.
     package func peer(named name: MemberName) -> PeerIdentity {
         var peer = self
         peer.name = name.text.urlEscaped(keepingSlashes: false)
@@ -63,7 +63,7 @@ package struct PeerIdentity: Sendable, Hashable {
         return identity
     }
 
-    /// Describes how `actual` differs from this expected identity, or returns nil if it does not.
+    /// Returns a description of how `actual` differs from this expected identity, or nil if the identities match.
     package func mismatch(with actual: PeerIdentity) -> String? {
         if let scope, let other = actual.scope, scope != other { return "cluster \"\(other)\", not \"\(scope)\"" }
         if let name, let other = actual.name, name != other { return "member \"\(other)\", not \"\(name)\"" }

@@ -7,7 +7,7 @@ import PatroniSupport
 package struct StandbyClusterSource: Sendable, Hashable, Codable {
     /// One host, or several separated by commas.
     package var hosts: String?
-    /// One port for all hosts, or as many as there are hosts.
+    /// The port for all hosts, or a comma-separated list with one port per host.
     package var ports: String?
     /// The replication slot on the remote primary, or nil if no slot is used (HA-223).
     package var slotName: String?
@@ -51,6 +51,7 @@ package struct StandbyClusterSource: Sendable, Hashable, Codable {
     /// Whether there is a server to stream from, and not just an archive.
     package var hasRemoteServer: Bool { hosts != nil || ports != nil }
 
-    /// Whether several hosts are listed. Any of them might currently be a replica.
+    /// Whether several remote hosts are listed. If so, the primary has to be identified, because any listed host might
+    /// currently be a replica.
     package var hasSeveralHosts: Bool { hosts?.contains(",") ?? false }
 }

@@ -56,7 +56,8 @@ package struct Tags: Sendable, Hashable, Codable {
 
     package var syncPriority: Int { flag("nosync") == true ? 0 : priority("sync_priority") ?? 1 }
 
-    /// These tags, changed so that the member cannot be a synchronous standby (HA-155).
+    /// A copy of these tags with `nosync` set and `sync_priority` zero, so that the member cannot be a synchronous
+    /// standby (HA-155).
     package var withNoSyncTag: Tags {
         var copy = self
         copy.values["nosync"] = true
@@ -75,8 +76,9 @@ package struct Tags: Sendable, Hashable, Codable {
         "clonefrom", "nofailover", "noloadbalance", "nosync", "nostream",
     ]
 
-    /// The tags to publish in the member key. Built-in tags that are false are omitted, except for `nofailover` and
-    /// `nosync` if `failover_priority` or `sync_priority` is also set (CFG-202).
+    /// The tags to publish in the member key. Built-in tags are omitted if they are false. However, a false
+    /// `nofailover` is kept if `failover_priority` is set, and a false `nosync` is kept if `sync_priority` is set
+    /// (CFG-202).
     package var valuesForMemberKey: JSONObject {
         JSONObject(
             values.pairs.filter { pair in

@@ -17,9 +17,8 @@ package struct TakeoverList: Sendable, Hashable, Codable {
     /// A takeover requires `quorum + 1` standbys to have sealed, that is, to have stopped receiving WAL from the
     /// leader.
     package let quorum: Int
-    /// How long a standby must wait after the last heartbeat before it can start a sealed failover on this list
-    /// version. The value is stored in the list, so that the leader and the standbys use the same timeout even if their
-    /// settings differ.
+    /// How long a standby must wait after the last heartbeat before it starts a sealed failover. The timeout is stored
+    /// in the list, so that the leader and the standbys use the same value even if their settings differ.
     package let heartbeatSilenceTimeout: Duration
     package var version: KeyVersion?
 
@@ -48,8 +47,8 @@ package struct TakeoverList: Sendable, Hashable, Codable {
     package func isLed(by name: MemberName) -> Bool { leader?.matches(name) == true }
     package func hasStandby(_ name: MemberName) -> Bool { standbys.contains { $0.matches(name) } }
 
-    /// The list's version as used in heartbeats and seals. For the `successors` key it includes the key name, because
-    /// `/sync` and `successors` can have equal versions.
+    /// The list version that heartbeats and seals refer to. For the `successors` key, the version is prefixed with the
+    /// key name, so that it cannot be confused with a version of `/sync`.
     package var versionQualifiedByKey: KeyVersion? {
         key == .sync ? version : version.map { KeyVersion("\(key.rawValue) \($0)") }
     }
@@ -86,8 +85,8 @@ extension TakeoverList {
 }
 
 extension ClusterSettings {
-    /// The DCS key that lists the standbys for a sealed failover outside maintenance mode. It is nil if sealed failover
-    /// is not used, so that standbys wait for the leader lock to expire.
+    /// The DCS key that lists the standbys eligible for a sealed failover. Nil if sealed failover is disabled, in which
+    /// case standbys wait for the leader lock to expire. Maintenance mode is not taken into account.
     package var takeoverListKey: TakeoverList.DCSKey? {
         guard allowsSealedFailover, !isStandbyCluster else { return nil }
         return isSynchronous ? .sync : allowsAsyncSealedFailover ? .successors : nil
@@ -99,8 +98,8 @@ extension ClusterSettings {
         sealedFailoverSilence ?? (takeoverListKey == .successors ? .seconds(5) : Heartbeat.noTakeoverPromiseDuration)
     }
 
-    /// How long a standby promises not to take over after it receives a heartbeat. With asynchronous replication this
-    /// is only the minimum, because the `successors` key stores its own timeout.
+    /// After receiving a heartbeat, a standby does not take over for this long. With asynchronous replication, the
+    /// `successors` key can specify a longer time.
     package var heartbeatPromiseDuration: Duration {
         takeoverListKey == .sync ? effectiveSealedFailoverSilence : Heartbeat.noTakeoverPromiseDuration
     }

@@ -36,8 +36,8 @@ package struct TimelineHistory: Sendable, Hashable, Codable {
     /// The timeline the cluster is on now (DCS-041).
     package var current: Timeline { rows.last.map(\.timeline.next) ?? Timeline(1) }
 
-    /// Adds a placeholder row if timeline IDs were skipped, because readers of the `history` key assume that the
-    /// current timeline ID is one more than the ID in the last row.
+    /// Adds a placeholder row if timeline IDs were skipped. Readers of the `history` key compute the current timeline
+    /// as the last row's timeline plus one, so a gap would give the wrong result.
     package mutating func addPlaceholderForSkippedTimelines(before timeline: Timeline) {
         guard let last = rows.last, last.timeline.next < timeline else { return }
         let before = Timeline(timeline.rawValue - 1)

@@ -2,8 +2,8 @@
 
 import PatroniSupport
 
-/// A change to the dynamic configuration that is waiting for confirmation. It is stored inside the `config` key, so
-/// that every DCS writes it atomically with the changed settings. Members that run Patroni ignore the unknown field.
+/// A change to the dynamic configuration that is waiting for confirmation. This record is stored inside the `config`
+/// key, so that it is written atomically with the changed settings. Members that run Patroni ignore the record.
 package struct UnconfirmedConfigurationChange: Sendable, Hashable {
     package static let key = "unconfirmed_change"
 
@@ -44,8 +44,8 @@ package struct UnconfirmedConfigurationChange: Sendable, Hashable {
 }
 
 extension JSON? {
-    /// Whether the value is compared key by key. This is true for a non-empty object, and for a missing value, which
-    /// can become an object. An empty object is compared as a single value.
+    /// Whether the value is compared key by key instead of as a whole. True for a non-empty JSON object and for a
+    /// missing value. False for an empty object and all other values.
     fileprivate var isComparedKeyByKey: Bool {
         guard let self else { return true }
         return self.object?.isEmpty == false
@@ -132,13 +132,13 @@ extension UnconfirmedConfigurationChange {
         case rollBack(Rollback)
     }
 
-    /// How much later than the leader the other members roll back a change.
+    /// How long the other members wait after the confirmation deadline before they roll back a change. The leader rolls
+    /// it back at the deadline.
     package static func replicaRollbackDelay(loopWait: Duration) -> Duration { loopWait * 2 + .seconds(5) }
 
-    /// Decides what a member does about a pending change in `values`. The leader rolls it back at the deadline. The
-    /// other members do so later, because the change might prevent any member from becoming leader, and a leader that
-    /// runs Patroni never rolls back. The write is conditional on the version that was read, so a change is never
-    /// rolled back twice and a newer one is never overwritten.
+    /// Returns whether to wait for confirmation of a pending configuration change or to roll it back. The leader rolls
+    /// back at the deadline. Other members roll back after an extra delay, in case there is no leader or the leader
+    /// runs Patroni. The rollback uses compare-and-swap, so it never runs twice or overwrites a newer change.
     package static func nextStep(for values: JSONObject, at now: WallTime, isLeader: Bool, loopWait: Duration) -> Step {
         guard let change = UnconfirmedConfigurationChange(in: values) else { return .noPendingChange }
         let delay = isLeader ? .zero : Self.replicaRollbackDelay(loopWait: loopWait)

@@ -3,15 +3,15 @@
 import PatroniSupport
 
 package struct LostTransaction: Sendable, Hashable {
-    /// The transaction ID. Zero for the statements that advance sequences after the last transaction.
+    /// The transaction ID, or zero for the synthetic final transaction that holds the remaining `setval` calls.
     package var transactionID: UInt32
     package var committedAt: WallTime
     package var database = ""
     /// The reasons why the decoded statements must not be executed. The list is empty if they reproduce the transaction
     /// exactly.
     package var reasonsNotToExecute: [String] = []
-    /// SQL statements that must run first, in the same transaction. They fail if a table definition has changed since
-    /// the transaction was committed.
+    /// SQL checks to run before `statements`, in the same transaction. A check fails if a table definition has changed
+    /// since the original commit.
     package var schemaChecks: [String] = []
     /// The transaction's SQL, with one statement or comment per element.
     package var statements: [String] = []
@@ -40,8 +40,8 @@ package struct LostTransaction: Sendable, Hashable {
         return out
     }
 
-    /// Parses a transaction. Its statements count as an exact reproduction only if the JSON field `exact` is true,
-    /// which is never the case in JSON from earlier versions.
+    /// Parses a lost transaction from JSON. Unless the field `exact` is true, the statements are marked as unsafe to
+    /// execute. Earlier releases do not send that field.
     package init?(json: JSON) {
         guard let number = json["transaction"]?.int.flatMap({ UInt32(exactly: $0) }),
             let at = json["committed"]?.wallTime
@@ -86,9 +86,9 @@ package struct LostChanges: Sendable, Hashable {
     }
 }
 
-/// Builds ``LostChanges`` for clients that execute each transaction separately and ignore the `exact` field. A
-/// transaction that was decoded exactly therefore includes its session setup statements. Any other transaction consists
-/// only of SQL comments, so that executing it has no effect.
+/// Collects stream events into ``LostChanges``. The result is safe for clients that execute each transaction separately
+/// and ignore the `exact` field. An exactly decoded transaction includes the session setup statements. Any other
+/// transaction is commented out, so that executing it has no effect.
 package struct LostChangesCollector {
     package private(set) var changes: LostChanges
     private var sessionSetupStatements: [String] = []
@@ -117,8 +117,7 @@ package struct LostChangesCollector {
         }
     }
 
-    /// The total size in bytes of the session setup statements, which are repeated in every transaction that was
-    /// decoded exactly.
+    /// The number of bytes added by repeating the session setup statements in each exactly decoded transaction.
     package var setupOverheadBytes: Int {
         changes.transactions.count * sessionSetupStatements.reduce(0) { $0 + $1.utf8.count }
     }

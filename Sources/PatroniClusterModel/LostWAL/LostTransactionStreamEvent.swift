@@ -8,8 +8,8 @@ package enum LostTransactionStreamEvent: Sendable, Hashable {
     case sessionSetup([String])
     /// The statements of this transaction follow as separate events.
     case begin(LostTransaction)
-    /// One SQL statement of the current transaction. It contains no control characters except tabs, which mark the line
-    /// breaks for display.
+    /// One SQL statement of the current transaction. Tabs mark where to break lines for display. The text contains no
+    /// other control characters.
     case statement(String)
     case commit
     /// Some of the lost changes are missing from the stream, for the given reason.
@@ -18,7 +18,8 @@ package enum LostTransactionStreamEvent: Sendable, Hashable {
     case keepAlive
     case end
 
-    /// The line without its line feed. Statements are sent as they are, and all other events as JSON objects.
+    /// The event encoded as one line of the stream, without the line feed. A statement is sent as plain text, a
+    /// keep-alive as an empty line, and any other event as a JSON object.
     package var line: String {
         switch self {
         case .sessionSetup(let statements): JSON.object(["setup": .array(statements.map(JSON.string))]).text()

@@ -1,5 +1,5 @@
-// Describes transactions that a member committed but the cluster does not have, because the member's WAL diverged and
-// was discarded.
+// Describes lost transactions: a member committed them, but they were discarded when its WAL diverged from the leader's
+// WAL.
 
 import PatroniSupport
 
@@ -23,8 +23,8 @@ package struct DivergedWAL: Sendable, Hashable {
     package var lossSummary: LossSummary?
     /// The directory with the preserved WAL, or nil if none was preserved.
     package var preservedWALDirectory: String?
-    /// The start of the preserved WAL. It is far enough before the divergence point to include the transactions that
-    /// were open at that point.
+    /// The LSN at which the preserved WAL starts. It lies before the divergence point, so that transactions still open
+    /// at the divergence are preserved completely.
     package var preservedStartLSN: LSN?
     /// Messages about WAL that could not be read or preserved.
     package var problems: [String] = []
@@ -32,8 +32,8 @@ package struct DivergedWAL: Sendable, Hashable {
     package var hasTableNames = true
     /// Whether this record was saved to disk.
     package var isPersisted = true
-    /// Whether all WAL from the divergence point to its known end was read. The value is nil in records from earlier
-    /// versions, which did not check this.
+    /// Whether the diverged WAL could be read completely. Nil in records written by earlier releases, which did not
+    /// check this.
     package var isReadToEnd: Bool?
     /// The data directory was created from a base backup, so the member was not the primary of timeline 1.
     package var isFromBaseBackup = false
@@ -56,7 +56,8 @@ package struct DivergedWAL: Sendable, Hashable {
 /// A summary of lost transactions.
 package struct LossSummary: Sendable, Hashable {
     package var transactionCount = 0
-    /// The number of transactions that changed only definitions, privileges or statistics.
+    /// The number of lost transactions that changed only the system catalog, such as definitions, privileges or
+    /// statistics.
     package var catalogChangeCount = 0
     /// The number of transactions that were prepared but neither committed nor rolled back.
     package var preparedTransactionCount = 0
@@ -85,10 +86,10 @@ package struct LostRows: Sendable, Hashable {
         /// The table was created by a lost transaction, so it is lost too.
         case created = "made"
         case truncated
-        /// A transaction removed the table's file and also created new files. The cause can be TRUNCATE, a rewrite such
-        /// as VACUUM FULL, or DROP.
+        /// A lost transaction removed the table's data file and created new files. The cause is TRUNCATE, DROP, or a
+        /// table rewrite such as VACUUM FULL.
         case fileReplaced = "replaced"
-        /// A lost transaction dropped the table, so the cluster still has it.
+        /// A lost transaction dropped the table. The table therefore still exists on the current primary.
         case dropped
     }
 

@@ -1,6 +1,6 @@
 // The hint that a member appends to a message if it must be reinitialized.
 
-/// The marker that identifies messages about problems that only a new base backup of the leader can fix.
+/// The text that marks a message as advice to reinitialize the member from a new base backup of the leader.
 package enum ReinitAdvice {
     package static let marker = "(patronictl reinit)"
 }

@@ -1,7 +1,7 @@
 // Describes why a running PostgreSQL rejects the agent's connection, and how an operator can fix it.
 
-/// A running PostgreSQL's rejection of the agent's connection. The rejection proves that the server is alive and still
-/// serves clients that are already connected.
+/// The reason why a running PostgreSQL rejected the agent's connection. A rejection proves that the server is alive and
+/// still serves its existing connections.
 package struct LoginRefusal: Sendable, Hashable, Codable, CustomStringConvertible {
     package enum Cause: String, Sendable, Hashable, Codable {
         /// No `pg_hba.conf` entry allows the agent's connection.
@@ -44,6 +44,7 @@ package struct LoginRefusal: Sendable, Hashable, Codable, CustomStringConvertibl
 }
 
 extension ServerStatus {
-    /// Why the running server cannot be queried. It is nil if the server can be queried or is not known to be running.
+    /// Why the running PostgreSQL rejects the agent's connection. Nil if the agent can connect or PostgreSQL is not
+    /// known to be running.
     package var loginRefusal: LoginRefusal? { running?.loginRefusal }
 }

@@ -31,8 +31,8 @@ package struct PeerResponse: Sendable, Hashable, Codable {
     package var isReceivingWAL: Bool
     /// The system identifier, or nil if the member did not report it.
     package var systemIdentifier: SystemIdentifier?
-    /// The primary that this peer has agreed to let continue without the DCS in failsafe mode. Patroni and older builds
-    /// do not report this field.
+    /// The primary to which this peer has given failsafe consent, allowing that primary to keep running during a DCS
+    /// outage. Patroni and older builds do not report this field.
     package var failsafePromiseRecipient: MemberName?
 
     private enum CodingKeys: String, CodingKey {

@@ -108,7 +108,8 @@ package struct RunningServer: Sendable, Hashable, Codable {
     /// The version in the format of `server_version_num`, such as 150018.
     package var version: Int
     package var postmasterStartTime: WallTime?
-    /// Set if PostgreSQL rejects the agent's connection. The other properties then do not come from the status query.
+    /// Why PostgreSQL rejects the agent's connection, or nil if the agent can connect. If set, the status query could
+    /// not run, so the other properties come from other sources.
     package var loginRefusal: LoginRefusal?
 
     private enum CodingKeys: String, CodingKey {
@@ -146,11 +147,10 @@ package struct StandbyProgress: Sendable, Hashable, Codable {
     package var upstream: Endpoint?
     package var isReplayPaused: Bool
     package var replayedTimestamp: WallTime?
-    /// The latest upstream LSN that was reported to the WAL receiver.
+    /// The upstream server's latest LSN, as reported to this replica's WAL receiver.
     package var latestUpstreamLSN: LSN?
-    /// The end of the WAL in `pg_wal`, if that is beyond `replayed`. It is needed because after a restart PostgreSQL
-    /// reports no received LSN until it has replayed this WAL, although the replica has already confirmed this WAL to
-    /// the primary.
+    /// The end of the WAL in `pg_wal`, if it is beyond `replayed`. The replica might already have acknowledged this WAL
+    /// to the primary. After a restart, however, PostgreSQL reports no received LSN until this WAL is replayed.
     package var endOfLocalWAL: LSN?
 
     private enum CodingKeys: String, CodingKey {

@@ -18,12 +18,12 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
         case stopOldPrimary = "stop"
         /// pg_upgrade populates the new database.
         case runPgUpgrade = "convert"
-        /// The new database now belongs to the cluster. The old one must never be started again.
+        /// The cluster has switched to the upgraded database. The old database must never be started again.
         case activateNewDatabase = "open"
         /// Clients can write again, planner statistics are collected, and replicas clone the new primary.
         case analyze
         case done
-        /// The cluster is unchanged, and ``MajorUpgrade/problem`` has the reason.
+        /// The upgrade failed, and the cluster keeps its old version. ``MajorUpgrade/problem`` has the reason.
         case failed
         /// An operator cancelled the upgrade.
         case cancelled
@@ -122,8 +122,8 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
         return next
     }
 
-    /// Returns the upgrade plan with `why` recorded as its problem. The step stays the same, because it cannot be
-    /// rolled back.
+    /// Returns the upgrade plan with `why` recorded as its problem. Unlike ``markedAsFailed(because:)``, this keeps the
+    /// current step, for steps that cannot be rolled back.
     package func recordingProblem(_ why: String) -> MajorUpgrade {
         var next = self
         next.problem = why
@@ -149,7 +149,7 @@ extension MajorUpgrade {
         case nothing
         /// This member is the leader and has the old database, so it starts or restarts the conversion.
         case runPgUpgrade = "convert"
-        /// This member's data predates the upgrade. It must never be promoted, and has to be reinitialized.
+        /// This member still has the pre-upgrade database. The member must be reinitialized and must never be promoted.
         case reinitialize = "copyAnew"
         /// Collect statistics and mark the upgrade as done.
         case analyze
@@ -167,7 +167,7 @@ extension MajorUpgrade {
             ? systemIdentifier == newSystemIdentifier ? .analyze : .nothing : .nothing
     }
 
-    /// What to do with a database that pg_upgrade converted but that was not activated before the agent exited.
+    /// What to do with an upgraded database that was left behind because the agent exited before activating it.
     package enum LeftoverDatabaseAction: Sendable, Hashable {
         /// Activate the converted database, because the DCS shows that it belongs to the cluster.
         case activate
@@ -175,7 +175,8 @@ extension MajorUpgrade {
         case remove
     }
 
-    /// Decides what to do with the database `converted` that exists next to the old one.
+    /// Decides whether to activate or remove a leftover upgraded database. `converted` is the system identifier of that
+    /// database.
     package static func actionForLeftoverDatabase(_ converted: SystemIdentifier, plan: MajorUpgrade?)
         -> LeftoverDatabaseAction
     {
@@ -218,7 +219,7 @@ extension MajorUpgrade {
 }
 
 extension Cluster {
-    /// Why the agents of this cluster cannot upgrade it safely, or nil if they can.
+    /// An error message that lists the agents that are too old for a safe major upgrade, or nil if there are none.
     package var outdatedAgentsMessage: String? {
         let names = members.filter { ($0.upgradeProtocolVersion ?? 1) < MajorUpgrade.protocolVersion }.map(\.name.text)
         if names.isEmpty { return nil }

@@ -60,8 +60,8 @@ package struct UpgradeReport: Sendable, Hashable {
 
     /// The `application_name` of each client that streams from this member.
     package var replicationClientNames: [String] = []
-    /// Whether a replica has enough disk space to keep the old cluster while it clones the new one. The value is nil on
-    /// the primary.
+    /// Whether a replica has enough disk space to keep its old data directory while it clones the upgraded primary. Nil
+    /// on the primary.
     package var hasSpaceForBothClusters: Bool?
 
     package init(_ findings: [UpgradeFinding] = []) { self.findings = findings }
@@ -76,7 +76,7 @@ package struct UpgradeReport: Sendable, Hashable {
     package init?(json: JSON) {
         guard let list = json["findings"]?.array else { return nil }
         findings = list.compactMap { entry in
-            // A finding with an unknown severity is treated as an obstacle.
+            // Treat a finding with an unknown severity as blocking.
             entry["text"]?.string.map { text in
                 UpgradeFinding(entry["weight"]?.string.flatMap(UpgradeFinding.Severity.init) ?? .blocking, text)
             }

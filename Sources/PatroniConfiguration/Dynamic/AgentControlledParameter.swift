@@ -33,7 +33,7 @@ package struct AgentControlledParameter: Sendable {
         .init(name: "wal_keep_segments", defaultValue: nil, allowedValues: .atLeast(1, unit: nil)),
         .init(name: "wal_keep_size", defaultValue: nil, allowedValues: .atLeast(16, unit: "MB")),
         .init(name: "max_prepared_transactions", defaultValue: 0, allowedValues: .atLeast(0, unit: nil)),
-        // PostgreSQL's own default depends on its version.
+        // The agent sets no default for this parameter, because PostgreSQL's default differs between versions.
         .init(name: "max_locks_per_transaction", defaultValue: nil, allowedValues: .atLeast(32, unit: nil)),
         .init(name: "track_commit_timestamp", defaultValue: "off", allowedValues: .boolean),
         .init(name: "max_replication_slots", defaultValue: 10, allowedValues: .atLeast(4, unit: nil)),

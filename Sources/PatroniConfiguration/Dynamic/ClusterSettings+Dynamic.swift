@@ -84,7 +84,8 @@ package struct DynamicSettings: Sendable, Hashable {
         settings.maximumLagOnSyncNode = most > 0 ? ByteCount(Int64(most)) : nil
     }
 
-    /// Returns the value under its current name, or otherwise under its legacy name (CFG-211).
+    /// Returns the number of seconds set at `path`. If `path` is not set, the setting's legacy name is used instead
+    /// (CFG-211).
     private func secondsUnderCurrentOrLegacyName(_ reader: SettingsReader, _ values: JSONObject, path: String) -> Int? {
         if values.value(path) == nil, let old = Schema.legacyDynamicNames[path], let value = values.value(old) {
             return SettingNumberParser.integer(value, unit: "s").map { Int(clamping: $0) }

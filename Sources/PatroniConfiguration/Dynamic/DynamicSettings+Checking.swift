@@ -1,11 +1,11 @@
-// Validates a new dynamic configuration before it is written, because every member applies it afterwards.
+// Validates a new dynamic configuration before it is written to the DCS, from which every member would apply it.
 
 import PatroniHA
 import PatroniSupport
 
 extension DynamicSettings {
-    /// Returns the errors that prevent the dynamic configuration `values` from replacing `old`. Errors that already
-    /// exist in `old` are ignored, so that an administrator can correct them one at a time.
+    /// Returns the errors in the proposed dynamic configuration `values` that the current configuration `old` does not
+    /// have. Existing errors are ignored, so that an administrator can correct them one at a time.
     package static func newErrors(in values: JSONObject, replacing old: JSONObject) -> [String] {
         newFindings(of: allErrors, in: values, comparedWith: old)
     }
@@ -16,8 +16,8 @@ extension DynamicSettings {
         newFindings(of: allWarnings, in: values, comparedWith: old)
     }
 
-    /// Returns all warnings about the dynamic configuration `values`. The `patroni --validate-config` checks for
-    /// `bootstrap.dcs` also run. Their findings are appended last, and only for settings that have no other warning.
+    /// Returns all warnings about the dynamic configuration `values`. The list ends with the findings of the `patroni
+    /// --validate-config` checks, except for settings that already have a warning.
     private static func allWarnings(_ values: JSONObject) -> [String] {
         let found =
             ((try? DynamicSettings(values))?.warnings ?? []) + IgnoredSettings.warnings(inDynamic: values)
@@ -59,8 +59,8 @@ extension DynamicSettings {
         }
     }
 
-    /// Returns the reason why every member would reject `values` entirely and keep its current settings. Returns nil if
-    /// `values` is accepted or if `old` is already rejected.
+    /// Returns the reason why members would reject the whole dynamic configuration `values` and keep their current
+    /// settings. Returns nil if `values` is valid or if `old` has the same problems.
     package static func rejectionReason(_ values: JSONObject, replacing old: JSONObject) -> String? {
         newFindings(of: rejectionReasons, in: values, comparedWith: old).first
     }

@@ -11,8 +11,8 @@ package struct EffectiveConfiguration: Sendable, Equatable {
     /// The warnings to log, in order.
     package var warnings: [String]
 
-    /// Throws if the dynamic configuration must be rejected entirely or the local one is invalid. The caller then keeps
-    /// its current settings.
+    /// Merges the local and the dynamic configuration. Throws if the local configuration is invalid or if the whole
+    /// dynamic configuration must be rejected. The caller then keeps its current settings.
     package init(local: JSONObject, dynamic: JSONObject, at place: PathResolutionContext? = nil)
         throws(ConfigurationError)
     {
@@ -23,8 +23,8 @@ package struct EffectiveConfiguration: Sendable, Equatable {
         readLocalRewindSettings(LegacyConfigurationSyntax.convertedToCurrentSyntax(local))
     }
 
-    /// Applies the local values of the pg_rewind settings. They belong to the `postgresql` section, in which the local
-    /// file overrides the dynamic configuration (CFG-016).
+    /// Overrides the pg_rewind settings with the values from the local configuration. These settings are in the
+    /// `postgresql` section, where local values take precedence over dynamic values (CFG-016).
     private mutating func readLocalRewindSettings(_ local: JSONObject) {
         func flag(_ key: String) -> Bool? { local.value("postgresql.\(key)").flatMap(Tags.parseBoolean) }
         cluster.usePgRewind = flag("use_pg_rewind") ?? cluster.usePgRewind

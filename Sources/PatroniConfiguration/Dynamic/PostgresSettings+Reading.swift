@@ -85,7 +85,8 @@ extension PostgresSettings {
             AgentControlledParameter.validatedValues(in: dynamic["parameters"]?.object ?? JSONObject()).values
     }
 
-    /// Returns the dynamic section without local-only settings and without values of the wrong type.
+    /// Returns the `postgresql` section of the dynamic configuration, without local-only settings and without values of
+    /// the wrong type.
     private static func validPostgresSection(ofDynamic dynamic: JSONObject) -> JSONObject {
         guard let section = dynamic["postgresql"]?.object else { return JSONObject() }
         var result = JSONObject()

@@ -13,7 +13,7 @@ extension SettingExplanation {
         private(set) var dynamicValueRejectionMessage: String?
         /// The explanation to show if the whole dynamic configuration is rejected and the previous one stays in effect.
         private(set) var dynamicConfigurationRejection: String?
-        /// The value that applies instead of the configured one. `correctionReasons` explains why.
+        /// The value that the agent uses instead of the configured value. `correctionReasons` explains why.
         private(set) var correctedValue: JSON?
         private(set) var correctionReasons: [String] = []
 
@@ -68,10 +68,9 @@ extension SettingExplanation {
             self = problem.map { ParameterOutcome.refused("The cluster's value is refused: \($0).") } ?? .applied
         }
 
-        /// Evaluates a PostgreSQL parameter that is allowed to differ between members. `written` is the parameter's
-        /// value in the postgresql.conf that the agent generates. `hasOthers` is true if other configuration files also
-        /// set the parameter. Those files might override the entry in postgresql.conf, so in that case a missing entry
-        /// is not reported as a problem.
+        /// Determines whether the configured `value` of a per-member parameter reaches PostgreSQL. `written` is the
+        /// value in the generated postgresql.conf. A missing entry in that file counts as a rejection, unless
+        /// `hasOthers` indicates that another configuration file also sets the parameter.
         init(_ value: JSON?, written: String?, hasOthers: Bool) {
             self = .applied
             guard let value, value.isScalar else { return }

@@ -48,7 +48,7 @@ package struct SettingExplanation: Sendable, Hashable {
     package var value: String?
     /// The sources in descending order of precedence.
     package var layers: [Layer]
-    /// A sentence that states what a change requires, such as a reload or a restart.
+    /// A sentence that states how to apply a change to the setting, for example by a reload or a restart.
     package var changeRequirement: String
     package var notes: [String] = []
 
@@ -167,7 +167,8 @@ extension SettingExplanation {
         }
     }
 
-    /// Ranks the sources. The first one that is allowed to set the value wins.
+    /// Marks each source as effective, overridden or ignored. The first source that is allowed to set the value is
+    /// effective.
     private static func layersWithPrecedence(_ candidates: [(String, String?, Bool)]) -> [Layer] {
         var isDecided = false
         return candidates.compactMap { origin, value, canApply in

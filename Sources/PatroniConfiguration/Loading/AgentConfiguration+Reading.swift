@@ -6,8 +6,8 @@ import PatroniSupport
 import SystemPackage
 
 extension AgentConfiguration {
-    /// Validates the whole `tree` and then reads it. `dynamic` is the dynamic configuration, of which only the
-    /// `postgresql` section is used here (CFG-013). Performs no I/O.
+    /// Validates and parses the local configuration `tree`. Only the `postgresql` section of the dynamic configuration
+    /// `dynamic` is used (CFG-013). Performs no I/O.
     package init(
         local tree: JSONObject, dynamic: JSONObject = [:], at place: PathResolutionContext? = nil
     ) throws(ConfigurationError) {
@@ -66,7 +66,7 @@ extension AgentConfiguration {
 
     private static let replicationUserHelpText = "The user that standbys connect as."
 
-    /// Warnings about contradictory tags: `nofailover` against `failover_priority`, and `nosync` against
+    /// Warnings about tags that contradict each other: `nofailover` and `failover_priority`, or `nosync` and
     /// `sync_priority` (CFG-034).
     package var tagWarnings: [String] {
         [("nofailover", "failover_priority"), ("nosync", "sync_priority")].compactMap { flag, priority in
@@ -81,8 +81,8 @@ extension AgentConfiguration {
 }
 
 extension [Setting] {
-    /// The settings without their range limits, for values that are corrected later instead of being rejected
-    /// (CFG-206).
+    /// The same settings with unlimited integer ranges. Use them where an out-of-range value is corrected later instead
+    /// of being rejected (CFG-206).
     var withoutRangeLimits: [Setting] {
         map { setting in
             guard case .integer(_, let unit) = setting.valueType else { return setting }
@@ -123,10 +123,9 @@ extension RestAPISettings {
 }
 
 extension APIClientSettings {
-    /// Reads the TLS and login settings for calling REST APIs. The agent passes `isInsecure: true`, because it does not
-    /// verify other members' certificates (CFG-083). `patronictl` passes its configured value. If a client certificate
-    /// is configured, the server certificate is always verified, but the host name check still depends on `relaxesCertificateChecks`
-    /// (CFG-085).
+    /// Reads the TLS settings and credentials for calling REST APIs. If `relaxesCertificateChecks` is true, the
+    /// server's host name is not checked, and its certificate is verified only if a client certificate is configured
+    /// (CFG-085). The agent always passes true (CFG-083). `patronictl` passes its configured value.
     init(_ reader: SettingsReader, relaxesCertificateChecks: Bool) {
         self.init()
         self.relaxesCertificateChecks = relaxesCertificateChecks
@@ -139,8 +138,9 @@ extension APIClientSettings {
 }
 
 extension BootstrapSettings {
-    /// Applies the Citus defaults. Losing one group loses part of every distributed table, so synchronous replication
-    /// is enabled by default (CFG-025). With Citus, every member is allowed to bootstrap its group.
+    /// Applies the Citus defaults. Synchronous replication is enabled by default, because data loss in one Citus group
+    /// affects every distributed table (CFG-025). Every member is allowed to bootstrap its group, even if `settings` is
+    /// nil.
     init(ofGroup settings: BootstrapSettings?) {
         self = settings ?? BootstrapSettings()
         if initialDynamicConfiguration["synchronous_mode"] == nil {

@@ -59,8 +59,8 @@ package struct BinDirectoryOverride: Sendable, Hashable {
 }
 
 extension LocalConfiguration {
-    /// Applies the `bin_dir` override, if any. This call blocks. patronictl runs no PostgreSQL binaries and suppresses
-    /// the warning.
+    /// Applies the `bin_dir` override, if any. This call blocks on disk I/O. patronictl passes `warns: false`, because
+    /// it runs no PostgreSQL binaries.
     mutating func applyBinDirectoryOverride(warns: Bool) {
         func normalized(_ text: String) -> FilePath { text.isEmpty ? "" : PathResolutionContext.current.absolute(text) }
         guard let data = values.value(at: ["postgresql", "data_dir"])?.string.map(normalized),

@@ -1,4 +1,4 @@
-// The file operations for reading a configuration. They block, but they are rare and short.
+// Reads configuration files from disk. The calls block, but they are rare and short.
 
 import Glibc
 import PatroniPlatform

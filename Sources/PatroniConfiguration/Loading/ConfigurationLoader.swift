@@ -9,7 +9,8 @@ import SystemPackage
 /// The local configuration as one tree that has not been validated yet.
 package struct LocalConfiguration: Sendable, Equatable {
     package var values: JSONObject
-    /// The file or directory that it was read from. If nil, there is nothing to reload (CFG-269).
+    /// The file or directory from which the configuration was read. If nil, the configuration cannot be reloaded
+    /// (CFG-269).
     package var path: FilePath?
     /// Warnings to log once logging is set up.
     package var warnings: [String]
@@ -69,8 +70,8 @@ package struct ConfigurationLoader: Sendable {
         return LocalConfiguration(values: reader.settingsTree, warnings: [missing].compactMap(\.self) + reader.warnings)
     }
 
-    /// Returns the values from the file and from the environment separately, or nil if the file cannot be read. It
-    /// blocks on the disk.
+    /// Returns the values from the file and from the environment separately, or nil if the file cannot be read. This
+    /// call blocks on disk I/O.
     package func fileAndEnvironmentValues() -> (file: JSONObject, environment: JSONObject)? {
         var plain = self
         plain.environment = environment.filter { $0.key == "PATRONI_CONFIGURATION" }

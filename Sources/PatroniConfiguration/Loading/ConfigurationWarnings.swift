@@ -22,8 +22,8 @@ package enum ConfigurationWarnings {
             + " Call it \(better.isEmpty ? "something else" : better)"
     }
 
-    /// Warns about passwords and tokens that end in a newline. Files and `echo` often add one, and it becomes part of
-    /// the secret.
+    /// Warns about passwords and tokens that end in a newline. Files and `echo` often add a trailing newline, which
+    /// then becomes part of the secret.
     private static func secretWithNewlineWarnings(in tree: JSONObject) -> [String] {
         Schema.localSettings.compactMap { setting in
             guard setting.path.hasSuffix("password") || setting.path.hasSuffix("token"),

@@ -50,8 +50,8 @@ extension DCSSettings {
         }
     }
 
-    /// Returns the settings of the DCS sections that are configured but not in use. An invalid section is omitted,
-    /// because no cluster can have used it.
+    /// Returns the settings of the DCS sections that are configured but not in use. Invalid sections are omitted,
+    /// because a cluster could never have run with them.
     static func configuredButUnused(in tree: JSONObject) -> [DCSSettings] {
         let sections = Schema.supportedDCSTypes.filter { tree[$0]?.isFalsy == false }
         return sections.dropFirst().compactMap { section in
@@ -63,8 +63,8 @@ extension DCSSettings {
         }
     }
 
-    /// Rejects an ambiguous DCS configuration. Members that watch different leader keys, or another group's key, would
-    /// cause split-brain.
+    /// Throws if the configuration is ambiguous about the DCS or the Citus group. Otherwise members could use the wrong
+    /// leader key, which would cause split-brain.
     private static func rejectAmbiguousDCS(_ tree: JSONObject, _ kind: String) throws(ConfigurationError) {
         // Patroni uses the first section in alphabetical order, even an empty one, and it does not support `embedded`.
         let others = (Schema.unsupportedDCSTypes + Schema.supportedDCSTypes).filter { $0 != "embedded" }.sorted()

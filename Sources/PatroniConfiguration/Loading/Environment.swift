@@ -12,9 +12,9 @@ struct EnvironmentReader {
     /// One warning for each value that could not be used (CFG-046).
     private(set) var warnings: [String] = []
 
-    /// Reads the settings in `environment`, treating empty variables as unset. `file` is the configuration file's
-    /// content. It is needed because DCS credentials in the environment apply only if their DCS section exists,
-    /// possibly in the file.
+    /// Reads the settings in `environment`, treating empty variables as unset. `file` is the content of the
+    /// configuration file. DCS credentials from the environment apply only if `file` or another variable defines that
+    /// DCS section.
     init(_ environment: [String: String], beside file: JSONObject = [:]) {
         variables = environment.filter {
             !$0.value.isEmpty && !KubernetesServiceVariable.matches(name: $0.key, value: $0.value)
@@ -26,13 +26,14 @@ struct EnvironmentReader {
         warnAboutStrayCharacters()
     }
 
-    /// The DCS sections whose username and password are read last (CFG-513).
+    /// The DCS sections that accept a username and password from the environment. These credentials are read after all
+    /// other variables (CFG-513).
     private static let sectionsWithCredentials = ["etcd", "etcd3"]
     private static let credentialPaths = Set(sectionsWithCredentials.flatMap { ["\($0).username", "\($0).password"] })
     private static let declaredVariableNames = Set(Schema.localSettings.flatMap(\.environmentVariables))
 
-    /// Returns whether Patroni reads this variable and removes it from the environment. Other names with the same
-    /// prefix belong to scripts (CFG-032).
+    /// Returns whether `name` is a configuration variable, which the agent reads and then removes from the environment.
+    /// Other `PATRONI_*` variables are left for scripts (CFG-032).
     static func isAgentVariable(_ name: String) -> Bool {
         guard name.hasPrefix(prefix) else { return false }
         let variable = String(name.dropFirst(prefix.count))
@@ -68,7 +69,8 @@ struct EnvironmentReader {
         return Dictionary(shared + local) { $1 }
     }()
 
-    /// The variables in whose values whitespace and quotes have no syntactic meaning.
+    /// The variables whose values are plain text rather than YAML, so that whitespace and quotes become part of the
+    /// value.
     private static let plainTextVariables = Set(
         Schema.localSettings.filter { setting in
             switch setting.valueType {

@@ -5,8 +5,8 @@ import PatroniSupport
 
 /// Warnings for the agent's log and for `patroni preflight`, one line each.
 package enum IgnoredSettings {
-    /// Returns warnings about the local configuration. `dynamic` is the dynamic configuration, which can refer to
-    /// methods defined in the file.
+    /// Returns warnings about ignored settings in the local configuration. `dynamic` is needed because the dynamic
+    /// configuration can refer to replica creation methods that the local file defines.
     package static func warnings(inLocal tree: JSONObject, dynamic: JSONObject) -> [String] {
         let methods = referencedMethodNames(in: tree).union(Self.referencedMethodNames(in: dynamic))
         let unknownNames = Schema.localNames.unknownNames(in: tree, methods: methods).map { unknownName in

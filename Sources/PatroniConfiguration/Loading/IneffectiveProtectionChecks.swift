@@ -3,8 +3,8 @@
 
 import PatroniSupport
 
-/// Each of these checks finds a setting that appears to enable a protection or a restore but would silently have no
-/// effect.
+/// Checks for settings that appear to enable access control, a watchdog or a restore from backup, but would silently
+/// have no effect.
 enum IneffectiveProtectionChecks {
     /// Returns one line for each problem, with its remedy.
     static func problems(in tree: JSONObject) -> [String] {

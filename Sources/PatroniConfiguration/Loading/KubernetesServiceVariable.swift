@@ -1,9 +1,9 @@
 // Recognizes the environment variables that Kubernetes sets in a pod for each Service of its namespace.
 
-/// For a Service whose name begins with `patroni`, these variables look like settings (CFG-531). With `X` for the Service:
-///
-///     X_SERVICE_HOST  X_SERVICE_PORT  X_SERVICE_PORT_<name>  X_PORT=tcp://<address>:<port>
-///     X_PORT_<port>_TCP  X_PORT_<port>_TCP_PROTO  X_PORT_<port>_TCP_PORT  X_PORT_<port>_TCP_ADDR
+/// Recognizes the environment variables that Kubernetes generates for a Service. If the Service name begins with
+/// `patroni`, they could be mistaken for `PATRONI_*` settings (CFG-531). For a Service named `X`, they are
+/// `X_SERVICE_HOST`, `X_SERVICE_PORT`, `X_SERVICE_PORT_<name>`, `X_PORT=tcp://<address>:<port>`, and
+/// `X_PORT_<port>_TCP` with its `_PROTO`, `_PORT` and `_ADDR` variants.
 enum KubernetesServiceVariable {
     private static let protocols = ["TCP", "UDP", "SCTP"]
 

@@ -7,8 +7,7 @@ import SystemPackage
 
 /// Holds the local and the dynamic configuration and the result of merging them.
 package struct LayeredConfiguration: Sendable {
-    /// The loader for the local configuration. This type does not run it. Callers do, because loading blocks on disk
-    /// I/O.
+    /// The loader for the local configuration. Callers run the loader themselves, because loading blocks on disk I/O.
     package let loader: ConfigurationLoader
     package private(set) var localTree: JSONObject
     /// The warnings from reading the files and environment variables.
@@ -35,9 +34,8 @@ package struct LayeredConfiguration: Sendable {
         try self.init(loader: loader, loaded: loaded, at: pathContext, findCopy: Self.readDynamicCopy(in:))
     }
 
-    /// Creates the configuration, calling `findCopy` to read the copy of the dynamic configuration from the data
-    /// directory. `alone` is the effective configuration without dynamic settings, if the caller has already computed
-    /// it.
+    /// Creates the layered configuration. `findCopy` reads the saved dynamic configuration from the data directory. To
+    /// avoid recomputation, a caller can pass `alone`, the effective configuration without dynamic settings.
     package init(
         loader: ConfigurationLoader, loaded: LocalConfiguration, at pathContext: PathResolutionContext,
         alone: EffectiveConfiguration? = nil,
@@ -81,8 +79,8 @@ package struct LayeredConfiguration: Sendable {
             + " restapi.verify_client"
     }
 
-    /// Applies a reloaded local configuration. Returns false if nothing changed. If it is invalid, the previous one
-    /// stays in effect.
+    /// Applies a reloaded local configuration and returns whether it changed. If the new configuration is invalid,
+    /// throws and keeps the previous one.
     package mutating func adopt(_ loaded: LocalConfiguration) throws(ConfigurationError) -> Bool {
         if loaded.values.text() == localTree.text() { return false }
         effective = try EffectiveConfiguration(local: loaded.values, dynamic: dynamic, at: pathContext)
@@ -113,8 +111,8 @@ package struct LayeredConfiguration: Sendable {
         package var text: String
     }
 
-    /// The copy of the dynamic configuration that has to be written to the data directory, or nil if that file is up to
-    /// date. If the DCS loses the dynamic configuration, the leader restores it from this file (CFG-287, CFG-288).
+    /// The dynamic configuration to write to patroni.dynamic.json, or nil if that file is up to date. If the DCS loses
+    /// the dynamic configuration, the leader restores it from that file (CFG-287, CFG-288).
     package var unsavedDynamicCopy: DynamicConfigurationCopy? {
         if dynamicText == savedDynamicCopyText { return nil }
         return DynamicConfigurationCopy(

@@ -16,7 +16,8 @@ package struct PatronictlConfiguration: Sendable, Equatable {
     /// the DCS is unreachable.
     package var localMember: Member?
 
-    /// `insecure` is the command-line option `-k`. It can disable certificate verification but not enable it.
+    /// Reads the patronictl settings from `tree`. `insecure` is the `-k` option. Passing false does not override
+    /// `ctl.insecure` in the configuration.
     package init(local tree: JSONObject, insecure: Bool = false) throws(ConfigurationError) {
         let tree = LegacyConfigurationSyntax.convertedToCurrentSyntax(tree)
         let settings =

@@ -28,7 +28,7 @@ struct SettingsReader {
         value(path).flatMap { $0.isScalar ? $0.pythonText : nil }
     }
 
-    /// Like ``writeString(_:)``, but an empty string is treated as missing.
+    /// Like ``text(_:)``, but an empty string is treated as missing.
     func nonEmptyText(_ path: String) -> String? {
         text(path).flatMap { $0.isEmpty ? nil : $0 }
     }

@@ -7,7 +7,7 @@ import SystemPackage
 package enum EditorJSONSchema {
     /// The path at which the package installs the JSON Schema file.
     package static let installedPath: FilePath = "/usr/share/patroni-swift/patroni.schema.json"
-    /// The comment by which editors with yaml-language-server find the schema.
+    /// The YAML comment that points editors using yaml-language-server to the schema file.
     package static let yamlLanguageServerComment = "# yaml-language-server: $schema=\(installedPath)"
 
     /// The JSON Schema document, with one line per setting. No setting is marked as required, because a configuration
@@ -26,7 +26,7 @@ package enum EditorJSONSchema {
             root.add(["bootstrap", "dcs"] + keys(path), [:], isDeclared: true)
         }
         for dcs in Schema.unsupportedDCSTypes { root.add([dcs], ["type": "object"], isDeclared: true) }
-        // Add the names that Patroni validates in otherwise free-form mappings: tags and PostgreSQL parameters.
+        // Add the tags and PostgreSQL parameters that Patroni validates. Their mappings still accept any other key.
         let checks = ValueChecksByPath([:])
         for section in SectionValidationRules.all where !section.path.isEmpty {
             for name in section.requiredKeys + section.atLeastOneOfKeys + section.optionalKeys {

@@ -27,8 +27,8 @@ struct KnownSettingNames: Sendable {
         var mostSimilarValidName: String?
     }
 
-    /// Returns the unknown keys in `table`, without descending into unknown sections. `methods` are the replica
-    /// creation and bootstrap methods that the configuration refers to. Their sections accept any key.
+    /// Returns the unknown keys in `table`, without descending into unknown sections. `methods` lists the replica
+    /// creation and bootstrap methods in use. The section of such a method accepts any key.
     func unknownNames(in table: JSONObject, methods: Set<String>, at section: String = "") -> [UnknownName] {
         guard let names = keysBySectionPath[section] else { return [] }
         return table.pairs.flatMap { name, value -> [UnknownName] in

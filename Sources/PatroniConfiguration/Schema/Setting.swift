@@ -39,7 +39,7 @@ package struct Setting: Sendable {
     package enum AllowedConfiguration: Sendable, Hashable {
         case local
         case dynamic
-        /// In either configuration. The local value takes precedence (CFG-016).
+        /// Allowed in both the local and the dynamic configuration. The local value takes precedence (CFG-016).
         case localOrDynamic
     }
 
@@ -64,8 +64,8 @@ package struct Setting: Sendable {
     package let defaultValue: JSON?
     package let allowedIn: AllowedConfiguration
     package let changeAppliedAt: ChangeAppliedAt
-    /// The environment variable names without `PATRONI_`. The first one that is set is used. The later ones are legacy
-    /// names.
+    /// The names of the setting's environment variables, without the `PATRONI_` prefix. The current name comes first,
+    /// followed by legacy names. The first variable that is set is used.
     package let environmentVariables: [String]
     /// One line for documentation and messages.
     package let help: String
@@ -105,8 +105,7 @@ package struct Setting: Sendable {
 }
 
 extension Setting {
-    /// Returns why `value` is invalid, as the end of a sentence that starts with the key and value. Returns nil if it
-    /// is valid.
+    /// Returns why `value` is invalid, as a phrase such as "expected host:port". Returns nil if `value` is valid.
     package func validationError(for value: JSON) -> String? {
         switch valueType {
         case .text: return value.isScalar ? nil : "expected one text"

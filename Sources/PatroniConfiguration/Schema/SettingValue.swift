@@ -69,7 +69,8 @@ enum HostPortParser {
         return (list.joined(separator: ","), port)
     }
 
-    /// Returns whether one of the hosts contains a space and so is neither a name nor an address.
+    /// Returns whether any host in the comma-separated list contains a space, which is invalid in host names and IP
+    /// addresses.
     static func containsInvalidHost(_ hosts: String) -> Bool {
         hosts.split(separator: ",").contains { $0.trimmed.contains(" ") }
     }
@@ -78,8 +79,8 @@ enum HostPortParser {
         host.hasPrefix("[") && host.hasSuffix("]") ? String(host.dropFirst().dropLast()) : host
     }
 
-    /// Returns whether the text after the last colon is a port. This can be ambiguous, because Patroni accepts IPv6
-    /// addresses without brackets. In that case the text is a port if everything before the colon is a valid address.
+    /// Returns whether the text after the last colon is a port. This is ambiguous for IPv6 addresses without brackets,
+    /// which Patroni accepts. Such an address has a port only if the text before the colon is a valid IPv6 address.
     private static func hasPort(_ text: String, afterColonAt colon: String.Index) -> Bool {
         let (before, last) = (text[..<colon], text[text.index(after: colon)...])
         if last.contains("]") { return false }
@@ -182,7 +183,7 @@ package enum SettingNumberParser {
         return digits == 0 ? 0 : 1 + sign + digits
     }
 
-    /// The size of each unit in bytes or microseconds.
+    /// The size of each memory unit in bytes.
     private static let bytesPerUnit: [String: Double] = [
         "B": 1, "kB": 1024, "MB": 1_048_576, "GB": 1_073_741_824, "TB": 1_099_511_627_776,
     ]
@@ -190,8 +191,8 @@ package enum SettingNumberParser {
         "us": 1, "ms": 1000, "s": 1_000_000, "min": 60_000_000, "h": 3_600_000_000, "d": 86_400_000_000,
     ]
 
-    /// Converts and rounds to a multiple of the next smaller unit, as PostgreSQL does (CFG-040). A base unit may have
-    /// a multiplier, `8kB` (CFG-041).
+    /// Converts `number` from the unit `suffix` to `unit`. As in PostgreSQL, the value is rounded to a multiple of the
+    /// unit just below `suffix` (CFG-040). `unit` can include a multiplier, as in `8kB` (CFG-041).
     private static func convert(_ number: Double, from suffix: String, to unit: String) -> Double? {
         let digits = unit.prefix { ("0"..."9").contains($0) }
         let multiplier = Double(digits) ?? 1

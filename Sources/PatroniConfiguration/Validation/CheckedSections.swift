@@ -1,7 +1,8 @@
 // The settings that `patroni --validate-config` checks or requires, as in Patroni 4.1.5 (CFG-298). The check for a
 // value follows from its kind in the schema, except for those in `ValueChecksByPath`.
 
-/// A mapping in the configuration file. Keys that are not listed are not checked (CFG-299).
+/// The validation rules for one section of the configuration file. Keys that the rules do not list are not checked
+/// (CFG-299).
 struct SectionValidationRules: Sendable {
     var path: String
     var isRequired = false

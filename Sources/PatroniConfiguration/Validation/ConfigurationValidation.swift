@@ -8,7 +8,7 @@ import PatroniSupport
 package struct ValidationIssue: Sendable, Hashable, CustomStringConvertible {
     /// The dotted path. List items are identified by their index.
     package var path: String
-    /// Empty when the value is missing.
+    /// The invalid value as text, or an empty string if the value is missing.
     package var value: String
     package var message: String
 
@@ -21,7 +21,8 @@ package struct ValidationIssue: Sendable, Hashable, CustomStringConvertible {
     package var description: String { "\(path) \(value) \(message)" }
 }
 
-/// The issues that can be found without I/O, and the checks that still have to run on the host.
+/// The result of validating a configuration without I/O: the issues found, and the checks that still have to run on the
+/// host.
 package struct ConfigurationValidation: Sendable {
     package private(set) var issues: [ValidationIssue] = []
     package private(set) var hostRequirements: [(question: HostRequirement, path: String, value: String)] = []
@@ -44,7 +45,7 @@ package struct ConfigurationValidation: Sendable {
         }
     }
 
-    /// Validates one section. A missing key is reported once, for the mapping that lacks it.
+    /// Validates one section. If the whole section is missing, its required keys are not reported individually.
     private mutating func validate(_ section: SectionValidationRules, in tree: JSONObject, _ checks: ValueChecksByPath)
     {
         guard let value = tree.valueIncludingNull(section.path) else {

@@ -8,7 +8,7 @@ enum ValueCheck: Sendable {
     case string
     case boolean
     case dictionary
-    /// If `isText` is true, a quoted number is also accepted.
+    /// An integer in the given range. If `isText` is true, a quoted number is also accepted.
     case integer(ClosedRange<Int64>, isText: Bool = false, unit: String? = nil)
     case oneOfWords([String], inAnyCase: Bool = false)
     indirect case list(of: ValueCheck)
@@ -20,7 +20,8 @@ enum ValueCheck: Sendable {
     indirect case mappingWithRequiredKeys([(name: String, check: ValueCheck)])
     /// A custom rule that returns an error message, or nil if the value is valid.
     case customRule(@Sendable (JSON) -> String?)
-    /// A string that has to be checked against the local host.
+    /// A string whose validity depends on the local host, such as a listen address. The closure returns the check to
+    /// run on the host, or nil if the string is malformed.
     case hostCheck(@Sendable (String) -> HostRequirement?)
 
     /// Creates the strict check that matches the setting's value type. Returns nil if that type has no general check.
@@ -42,7 +43,7 @@ enum ValueCheck: Sendable {
         case needsHostCheck(HostRequirement)
     }
 
-    /// An outcome for the checked value or a nested one, with its relative path.
+    /// The outcome of a check, with the affected value and its path relative to the checked value.
     typealias LocatedOutcome = (path: [String], value: JSON, doubt: Outcome)
 
     func evaluate(_ value: JSON) -> [LocatedOutcome] {

@@ -34,7 +34,7 @@ package enum YAML {
     }
 }
 
-/// One event of libyaml's parser, copied out of its memory.
+/// An event from libyaml's parser, copied so that it stays valid after libyaml frees the original.
 struct YAMLEvent {
     enum Kind {
         case streamStart
@@ -123,7 +123,8 @@ final class YAMLEventReader {
         let state = parser.pointee
         let fault = YAMLErrorExplainer(in: UnsafeBufferPointer(input))
         if state.error == YAML_READER_ERROR {
-            // libyaml reads ahead of the parser, so its mark is not the position of the invalid byte.
+            // Compute the position from the byte offset. libyaml reads ahead, so `problem_mark` does not point at the
+            // invalid byte.
             let offset = Int(state.problem_offset)
             let (line, column) = fault.position(ofByte: offset)
             let problem = fault.message(Self.problemText(state.problem), ofByte: offset)

@@ -2,10 +2,10 @@
 
 import PatroniSupport
 
-/// Builds one document.
+/// Builds the JSON value of one YAML document from libyaml's parser events.
 struct YAMLComposer {
-    /// A parsed value and the number of values nested in it. Every alias to this value adds that number to the
-    /// document's size.
+    /// A parsed value and the number of values that it contains. Each alias to the value counts that number again
+    /// towards `YAML.maximumValueCount`.
     private struct Node {
         var value: JSON
         var nestedValueCount: Int

@@ -1,6 +1,6 @@
 // Adds the position and name of the offending character to libyaml's errors about encodings and tabs.
 
-/// Finds the character that an error refers to, because libyaml does not identify it.
+/// Adds the offending character to a libyaml error message, because libyaml does not identify that character.
 struct YAMLErrorExplainer {
     private let bytes: UnsafeBufferPointer<UInt8>
 
@@ -25,8 +25,8 @@ struct YAMLErrorExplainer {
         return problem
     }
 
-    /// Returns `problem` extended with the character at this position, or with an invisible character that might have
-    /// caused it.
+    /// Returns the error message `problem` with the offending character added. That is either the character at `line`
+    /// and `column` or a nearby invisible character.
     func message(_ problem: String, line: Int, column: Int) -> String {
         let unnamed = "found character that cannot start any token"
         let text = text(ofLine: line)

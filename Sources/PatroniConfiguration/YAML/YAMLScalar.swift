@@ -3,7 +3,8 @@
 import PatroniSupport
 
 enum YAMLScalar {
-    /// Returns the value of an unquoted scalar, which is a string unless it has another meaning. Dates remain strings.
+    /// Converts an unquoted scalar to null, a Boolean or a number if it has that form. Any other scalar, including a
+    /// date, remains a string.
     static func resolve(_ text: String) -> JSON {
         guard let first = text.utf8.first else { return .null }
         switch text {
@@ -18,7 +19,8 @@ enum YAMLScalar {
         }
     }
 
-    /// Returns whether PyYAML quotes the string because of its special meaning: dates, `<<` and `=`.
+    /// Returns whether `text` is a date, `<<` or `=`. PyYAML quotes these strings, because unquoted they have a special
+    /// meaning in YAML.
     static func isTimestampOrSpecialKey(_ text: String) -> Bool {
         if text == "<<" || text == "=" { return true }
         let bytes = Array(text.utf8)

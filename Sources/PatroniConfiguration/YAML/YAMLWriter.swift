@@ -1,12 +1,13 @@
-// Writes YAML as PyYAML's safe_dump does, byte for byte, because operators compare and edit it.
+// Writes YAML that is byte for byte identical to the output of PyYAML's safe_dump, because administrators compare and
+// edit that output.
 
 import PatroniSupport
 
 extension YAML {
     package enum Style: Sendable {
-        /// One line per entry.
+        /// YAML block style, with one line per entry.
         case block
-        /// Everything on one line, as far as it fits.
+        /// YAML flow style, such as `{a: 1, b: [2, 3]}`. The output is one line unless it exceeds the line width.
         case flow
     }
 

@@ -67,7 +67,7 @@ private struct StandbyClusterConversion {
     let scope: String
     let skipsConfirmation: Bool
 
-    /// `demot` or `promot`, the word stem that all messages share.
+    /// The word stem "promot" or "demot". Messages append "e", "ed" or "ion" to it.
     private var promoteOrDemoteWordStem: String { newStandbyClusterSection == nil ? "promot" : "demot" }
     private var targetRole: MemberRole { newStandbyClusterSection == nil ? .primary : .standbyLeader }
 

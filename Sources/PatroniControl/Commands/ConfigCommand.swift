@@ -48,8 +48,8 @@ struct ExplainCommand: ControlCommand {
         session.show(explanation.text(at: first) + others.joined(), Self.json(answers), format)
     }
 
-    /// Queries one member. If that fails, it prints the error and returns nil. An unknown setting name ends the
-    /// command, because it would be unknown on every member.
+    /// Queries one member for the setting. If the request fails, prints the error and returns nil. Throws if the
+    /// setting name is unknown, because every other member would reject it too.
     private func query(_ member: Member, _ session: ControlSession) async throws(ControlError) -> SettingExplanation? {
         let answer: HTTPClientResponse
         do throws(HTTPFailure) {
@@ -80,7 +80,7 @@ struct ExplainCommand: ControlCommand {
 extension SettingExplanation {
     var effectiveValueOrigin: String { layers.first { $0.precedence == .effective }?.origin ?? "no layer" }
 
-    /// Returns the value, followed by the layers that set it in order of precedence.
+    /// Formats the setting's value on `member`, followed by the sources that set it, in order of precedence.
     func text(at member: MemberName) -> String {
         let width = layers.map(\.value.displayWidth).reduce(0, max)
         let lines = layers.map { layer in

@@ -162,8 +162,8 @@ private struct LeaderChange {
             "Are you sure you want to \(question)\(demotion)?", else: refusal)
     }
 
-    /// Sends the request to the leader's REST API, or to the candidate's if there is no leader. If that fails, it
-    /// writes the request to the DCS.
+    /// Sends the failover or switchover request to the leader's REST API, or to the candidate's if there is no leader.
+    /// If that API is unreachable, writes the request to the DCS instead.
     private func submit(_ schedule: ScheduledTime?, _ view: ClusterView, _ session: ControlSession)
         async throws(ControlError)
     {
@@ -176,8 +176,8 @@ private struct LeaderChange {
             guard answer.status == 200 || answer.status == 202 else {
                 let word = kind == .failover ? "Failover" : "Switchover"
                 session.terminal.printLine("\(word) failed, details: \(answer.status), \(answer.text)")
-                // Print the hint on a separate line, because scripts depend on the line above matching Patroni's
-                // output.
+                // Print the hint on a separate line, because scripts parse the failure line and expect Patroni's exact
+                // text.
                 let names = view.cluster.sync.standbys.map(\.text).sorted().joined(separator: ", ")
                 if answer.text == "candidate name does not match with sync_standby", !names.isEmpty {
                     session.terminal.printLine("Only a synchronous standby can be the candidate: \(names)")

@@ -1,4 +1,4 @@
-// Checks the former primary for a risk of split-brain before maintenance mode is ended without the leader.
+// Checks whether `patronictl resume` could cause split-brain when the leader is missing or unreachable.
 
 import PatroniClusterModel
 import PatroniDiagnostics
@@ -8,8 +8,8 @@ import PatroniPorts
 /// Checks whether ending maintenance mode could cause split-brain. Ending it is safe if the former primary's agent
 /// responds and reports that PostgreSQL is not running as a primary.
 enum FormerPrimaryCheck {
-    /// Returns why a primary might be running that will not notice the end of maintenance mode, or nil if there is no
-    /// such risk.
+    /// Returns a description of the split-brain risk, or nil if there is none. The risk is that a former primary is
+    /// still running and does not detect the end of maintenance mode.
     static func splitBrainRisk(in view: ClusterView, _ session: ControlSession) async -> String? {
         if view.settings.isStandbyCluster { return nil }
         let reports = await view.cluster.members.queryAll { member in

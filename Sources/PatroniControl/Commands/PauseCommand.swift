@@ -52,8 +52,8 @@ private struct MaintenanceModeChange {
         if view.settings.isPaused == isPause { throw .failed("Cluster is \(isPause ? "already" : "not") paused") }
         var needsCheck = !isPause
         for member in view.membersWithAPILeaderFirst {
-            // Before resuming through a member other than the leader, check for a risk of split-brain. The check is
-            // unnecessary if the leader processes the request, because that proves that the leader can reach the DCS.
+            // Check for a split-brain risk before sending the resume request to a member other than the leader. If the
+            // leader handles the request, it can evidently reach the DCS, so no check is needed.
             if needsCheck, member.name != view.leaderName {
                 needsCheck = false
                 try await confirmSplitBrainRisk(view, session)
@@ -78,8 +78,8 @@ private struct MaintenanceModeChange {
         throw .failed("Can not find accessible cluster member")
     }
 
-    /// Warns about a risk of split-brain and prompts for confirmation. Without a terminal it only warns, because
-    /// scripts must be able to resume after a real failure.
+    /// Warns about a risk of split-brain and prompts for confirmation. Without a terminal, the prompt is skipped, so
+    /// that scripts can still end maintenance mode after a node has failed.
     private func confirmSplitBrainRisk(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) {
         guard let problem = await FormerPrimaryCheck.splitBrainRisk(in: view, session) else { return }
         session.terminal.printError(
@@ -105,8 +105,8 @@ private struct MaintenanceModeChange {
         }
     }
 
-    /// Waits until all members have applied the change. Members that no longer update their key are not reported as
-    /// failures (CTL-133).
+    /// Waits until all members have entered or left maintenance mode. A member that has stopped updating its DCS key is
+    /// ignored instead of being reported as a failure (CTL-133).
     private func waitUntilAppliedByAllMembers(_ old: ClusterView, _ session: ControlSession) async throws(ControlError)
     {
         session.terminal.printLine("'\(commandName)' request sent, waiting until it is recognized by all nodes")

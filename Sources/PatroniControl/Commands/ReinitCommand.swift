@@ -102,8 +102,8 @@ private struct ReinitProgress {
     let previousFailure: JSON?
     var consecutiveIdlePollCount = 0
 
-    /// Checks the progress of the reinitialization. It examines the member's last reported failure as well as its
-    /// state, because a member retries a failed clone immediately and its state might never show the failure.
+    /// Checks the progress of the reinitialization, using both the member's state and its last reported failure. The
+    /// state alone might never show a failure, because the member retries a failed clone immediately.
     mutating func poll(_ session: ControlSession) async throws(ControlError) -> Progress {
         if let failure = await session.lastFailedJob(of: member), failure != previousFailure {
             return .failed("\(failure["task"]?.string ?? "a task"): \(failure["why"]?.string ?? "no reason")")
@@ -116,7 +116,8 @@ private struct ReinitProgress {
             consecutiveIdlePollCount = 0
             return .running
         default:
-            // The member is briefly idle between two steps of the reinitialization.
+            // Tolerate a few polls in another state, because the member is briefly idle between the steps of a
+            // reinitialization.
             consecutiveIdlePollCount += 1
             return consecutiveIdlePollCount < 5 ? .running : .failed("PostgreSQL is in state \"\(state)\"")
         }
@@ -124,7 +125,8 @@ private struct ReinitProgress {
 }
 
 extension ControlSession {
-    /// Returns the size and duration of a base backup, or nil if the leader does not report its data size.
+    /// Returns the estimated size and duration of a base backup as text, or nil if the leader does not report its data
+    /// size.
     fileprivate func baseBackupEstimate(from leader: Member) async -> String? {
         WriteReport(json: await fetchJSON("writes", from: leader, within: .seconds(3)))?.baseBackupSize.map(
             ReinitAdvice.sizeAndDurationText)

@@ -99,11 +99,11 @@ struct WhyReport: Sendable {
     /// Whether the DCS is unreachable, so that the leader is unknown.
     var isDCSUnreachable = false
 
-    /// The report of the last leader change. It comes from the new leader. If the new leader is unreachable, the most
-    /// recent report from any other member is used.
+    /// The report of the last leader change, preferably from the new leader. If the new leader is unreachable, the most
+    /// recent report from another member is used.
     private var lastLeaderChangeReport: TransitionReport? {
-        // Ignore reports about the promotion of an earlier leader, which would contradict the cluster's current status.
-        // Such a report can appear to be the latest if a member is unreachable or its clock is ahead.
+        // Use only reports about the current leader's promotion. A report about an earlier leader could otherwise
+        // appear to be the latest if a member is unreachable or its clock is ahead.
         let all = responses.compactMap(\.lastLeaderChange).filter { leader == nil || $0.newLeader == leader }
         return all.filter(\.didBecomeLeader).max { $0.ended < $1.ended } ?? all.max { $0.ended < $1.ended }
     }
@@ -161,8 +161,8 @@ struct WhyReport: Sendable {
         }
     }
 
-    /// A note that explains why sealed (fast) failover is not possible, so that the next failover has to wait for the
-    /// leader lock to expire. Nil if the leader reports no obstacle.
+    /// A note that explains why sealed failover is unavailable. Without sealed failover, the next failover has to wait
+    /// for the leader lock to expire. Nil if the leader reports no obstacle.
     private var sealedFailoverNote: String? {
         let page = responses.first { $0.member == leader }?.responseBody
         return page?["sealed_failover"]?["obstacle"]?.string.map {
@@ -170,7 +170,8 @@ struct WhyReport: Sendable {
         }
     }
 
-    /// The explanation of why the cluster has no leader. It lists how each responding member assesses all the members.
+    /// Text that explains why the cluster has no leader. It contains each responding member's assessment of every
+    /// member.
     private var noLeaderExplanation: String {
         let views = responses.compactMap { answer -> String? in
             guard let members = answer.responseBody?["nobody_leads"]?["members"]?.array else { return nil }

@@ -60,7 +60,8 @@ struct Drill {
             formerLeaderRejoinDuration: await waitForRejoin(former.name, since: began))
     }
 
-    /// Returns the longest gap between two consecutive acknowledged rows that ended after `began`.
+    /// Returns the longest gap between consecutive write acknowledgements in `moments`. Gaps that ended before `began`
+    /// are ignored.
     static func longestGapBetweenWrites(_ moments: [Moment], since began: Moment) -> Duration {
         zip(moments, moments.dropFirst()).filter { $1 >= began }.map { $1 - $0 }.max() ?? .zero
     }

@@ -10,7 +10,7 @@ struct DrillReport: Sendable {
     var began: WallTime
     var forecast: Forecast
     var newLeader: MemberName?
-    /// The longest time between two acknowledged rows.
+    /// The measured write downtime, which is the longest gap between two consecutive acknowledged inserts.
     var downtime: Duration
     var acknowledgedRows: Int
     var lostRows: Int

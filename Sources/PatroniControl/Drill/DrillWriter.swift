@@ -35,8 +35,8 @@ final class DrillWriter: Sendable {
     var lastError: String? { state.withLock { $0.lastError } }
     func stop() { state.withLock { $0.isStopped = true } }
 
-    /// Inserts rows until ``stop()`` is called. The interval is short enough for precise measurement and long enough to
-    /// cause little load.
+    /// Inserts a row every 10 ms until ``stop()`` is called. This interval measures downtime precisely but causes
+    /// little load.
     func run() async {
         var (connection, number) = (SQLConnection?.none, Int64(0))
         while !state.withLock({ $0.isStopped }) {

@@ -14,8 +14,8 @@ struct ConfirmationTimeout: ExpressibleByArgument, Sendable, Hashable {
     init?(argument: String) {
         let digits = argument.prefix { $0.isASCII && $0.isNumber }
         let units: [String: Int] = ["": 1, "s": 1, "m": 60, "min": 60, "h": 3600]
-        // The limit is one day. A longer time is probably a typo, or would roll back a change that everyone has
-        // forgotten.
+        // Limit the timeout to one day. A longer timeout is probably a typo, and a rollback after that long would be
+        // unexpected.
         guard let number = Int(digits), let unit = units[String(argument.dropFirst(digits.count))],
             (1...86400).contains(number.multipliedReportingOverflow(by: unit).partialValue), number <= 86400
         else { return nil }
@@ -31,8 +31,8 @@ struct AutoRollbackConfigChange: Sendable {
         /// unconfirmed change is rolled back.
         var clockAheadOfThisHost: Duration
 
-        /// Returns nil if the member is unreachable, or runs Patroni or an older version that never rolls back a
-        /// change.
+        /// Fails if the member cannot roll back a change, because it is unreachable or runs Patroni or an older agent
+        /// version.
         init?(_ answer: WhyReport.Response, at now: WallTime) {
             // Only agent versions that support rollback include `last_failure` in their `/why` response.
             guard answer.responseBody?.object?["last_failure"] != nil, let ahead = answer.memberClockAhead(of: now)
@@ -69,7 +69,7 @@ struct AutoRollbackConfigChange: Sendable {
                 + " program: Patroni and older versions would leave the change in force")
     }
 
-    /// Returns the dynamic configuration to write to the DCS: the edited `values`, plus a record that the agents use to
+    /// Returns the edited dynamic configuration `values` with a rollback record added. The agents use the record to
     /// restore `old` if the operator does not confirm the change in time.
     func addingRollbackRecord(to values: JSONObject, previous old: JSONObject, now: WallTime) throws(ControlError)
         -> JSONObject

@@ -71,7 +71,8 @@ struct EditConfigCommand: ControlCommand {
             return
         }
         if !quiet { try await showDiff(UnifiedDiff(before, edited.text).diffLines(), session) }
-        // Print warnings just before the prompt, because members silently ignore a misspelt name.
+        // Print the warnings just before the confirmation prompt, so that the operator notices a misspelled setting.
+        // The members would silently ignore it.
         for warning in DynamicSettings.newWarnings(edited.values, replacing: stored.values) {
             session.terminal.printError(warning)
         }
@@ -89,8 +90,8 @@ struct EditConfigCommand: ControlCommand {
         }
     }
 
-    /// Returns the edited dynamic configuration after validating it as the members would. In the editor, the operator
-    /// can correct errors without losing any text.
+    /// Applies the edits and returns the dynamic configuration once it is valid. If an editor is used and validation
+    /// fails, the operator can reopen the editor with the same text.
     private func editUntilValid(
         _ values: JSONObject, originalText before: String, scope: String, _ session: ControlSession
     ) async throws(ControlError) -> (values: JSONObject, text: String) {
@@ -111,9 +112,9 @@ struct EditConfigCommand: ControlCommand {
 
     private var usesEditor: Bool { replace == nil && apply == nil && pairs.isEmpty && postgresPairs.isEmpty }
 
-    /// Writes the dynamic configuration to the DCS. If another client changed it concurrently, a change given as single
-    /// values or as a patch is applied again to the new version. A configuration that was edited or replaced as a whole
-    /// causes an error instead, because writing it would silently revert the other client's change.
+    /// Writes the dynamic configuration to the DCS. If another client changed it concurrently, edits from `--set`,
+    /// `--pg` or `--apply FILE` are reapplied to the new version. For any other edit this method throws, so that the
+    /// other client's change is not silently overwritten.
     private func write(
         _ values: JSONObject, over stored: StoredConfiguration, _ trial: AutoRollbackConfigChange?, _ scope: String,
         _ session: ControlSession
@@ -186,7 +187,8 @@ struct EditConfigCommand: ControlCommand {
         }
     }
 
-    /// Saves the text to a file and returns an error that names the file.
+    /// Saves the edited text to a temporary file. Returns the error that aborts the command, whose message includes the
+    /// file's path.
     private static func saveDraftAndMakeAbortError(_ text: String, scope: String) -> ControlError {
         let file = try? ScratchFile(
             name: draftFilePrefix(scope: scope), suffix: ".yaml", contents: text,
@@ -224,7 +226,8 @@ struct EditConfigCommand: ControlCommand {
         return String(decoding: try Self.readFileOrStandardInput(file.path.string), as: UTF8.self)
     }
 
-    /// Prints the diff as plain text to a file or pipe, and in colour through a pager on a terminal.
+    /// Prints the diff. On a terminal, the diff is coloured and shown in a pager. Otherwise it is printed as plain
+    /// text.
     private func showDiff(_ lines: [String], _ session: ControlSession) async throws(ControlError) {
         guard session.terminal.isOutputTerminal else {
             session.terminal.write(lines.map { $0 + "\n" }.joined())

@@ -22,7 +22,7 @@ enum InteractiveProgram {
     }
 }
 
-/// A temporary file for the text in an editor.
+/// A temporary file that holds the text to edit in an external editor.
 struct ScratchFile {
     let path: FilePath
 

@@ -2,7 +2,8 @@
 
 import PatroniSupport
 
-/// Finds the longest common run of lines and then recurses on both sides of it, as Python's difflib does.
+/// A line-based diff of two texts. Like Python's difflib, it finds the longest run of common lines and then recurses on
+/// both sides of that run.
 struct UnifiedDiff {
     private let old: [String]
     private let new: [String]
@@ -24,7 +25,8 @@ struct UnifiedDiff {
         var count: Int
     }
 
-    /// A pair of line ranges that are either equal or different.
+    /// A range of old lines and the corresponding range of new lines. `isEqual` indicates whether their contents are
+    /// the same.
     private struct DiffSegment {
         var isEqual: Bool
         var old: Range<Int>

@@ -20,10 +20,10 @@ struct ConfigurationChangePreview {
     }
 
     let changes: [Change]
-    /// The actions that members would take immediately.
+    /// Descriptions of the actions that members would take as soon as the change is applied.
     let immediateEffects: [String]
     let warnings: [String]
-    /// The forecast for each event with the current settings and with the new ones.
+    /// Two forecasts for each simulated failure: `now` with the current settings and `then` with the new settings.
     let forecastsBeforeAndAfter: [(now: Forecast, then: Forecast)]
 
     init(_ live: LiveCluster, from old: JSONObject, to new: JSONObject) {
@@ -46,8 +46,9 @@ struct ConfigurationChangePreview {
         Dictionary(table.leaves.map { ($0.path, $0.value) }) { $1 }
     }
 
-    /// Whether the setting is known to require a PostgreSQL restart. Only parameters that must be equal on all members
-    /// are recognized. For any other parameter, `patronictl list` shows a pending restart after the change is applied.
+    /// Whether changing the setting is known to require a PostgreSQL restart. Only agent-controlled parameters such as
+    /// max_connections are recognized. For other parameters, `patronictl list` shows a pending restart after the
+    /// change.
     private static func needsRestart(_ path: String) -> Bool {
         let section = "postgresql.parameters."
         guard path.hasPrefix(section) else { return false }

@@ -24,8 +24,8 @@ extension ControlSession {
         _ cluster: Cluster, _ reports: [MemberName: MemberReport], _ scope: String, _ group: Int?
     ) throws(ControlError) -> LiveCluster {
         let settings = cluster.settings
-        // With Consul, assume that the leader lock can expire after half of `ttl`, because a Consul session can expire
-        // at any time between half of `ttl` and the full `ttl`.
+        // With Consul, assume the worst case for the leader lock: a Consul session can expire as early as half of
+        // `ttl`.
         let shortest = try dcsClient(scope: scope, group: group).dcsType == "consul" ? settings.ttl / 2 : settings.ttl
         return LiveCluster(
             cluster: cluster, settings: settings, wallTime: now, reports: reports, minimumLeaderLockLifetime: shortest)

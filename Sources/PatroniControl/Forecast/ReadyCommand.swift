@@ -53,8 +53,8 @@ struct ReadyCommand: ControlCommand {
     @Option(name: [.customLong("format"), .customShort("f")], help: "Output format")
     var format = OutputFormat.pretty
 
-    /// The exit code if the command itself fails. It is the code for "unknown", because such a failure implies nothing
-    /// about the cluster's health.
+    /// The exit code if the check itself fails. The code for "unknown" is used, because a failed check does not mean
+    /// that the cluster is unhealthy.
     var failureExitCode: Int32 { Self.unknownExitCode }
     static let unknownExitCode: Int32 = 3
 

@@ -62,12 +62,13 @@ struct WhatIfCommand: ControlCommand {
     }
 }
 
-/// The forecast for an event, plus a second forecast if the outcome depends on whether the unreachable members are
-/// running.
+/// The result of `what-if` for one event. `forecast` assumes that unreachable members are down. A second forecast is
+/// included if the outcome would differ with those members running.
 struct WhatIfResult: Sendable {
     var forecast: Forecast
     var unreachableMembers: [MemberName]
-    /// The forecast if the unreachable members are in the state that the DCS shows, or nil if that makes no difference.
+    /// The forecast assuming that the unreachable members are running as recorded in the DCS. Nil if its outcome is the
+    /// same as that of `forecast`.
     var forecastIfAllReachable: Forecast?
 
     init(_ event: WhatIf, _ live: LiveCluster) {

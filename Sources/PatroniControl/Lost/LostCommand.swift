@@ -14,8 +14,8 @@ struct LostCommand: ParsableCommand {
         commandName: "lost", abstract: "Name the transactions that failovers have lost",
         subcommands: [LostListCommand.self, LostShowCommand.self], defaultSubcommand: LostListCommand.self)
 
-    /// The exit status for an incomplete result: more transactions might have been lost than the output shows or can
-    /// replay.
+    /// The exit status if the result is incomplete, which means that some lost transactions might be missing from the
+    /// output or cannot be replayed.
     static let incompleteExitCode: Int32 = 3
 }
 
@@ -79,7 +79,7 @@ struct LostShowCommand: ControlCommand {
         ) { text in
             if isYAML { json += text } else { session.terminal.write(text) }
         }
-        // Sort diverged WAL ranges that begin at the same LSN longest first, because the longest range contains the
+        // If several diverged WAL ranges begin at the same LSN, export the longest first, because it contains the
         // others.
         let tails = report.divergedWAL.filter { $0.lossSummary?.isEmpty != true }.sorted {
             ($0.commonTimeline, $0.forkLSN, $1.endLSN ?? .zero) < ($1.commonTimeline, $1.forkLSN, $0.endLSN ?? .zero)

@@ -6,7 +6,8 @@ import PatroniPlatform
 import PatroniSupport
 import PatroniWALRecovery
 
-/// Writes the lost transactions incrementally, keeping at most one network read and one statement in memory.
+/// Writes lost transactions to the output as they arrive. At most one network buffer and one SQL statement are held in
+/// memory.
 struct LostTransactionExport {
     /// How long to wait for more data from a member. The member's WAL decoder normally sends a line about once a
     /// second.
@@ -36,9 +37,8 @@ struct LostTransactionExport {
     /// version that cannot stream them.
     mutating func exportTransactions(in tail: DivergedWAL, of member: Member, streams: Bool) async {
         write(renderer.begin(tail))
-        // Skip diverged WAL whose transactions have already been written, so that they are not replayed twice. Two
-        // members can hold the same lost transactions, because a replica might have received WAL that the promoted
-        // replica had not.
+        // Skip this WAL range if its transactions were already exported from another member, so that they are not
+        // replayed twice. This happens if a replica also received the WAL that the failover lost.
         if exportedWAL.contains(where: { $0.isWhole && $0.tail.contains(tail) }) {
             return write(renderer.endDivergedWAL())
         }

@@ -1,4 +1,4 @@
-// Combines the members' records of lost transactions and identifies the gaps in them.
+// Combines the members' records of lost transactions and determines whether any records are missing.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -7,8 +7,8 @@ import PatroniSupport
 /// The members' records of diverged WAL, combined into one report of lost transactions.
 struct LostTransactionReport {
     var history: [TimelineHistory.Row]
-    /// Members are expected to have records of lost transactions only for failovers after this time, because older
-    /// records might have been removed. A record of the last failover is always expected.
+    /// The start of the retention period for records of lost transactions. A missing record for an earlier failover
+    /// causes no warning, unless that failover is the most recent one.
     var retentionPeriodStart = WallTime(microseconds: 0)
     /// If set, the report covers only this member.
     var memberFilter: String?
@@ -121,8 +121,8 @@ struct LostTransactionReport {
         return ["The history in the DCS begins with timeline \(first.timeline), so earlier failovers were not checked."]
     }
 
-    /// Returns a warning if the timeline in this history row ended and its former primary has no record of diverged WAL
-    /// for it. Only the former primary can determine where the WAL of that timeline really ended.
+    /// Returns a warning if the former primary has no diverged WAL record for the timeline in history row `index`.
+    /// Without that record the loss is unknown, because only the former primary has the end of that timeline's WAL.
     private func missingLossRecordWarning(_ index: Int) -> String? {
         let (row, previous) = (history[index], index == 0 ? nil : history[index - 1])
         let primary = previous?.newLeader
@@ -134,8 +134,8 @@ struct LostTransactionReport {
         guard timelineFilter.map({ $0 == row.timeline }) ?? (isRecent || isLast),
             memberFilter == nil || memberFilter == primary?.text
         else { return nil }
-        // No record is expected after an upgrade, or if the same member was promoted again after a restart, because
-        // that member has replayed all its WAL.
+        // No transactions are lost, so no record is expected, if the timeline ended with a major upgrade or if the same
+        // member was promoted again after a restart.
         if row.endedWithMajorUpgrade || primary != nil && primary == row.newLeader { return nil }
         let isExplained = divergedWAL.contains { tail in
             tail.commonTimeline == row.timeline && tail.forkLSN == row.switchpoint

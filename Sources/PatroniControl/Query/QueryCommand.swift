@@ -78,8 +78,8 @@ struct QueryCommand: ControlCommand {
         case failure(String)
     }
 
-    /// Runs the statements on the first candidate that accepts the connection and has the requested role. Also returns
-    /// the errors from earlier candidates.
+    /// Runs the statements on the first member that accepts the connection and has the requested role. Also returns the
+    /// error messages from all attempts.
     private func runQuery(
         _ view: ClusterView, _ statements: String, _ login: ConnectionString
     ) async -> (QueryOutcome, complaints: [String]) {
@@ -136,17 +136,16 @@ struct QueryCommand: ControlCommand {
 }
 
 extension MemberRoleFilter {
-    /// Whether a PostgreSQL server with this recovery state has the requested role. The recovery state is checked
-    /// because the role in the DCS can be stale. For `leader`, the DCS is trusted.
+    /// Whether a PostgreSQL server matches this role filter, given whether it is in recovery. The recovery state is
+    /// used because the role in the DCS can be stale. The `leader` filter always matches.
     fileprivate func matches(isStandby: Bool) -> Bool {
         self == .any || self == .leader || isStandby == (self != .primary)
     }
 }
 
 extension SQLConnection {
-    /// Prepares the session for the user's statements and returns whether the server is a replica. A replica rejects
-    /// serializable transactions, so on a replica that default is changed to repeatable read. All other session
-    /// parameters keep their configured values.
+    /// Returns whether the server is a replica. Replicas reject serializable transactions, so on a replica a
+    /// `serializable` default isolation level is lowered to `repeatable read`. No other session parameter is changed.
     fileprivate nonisolated func adjustIsolationAndDetectReplica() async throws(SQLError) -> Bool {
         let isolation = try await executeClientScript("SHOW default_transaction_isolation").rows.first?[0]
         let isSerializable = isolation == "serializable"

@@ -11,12 +11,13 @@ extension SQLResult {
         }
     }
 
-    /// The OIDs of built-in types are the same in all PostgreSQL versions.
+    /// Converts a column value to JSON according to its type OID. The OIDs are hard-coded, because built-in types have
+    /// the same OIDs in all PostgreSQL versions.
     private static func json(_ text: String, type: UInt32) -> JSON {
         switch type {
         case 16: .bool(text == "t")
         case 20, 21, 23, 26: Int64(text).map(JSON.int) ?? .string(text)
-        // JSON has no infinity.
+        // Infinity and NaN stay strings, because JSON numbers cannot represent them.
         case 700, 701: Double(text).flatMap { $0.isFinite ? .double($0) : nil } ?? .string(text)
         case 114, 3802: (try? JSON.parse(Array(text.utf8))) ?? .string(text)
         default: .string(text)

@@ -8,7 +8,7 @@ enum ControlError: Error, Hashable, Sendable {
     case abortedAtPrompt
     /// The command line is invalid. The command exits with 2.
     case invalidUsage(String)
-    /// The result has already been printed, and this exit code reports it to scripts.
+    /// The command exits with the given code and prints no error message, because it has already printed its result.
     case exitWithoutMessage(Int32)
 
     /// Returns the exit code. `failure` is the code to use for a failed or aborted command.

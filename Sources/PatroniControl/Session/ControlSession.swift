@@ -129,8 +129,8 @@ final class ControlSession: Sendable {
         }
     }
 
-    /// Returns the JSON body of a `GET` request, regardless of the status. Returns nil if there is no response or it is
-    /// not JSON.
+    /// Sends a `GET` request and returns the JSON response body, regardless of the HTTP status. Returns nil if there is
+    /// no response or the body is not JSON.
     func fetchJSON(_ endpoint: String, from member: Member, within limit: Duration) async -> JSON? {
         (try? await send(.get, endpoint, to: member, within: limit))?.json
     }

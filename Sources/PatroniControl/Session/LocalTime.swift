@@ -34,7 +34,8 @@ enum LocalTime {
             }
             return resolveLocal(found.parts).schedule
         }
-        // `date` prints a zone abbreviation, which is accepted only if it is the local one for that time of year.
+        // Also accept a time zone abbreviation, as in the output of `date`. The abbreviation must be this host's zone
+        // at the given time.
         let words = text.split(separator: " ")
         for name in words where name.allSatisfy(\.isLetter) {
             let rest = words.filter { $0 != name }.joined(separator: " ")

@@ -4,8 +4,8 @@
 import ArgumentParser
 import PatroniPlatform
 
-/// Splits combined short options before ArgumentParser sees them. Otherwise ArgumentParser would search each letter of
-/// a subcommand's option for global options, and would mistake the `c` in `-rreplica` for the global `-c`.
+/// Splits combined short options before ArgumentParser parses them. Otherwise ArgumentParser would treat every letter
+/// as a possible global option, for example the `c` in `-rreplica` as `-c`.
 enum ShortOptionSplitter {
     static func splitArguments(_ arguments: [String]) -> [String] {
         OptionNames.separatingEmptyValues(
@@ -19,8 +19,8 @@ enum ShortOptionSplitter {
         return expandingAmbiguousShortOptions(splittingCombinedOptions(arguments, optionsWithValue), optionsWithValue)
     }
 
-    /// The short options that exist both globally and in a subcommand, mapped to their long names in that subcommand.
-    /// They are expanded before parsing, because ArgumentParser would treat them as the global options.
+    /// For each subcommand, maps the short options that clash with a global option to their long names. The short forms
+    /// are replaced before parsing, because ArgumentParser would read them as global options.
     private static let ambiguousShortOptionsByCommand: [String: [String: String]] = [
         "query": ["-c": "--command", "-d": "--dbname"]
     ]

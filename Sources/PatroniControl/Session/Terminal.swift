@@ -9,7 +9,7 @@ import SystemPackage
 protocol Terminal: Sendable {
     /// Prints the text as it is, without a line break.
     func write(_ text: String)
-    /// Prints the table of members before and after a command acts.
+    /// Prints the member table that commands show before and after making a change.
     func show(table: String)
     /// Prints a line to standard error.
     func printError(_ text: String)

@@ -4,7 +4,7 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniSupport
 
-/// Converts a cluster view to text, without side effects.
+/// Renders the members of a cluster as a text table. It has no side effects.
 struct MemberTable {
     enum Layout: Equatable {
         case list(OutputFormat)

@@ -45,8 +45,7 @@ struct ClusterEvent: Hashable {
 }
 
 extension TransitionReport {
-    /// One line with the outcome of the member's role change and what triggered it. `patronictl why` shows the steps in
-    /// between.
+    /// A one-line summary of the member's role change and its cause. `patronictl why` shows the individual steps.
     fileprivate var oneLineSummary: String {
         // If this member was a replica before and after the change, show no reason. Only the new leader's record shows
         // why the leader changed.

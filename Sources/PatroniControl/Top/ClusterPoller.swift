@@ -63,8 +63,8 @@ struct ClusterPoller {
 
     // MARK: Discovery without the DCS
 
-    /// Gets the member list from the agent on this host, for use when the DCS is unreachable. Patroni provides the list
-    /// only in failsafe mode.
+    /// Gets the member list from the agent on this host, for use when the DCS is unreachable. If that agent is the
+    /// original Patroni, the list is available only in failsafe mode.
     private mutating func discoverMembersWithoutDCS() async {
         guard let own = session.configuration.localMember else { return }
         facts.cluster.members = [own]

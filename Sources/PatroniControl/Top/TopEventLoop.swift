@@ -28,7 +28,8 @@ struct TopEventLoop {
         self.scope = scope
         self.group = group
         self.palette = palette
-        // Logging is disabled because it would corrupt the screen. The headline shows any problem.
+        // Disable logging, because log lines would corrupt the full-screen display. Problems appear in the status
+        // headline instead.
         self.session = ControlSession(
             terminal: session.terminal, configuration: session.configuration, time: session.time,
             logger: Logger(label: "top") { _ in SwiftLogNoOpLogHandler() })

@@ -10,7 +10,8 @@ struct TopPrompt: Sendable, Hashable {
         var explanation: String
         /// The arguments for `patronictl`.
         var patronictlArguments: [String]
-        /// The answers to the command's prompts, which the operator has confirmed on the screen.
+        /// The answers to supply automatically when the command prompts. The operator has already confirmed the action
+        /// in `top`.
         var promptAnswers: [String] = []
     }
 

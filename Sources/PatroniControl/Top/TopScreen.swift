@@ -1,4 +1,5 @@
-// Renders the `top` screen as lines from the cluster state, the time and the screen size, without side effects.
+// Renders the `top` screen as lines of text. The result depends only on the cluster state, the time and the screen
+// size.
 
 import PatroniClusterModel
 import PatroniDiagnostics
@@ -95,7 +96,7 @@ struct TopScreen {
         let columns = MemberColumn.columns(fittingWidth: width - 1, members: all, assessment: assessment)
         let head = columns.map { $0.title.padded($0.width) }.joined(separator: "  ")
         var shown = all
-        // The member rows have priority over the lease bar.
+        // Show the lease progress bar only if all member rows also fit.
         let lease = room >= all.count + 2 ? leaseProgressBarLine : nil
         let rows = room - 1 - (lease == nil ? 0 : 1)
         if all.count > rows {
@@ -220,7 +221,7 @@ struct TopScreen {
                 StyledLine(
                     " y  do it    Esc  leave it" + (question.choices.count > 1 ? "    up, down  choose" : ""), .strong),
             ]
-        // The prompt and its keys always stay visible, so choices are dropped first.
+        // If space is short, show fewer choices so that the prompt's title and key hints stay visible.
         let count = max(1, min(question.choices.count, room - end.count - 1))
         let first = min(max(0, question.selectedIndex - count + 1), question.choices.count - count)
         let choices = question.choices.indices.dropFirst(first).prefix(count).map { index in

@@ -1,5 +1,5 @@
-// The state of the `top` screen and its response to key presses. It has no side effects, and ``TopEventLoop`` performs the
-// returned effect.
+// The state of the `top` screen and its key handling. A key press only returns an effect, which ``TopEventLoop`` then
+// performs.
 
 import PatroniDiagnostics
 
@@ -31,7 +31,7 @@ enum TopKey: Sendable, Hashable {
 }
 
 struct TopScreenState: Sendable {
-    /// What is shown below the members.
+    /// The content of the panel below the member table.
     enum BottomPanel: Sendable, Hashable {
         case events
         case help

@@ -12,11 +12,11 @@ struct UpgradeMonitor {
 
     /// How long the command waits for a stalled step to recover.
     private static let stallTimeout: Duration = .seconds(20)
-    /// How long the command waits for writes to resume after the last step.
+    /// How long the command waits for the primary to accept writes again after the last upgrade step.
     private static let writeResumptionTimeout: Duration = .seconds(120)
 
-    /// How long the command waits for the cluster to have a leader after the upgrade's commit point, from which the
-    /// upgrade can no longer be rolled back.
+    /// How long the command waits for a leader after the upgrade's commit point. The commit point is the step after
+    /// which the upgrade cannot be rolled back.
     private static let noLeaderAfterCommitTimeout: Duration = .seconds(60)
 
     /// The status to show if the cluster has no leader after the upgrade's commit point. It replaces the description of
@@ -88,8 +88,8 @@ struct UpgradeMonitor {
         for text in plan.postUpgradeAdvice ?? [] { session.terminal.printLine("NOTICE: \(text)") }
     }
 
-    /// Whether the leader accepts writes. The upgrade plan in the DCS does not show this: after an abort PostgreSQL
-    /// still has to restart with the old version, and commits can be waiting for a synchronous standby.
+    /// Queries the leader to check whether it accepts writes. The upgrade plan in the DCS is not sufficient, because
+    /// PostgreSQL might still be restarting after an abort, or commits might be waiting for a synchronous standby.
     private func acceptsWrites(_ cluster: Cluster) async -> Bool {
         guard let leader = cluster.leaderMember, leader.isRunning else { return false }
         switch WriteReport(json: await session.fetchJSON("writes", from: leader, within: .seconds(6)))?.outcome {
@@ -99,7 +99,7 @@ struct UpgradeMonitor {
     }
 }
 
-/// The time from the primary's shutdown until a write succeeds again.
+/// Measures write downtime during an upgrade, from the primary's shutdown until a write succeeds again.
 struct WriteDowntimeTracker {
     private var startedAt: Moment?
     /// Whether the primary had already shut down before the command started to watch the upgrade.
@@ -113,7 +113,8 @@ struct WriteDowntimeTracker {
         if plan.blocksWrites { startedAt = startedAt ?? now }
     }
 
-    /// Ends the downtime and returns the line for the operator, or nil if writes had not stopped.
+    /// Stops the measurement and returns a message that reports the write downtime. Returns nil if writes were never
+    /// interrupted.
     mutating func finishAndDescribe(at now: Moment) -> String? {
         guard let startedAt else { return nil }
         defer { (self.startedAt, beganBeforeMonitoring) = (nil, false) }

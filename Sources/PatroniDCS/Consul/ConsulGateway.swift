@@ -29,7 +29,7 @@ struct ConsulRequest: Sendable {
 /// The HTTP client for Consul. It uses a single address, because the Consul agent forwards requests to the servers.
 actor ConsulGateway: DCSGateway {
     static let name = "consul"
-    /// Two attempts, so that one silently broken connection cannot use up the whole timeout.
+    /// Divides the timeout between two attempts, so that one hanging connection cannot use up the whole timeout.
     static let attemptsPerServer = [2]
     nonisolated let http: HTTPTransport
     nonisolated let time: any TimeSource
@@ -83,7 +83,8 @@ actor ConsulGateway: DCSGateway {
         let message = "consul \(settings.endpoint): status \(response.status) \(result.bodyExcerpt)"
         switch response.status {
         case 200, 404, 409: return result
-        // The session TTL is too short. The caller parses the minimum TTL from this response.
+        // Consul rejected the session TTL as too short. Return the response, so that the caller can parse the minimum
+        // TTL from it.
         case 500 where result.bodyExcerpt.contains("Invalid Session TTL"): return result
         case 401, 403: throw .permanentlyRejected(accessDenied("status \(response.status) \(result.bodyExcerpt)"))
         case 400, 405, 413: throw .permanentlyRejected(DCSError(.protocolViolation, message))

@@ -5,7 +5,7 @@ import PatroniDCSCore
 import PatroniHTTP
 import PatroniSupport
 
-/// A key in Consul's KV store. The stored session is the Consul session that holds the key's lock.
+/// A key in Consul's KV store. `entry.stored.session` is the Consul session that has locked the key.
 struct ConsulKey: Sendable, Hashable {
     var path: String
     var entry: ExistingKey
@@ -49,9 +49,9 @@ struct ConsulOperation: Sendable {
         Self("unlock", path, writeFields(value: value, at: now, session: session))
     }
 
-    /// Builds the fields of a write, with a unique `Flags` value that serves only to force a new key version. Consul
-    /// skips a write that changes nothing, and the key then keeps its version. A rewritten `/sync` needs a new version,
-    /// because otherwise replicas would take over from a live primary.
+    /// Builds the JSON fields of a write. `Flags` gets a unique value to force a new key version, because Consul skips
+    /// a write that changes nothing. The leader depends on this when it rewrites `/sync` unchanged: without a new
+    /// version, replicas would take over from a live primary.
     private static func writeFields(value: String, at now: Moment, session: String? = nil) -> JSONObject {
         var entry: JSONObject = ["Value": .string(Base64.encode(value)), "Flags": .int(max(0, now.nanoseconds))]
         entry["Session"] = session.map(JSON.string)

@@ -7,9 +7,10 @@ import PatroniPlatform
 import PatroniSupport
 
 extension DCSProbe {
-    /// Returns whether the Consul agent leaves the Consul cluster when it is stopped. Leaving deletes its sessions and
-    /// the leader key immediately, while the primary still relies on the leader lock for up to half of `ttl`. Returns
-    /// nil if the DCS is not Consul or the Consul agent does not report the setting.
+    /// Returns whether the Consul agent is configured to leave the Consul cluster on shutdown. This is dangerous:
+    /// Consul then deletes the leader key and the Consul agent's sessions immediately, but the primary relies on the
+    /// leader lock for up to half of `ttl`. Returns nil if the DCS is not Consul or the Consul agent does not report
+    /// the setting.
     package static func consulAgentLeavesClusterWhenStopped(
         _ configuration: AgentConfiguration, time: any TimeSource, by deadline: Moment
     ) async -> Bool? {

@@ -10,7 +10,7 @@ import PatroniPorts
 import PatroniSupport
 import Synchronization
 
-/// Uses the same Consul keys and locks as Patroni.
+/// The Consul implementation of `KeyServer`. It uses the same Consul keys and locks as Patroni.
 final class ConsulServer: KeyServer {
     let dcsType = "consul"
     let capabilities = DCSCapabilities.transactions
@@ -24,7 +24,8 @@ final class ConsulServer: KeyServer {
     private let sessionName: String
     private let logger: Logger
     private let time: any TimeSource
-    /// The minimum session TTL that the Consul servers accept. It is known only after they have rejected a shorter TTL.
+    /// The minimum session TTL that the Consul servers accept. The value is zero until the servers reject a TTL as too
+    /// short.
     private let minimumSessionTTL = Mutex(Duration.zero)
 
     /// How long a blocking query waits for changes. A silently broken connection is detected only after this time.
@@ -53,10 +54,10 @@ final class ConsulServer: KeyServer {
 
     // MARK: Sessions
 
-    /// A Consul session lasts this many times its requested TTL. Consul documents a factor between one and two, but its
-    /// servers always use exactly two (`SessionTTLMultiplier`). Patroni relies on that and requests half of `ttl`
-    /// (DCS-195), and so does this client. Assuming a factor of one would make the lease too short to outlast an outage
-    /// of `retry_timeout`.
+    /// The ratio of a Consul session's actual lifetime to its requested TTL. Consul documents a factor between one and
+    /// two, but its servers always use exactly two (`SessionTTLMultiplier`). Like Patroni, this client therefore
+    /// requests half of `ttl` (DCS-195). With an assumed factor of one, the lease would be too short to survive a DCS
+    /// outage of `retry_timeout`.
     private static let sessionTTLMultiplier = 2
 
     func createSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> SessionGrant {
@@ -142,8 +143,8 @@ final class ConsulServer: KeyServer {
         var wasRepeated = false
         while true {
             var condition = write.condition
-            // Consul can compare only versions. The value is therefore compared here, and the transaction checks the
-            // version.
+            // Consul transactions cannot compare values. Read the key and compare its value here, then make the
+            // transaction conditional on the version that was read.
             if case .valueEquals(let value) = condition {
                 let found = try await readKey(write.conditionKey, isUrgent, deadline)
                 guard let found, found.stored.value == value else {
@@ -170,8 +171,9 @@ final class ConsulServer: KeyServer {
                 return .applied(revision: revision ?? 0, hasChanged: true)
             case .sessionLost: return .sessionLost
             case .permissionDenied(let reason): throw await gateway.accessDenied(reason)
-            // Retry and break the Consul lock on the key, because the write's condition holds. The lock belongs to an
-            // earlier session of this member or to a leader that is being replaced.
+            // Another session has locked the key, but the write's condition holds, so retry and break that Consul lock.
+            // The other session is either an earlier session of this member or the session of the leader being
+            // replaced.
             case .lockedByOtherSession where !takesLocks: takesLocks = true
             case .blockedByLockDelay where time.now < deadline: await time.sleep(until: time.now + .milliseconds(5))
             // The key might have changed since its value was compared, so compare it again.
@@ -214,8 +216,8 @@ final class ConsulServer: KeyServer {
         }
     }
 
-    /// Releases the lock on keys that were written without a session. Consul's `set` keeps an existing lock, but these
-    /// keys must outlive the session that locked them.
+    /// Detaches keys from their old Consul session if they were just written without a session. Consul's `set` keeps an
+    /// existing lock, so the keys would otherwise be deleted when the old session ends.
     private func unlockSessionlessKeys(
         _ keys: [ConsulKey], writtenBy write: KeyWrite, isUrgent: Bool, by deadline: Moment
     ) async throws(DCSError) -> [ConsulKey] {

@@ -9,8 +9,8 @@ import PatroniPorts
 import PatroniSupport
 import Synchronization
 
-/// Keeps the Consul service consistent with the member key. The HA loop never waits for it, and a failed registration
-/// is retried.
+/// Keeps this member's Consul service registration consistent with its member key. Registration runs in the background,
+/// so it never delays the HA loop. A failed registration is retried.
 final class ConsulService: Sendable {
     private struct State {
         /// The last value written to the member key.
@@ -50,9 +50,9 @@ final class ConsulService: Sendable {
         startReconciling()
     }
 
-    /// Checks that the service is still registered, and runs at every session renewal. Without any notification, the
-    /// Consul agent can restart without its services, or remove a service whose health check has failed for a long
-    /// time.
+    /// Registers the service again if Consul has lost it. Called at every session renewal, because Consul sends no
+    /// notification of the loss. The Consul agent can lose the service by restarting, or remove it after its health
+    /// check has failed for a long time.
     func verifyRegistration() {
         let id: String? = state.withLock { state in
             guard let entry = state.currentRegistration, entry.isRegistered, !state.isReconciling, !state.isClosed
@@ -73,7 +73,7 @@ final class ConsulService: Sendable {
         }
     }
 
-    /// Waits up to one second for a running update to finish.
+    /// Stops further registration updates, and waits up to one second for a running update to finish.
     func close() async {
         state.withLock { $0.isClosed = true }
         let end = time.now + .seconds(1)
@@ -94,8 +94,8 @@ final class ConsulService: Sendable {
         var failures = 0
         while true {
             let settings = await gateway.settings
-            // Decide whether to end this task while holding the mutex, so that no update is missed between the last
-            // comparison and the end of the task.
+            // Compare the registrations and clear `isReconciling` under the same mutex. Otherwise an update could
+            // arrive just before this task exits and never be applied.
             let desired: ConsulServiceEntry? = state.withLock { state in
                 let published = state.memberKeyValue.map { Member(name: member, stored: $0) }
                 let desired = published.flatMap {
@@ -126,7 +126,8 @@ final class ConsulService: Sendable {
     }
 }
 
-/// The registration of one member's service, or its absence.
+/// The desired or current Consul registration of one member's service. `isRegistered` is false for a deregistered
+/// service.
 struct ConsulServiceEntry: Sendable, Hashable {
     var id: String
     var isRegistered: Bool

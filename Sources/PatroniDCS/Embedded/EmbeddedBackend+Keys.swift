@@ -113,8 +113,8 @@ extension EmbeddedBackend {
         try database.execute("DELETE FROM keys WHERE path = ?", .text(clusterPath.absolute(key)))
     }
 
-    /// Returns this member's session. It is renewed if `isForced` is true or renewal is due, and re-created if it has
-    /// expired.
+    /// Returns the ID of this member's session. Renews the session if `isForced` is true or renewal is due. Creates a
+    /// new session if the old one has expired.
     func ensureSession(_ database: SQLiteConnection, isForced: Bool) throws(SQLiteError) -> Int64 {
         let (now, ttl) = (time.now, session.timings.ttl)
         let step = session.nextStep(isForced: isForced, at: now)

@@ -30,7 +30,8 @@ extension EmbeddedBackend {
         let deadline = time.now + Self.pollInterval
         if let nextSessionExpiry, nextSessionExpiry <= time.now {
             self.nextSessionExpiry = nil
-            // The first process that detects an expired key removes it, so that all other processes see a change.
+            // Run an empty transaction, which deletes the expired keys. The other processes then see the deletion as a
+            // change.
             if (try? transaction(deadline, { _ throws(SQLiteError) in () })) == nil { publishChanges(database) }
             return
         }
@@ -39,8 +40,8 @@ extension EmbeddedBackend {
         if let version, version != lastDataVersion { publishChanges(database) }
     }
 
-    /// Reports the keys that changed since the last call. It also runs after this process's own commits, so that all
-    /// change events come from one place.
+    /// Emits a change event for each key that changed since the last call. This method also runs after this process's
+    /// own commits, so that all change events come from one place.
     func publishChanges(_ database: SQLiteConnection) {
         if isControlClient || pollingTask == nil { return }
         guard let version = try? database.query("PRAGMA data_version", read: { $0.int(0) }).first,

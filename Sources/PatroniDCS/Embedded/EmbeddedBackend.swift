@@ -9,7 +9,8 @@ import PatroniPorts
 import PatroniSupport
 import SystemPackage
 
-/// Keeps keys and sessions in a file. All blocking work runs on this actor's dedicated thread.
+/// The embedded DCS backend, which stores keys and sessions in an SQLite file. All blocking work runs on this actor's
+/// dedicated thread.
 actor EmbeddedBackend: KeyBackend {
     nonisolated let dcsType = "embedded"
     nonisolated let capabilities: DCSCapabilities = .transactions
@@ -26,7 +27,8 @@ actor EmbeddedBackend: KeyBackend {
     let changeContinuation: AsyncStream<DCSChange>.Continuation
     var session = KeySession<Int64>(DCSTimings())
     var connection: EmbeddedFile?
-    /// Identifies the current boot. Expiry times from earlier boots are meaningless.
+    /// The kernel's ID for the current boot of this host. Sessions from an earlier boot count as expired, because their
+    /// expiry times use that boot's clock.
     let bootID: String
     /// The keys as of the last check for changes.
     var previousKeys: [String: StoredKey]?
@@ -40,13 +42,14 @@ actor EmbeddedBackend: KeyBackend {
     ) {
         self.path = path
         self.clusterPath = clusterPath
-        // The owner is unique per process, so that a session is never mistaken for that of another process.
+        // Make the session owner ID unique to this process, so that this process never uses another process's session.
         self.sessionOwnerID = "\(sessionOwnerID)/\(getpid())/\(time.now.nanoseconds)"
         self.isControlClient = isControlClient
         self.time = time
         self.logger = logger
         bootID = (try? FileReading.text("/proc/sys/kernel/random/boot_id")) ?? "unknown"
-        // A slow consumer loses the oldest changes. That is harmless, because any later change triggers a full read.
+        // If the buffer overflows, the oldest change events are dropped. This is harmless, because any later event
+        // makes the agent read all keys.
         (changes, changeContinuation) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(256))
     }
 
@@ -107,8 +110,7 @@ actor EmbeddedBackend: KeyBackend {
         await claimLeaderKey(name, .renewal, by: deadline)
     }
 
-    /// Acquires or renews the leader lock. The only difference is that a leader race takes a free lock and a renewal
-    /// does not.
+    /// Acquires or renews the leader lock. If the lock is free, an acquisition takes it, but a renewal fails.
     private nonisolated func claimLeaderKey(
         _ name: String, _ claim: LeaderLockRequestKind, by deadline: Moment
     ) async -> LeaderLockResponse {
@@ -176,7 +178,8 @@ actor EmbeddedBackend: KeyBackend {
     private func runUnlessPastDeadline<Value>(
         _ deadline: Moment, _ work: (isolated EmbeddedBackend) throws(DCSError) -> Value
     ) -> Result<Value, DCSError> {
-        // Work that was queued past its deadline must not run, because its caller has already received a failure.
+        // Skip the work if its deadline passed while it was queued, because the caller has already received a timeout
+        // error.
         guard time.now < deadline else {
             return .failure(DCSError(.unavailable, "embedded store \(path): no time left"))
         }

@@ -13,7 +13,7 @@ struct EmbeddedFile {
     private let path: FilePath
     private let identity: Identity
 
-    /// Identifies the file that a path refers to.
+    /// The device and inode numbers of a file, used to detect that the file was replaced.
     private struct Identity: Equatable {
         var device: UInt64
         var inode: UInt64
@@ -57,7 +57,7 @@ struct EmbeddedFile {
         var descriptor = open(path.string, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         if descriptor < 0, Errno.last == Errno(EEXIST) {
             if access(path.string, R_OK | W_OK) == 0 { return nil }
-            // The path is a symbolic link to a file that does not exist yet.
+            // The path exists but cannot be found, so it is a dangling symbolic link. Create the link's target.
             if Errno.last == Errno(ENOENT) { descriptor = open(path.string, O_RDWR | O_CREAT | O_CLOEXEC, 0o600) }
         }
         guard descriptor >= 0 else { return Errno.last }

@@ -1,4 +1,4 @@
-// A connection to an SQLite file. Its calls block, so it is owned by an actor with a dedicated thread.
+// A connection to an SQLite file. SQLite calls block, so the connection is owned by an actor with a dedicated thread.
 
 import CSQLite
 import Glibc

@@ -42,7 +42,8 @@ final class Etcd2Server: KeyServer {
 
     private let state = Mutex(Session())
     private var session: Session { state.withLock { $0 } }
-    /// The timeout of a watch request. It is limited because proxies and firewalls drop idle connections.
+    /// The timeout of a watch request. A watch cannot wait indefinitely, because proxies and firewalls drop idle
+    /// connections.
     private static let watchTimeout: Duration = .seconds(60)
 
     init(_ gateway: Etcd2Gateway, path: ClusterPath, time: any TimeSource) {
@@ -78,8 +79,8 @@ final class Etcd2Server: KeyServer {
             var fields = [
                 (name: "ttl", value: String(current.ttl.wholeSeconds)), ("refresh", "true"), ("prevExist", "true"),
             ]
-            // Make the refresh conditional on the value only for the leader key. The member key needs no condition,
-            // because no other member writes it, and this process might be changing its value concurrently.
+            // Refresh the leader key only if its value is unchanged. Refresh the member key unconditionally: no other
+            // member writes that key, and this process might be changing its value at the same time.
             if key == ClusterKey.leader { fields.append(("prevValue", value)) }
             let response = try await gateway.call(
                 Etcd2Request(method: .put, path: requestPath(key), fields: fields), isUrgent: isUrgent, by: deadline)
@@ -117,9 +118,9 @@ final class Etcd2Server: KeyServer {
         return KeySnapshot(keys: keys, revision: response.etcdIndex)
     }
 
-    /// Parses an etcd node into a key. A key with a TTL is treated as attached to this client's session if it has the
-    /// value that this client wrote. The version of such a key is its creation index, because every renewal changes the
-    /// modified index without changing the value.
+    /// Parses an etcd node into a key. A key with a TTL counts as attached to this client's session if its value is the
+    /// one that this client wrote. Keys with a TTL use their creation index as the version, because every renewal
+    /// changes their modified index.
     private func parseKey(_ node: JSON) -> (key: String, found: ExistingKey)? {
         guard let name = node["key"]?.string.flatMap(path.relative), let modified = node["modifiedIndex"]?.int else {
             return nil
@@ -142,9 +143,9 @@ final class Etcd2Server: KeyServer {
 
     // MARK: Writing
 
-    /// Applies the operations one by one, because the v2 API has no transactions. The operation on the key with the
-    /// condition determines the outcome, and normally runs first. If it is a deletion, it runs last, so that members
-    /// that see the deletion also see the other writes.
+    /// Applies the operations one by one, because the v2 API has no transactions. The conditional operation determines
+    /// the outcome and normally runs first. A conditional deletion runs last instead, so that the other writes are
+    /// already visible when members see the deletion.
     func write(_ write: KeyWrite, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeyWriteResult {
         func isConditional(_ operation: KeyWrite.Operation) -> Bool {
             write.condition != .always && operation.key == write.conditionKey
@@ -181,8 +182,8 @@ final class Etcd2Server: KeyServer {
         case .keyAbsent: return [("prevExist", "false")]
         case .valueEquals(let value): return [("prevValue", value)]
         case .versionEquals(let version):
-            // A condition that never holds. A `prevIndex` of zero would match any version, whereas no key has the
-            // maximum index.
+            // To make the write fail, require the maximum index, which no key has. A `prevIndex` of zero cannot be
+            // used, because it matches any version.
             let none = [(name: "prevIndex", value: String(Int64.max))]
             guard let number = version.number, number > 0 else { return none }
             guard write.conditionKey == ClusterKey.leader else { return [("prevIndex", String(number))] }
@@ -246,7 +247,8 @@ final class Etcd2Server: KeyServer {
             do throws(RequestFailure) {
                 response = try await gateway.sendOnce(call, offset: attempt, by: sentAt + Self.watchTimeout)
             } catch {
-                // A full timeout means that nothing changed. A server that is down closes the connection sooner.
+                // If the request ran until its timeout, no key has changed. A server that is down would have closed the
+                // connection sooner.
                 guard time.now - sentAt >= Self.watchTimeout, take(.noChangesYet) else { throw error.failure }
                 continue
             }

@@ -13,7 +13,8 @@ struct EtcdDiscovery: Sendable {
     let domain: SRVDiscoveryDomain
     let time: any TimeSource
     private let resolver: Resolver
-    /// Whether a DNS lookup is needed. That is the case initially and whenever no etcd server has responded (DCS-077).
+    /// Whether the SRV records must be looked up again. True at startup, and after no etcd server has responded
+    /// (DCS-077).
     var isLookupDue = true
 
     /// Returns nil if the configuration specifies no SRV domain.
@@ -27,8 +28,9 @@ struct EtcdDiscovery: Sendable {
         DCSError(.unreachable, "no SRV record of \(domain.name) names an etcd server: check srv and srv_suffix")
     }
 
-    /// The SRV service names in order of preference: etcd's client services, their short forms, and the peer services,
-    /// whose servers can list the client URLs. The first service that has records is used.
+    /// The SRV service names to look up, in order. The first name that has records is used. The client services and
+    /// their short forms come first. The peer services (`etcd-server`) come last, because the peers must then be
+    /// queried for their client URLs.
     private static let srvServiceNames = [
         "etcd-client-ssl", "etcd-client", "etcd-ssl", "etcd", "etcd-server-ssl", "etcd-server",
     ]
@@ -47,8 +49,8 @@ struct EtcdDiscovery: Sendable {
         return []
     }
 
-    /// Queries etcd peer URLs for the client URLs of all etcd members. The peer's TLS certificate is not verified,
-    /// because it is issued for other etcd peers. No secret is sent for that reason.
+    /// Queries etcd peer URLs for the client URLs of all etcd members. Peer TLS certificates are not verified, because
+    /// they are issued for use between etcd servers. The request therefore contains no credentials.
     private func clientAddresses(from peers: [String], by deadline: Moment) async -> [String] {
         var tls = ClientTLSSettings()
         tls.verifiesServer = false

@@ -12,8 +12,7 @@ import SystemPackage
 
 struct EtcdResponse: Sendable {
     var json: JSON
-    /// Whether the lease to which a key was to be attached has expired. This is the only etcd error that callers
-    /// handle.
+    /// Whether etcd rejected a write because the key's lease has expired. All other etcd errors are thrown.
     var isLeaseLost = false
 }
 
@@ -23,11 +22,12 @@ actor EtcdGateway: EtcdClient {
     nonisolated let time: any TimeSource
     nonisolated let logger: Logger
     private(set) var settings: Etcd3Settings
-    /// The credentials from before the last reload. They are used until the new ones work, so that the password in etcd
-    /// and the configuration file can be changed in either order.
+    /// The credentials from before the last reload, kept as a fallback until etcd accepts the new credentials. An
+    /// operator can therefore change the password in etcd and in the configuration file in either order.
     private var formerCredentials: Credentials?
     var hosts: EtcdHosts
-    /// `/v3`, or the prefix of older servers (DCS-086).
+    /// The URL path prefix of the etcd API: `/v3`, or `/v3beta` or `/v3alpha` for older servers (DCS-086). Nil until
+    /// detected.
     private var apiPrefix: String?
     private var authToken: String?
     /// The response header with the highest Raft term. A response with a lower term comes from an isolated server
@@ -35,18 +35,18 @@ actor EtcdGateway: EtcdClient {
     private var headerWithHighestTerm: EtcdHeader?
     /// Whether a response with an outdated Raft term has arrived since the last valid response.
     private var hasSeenOldTerm = false
-    /// Counts the etcd leader changes seen in responses, and rebuilds of the etcd cluster.
+    /// Increases each time that a response reveals a new etcd leader or a rebuilt etcd cluster.
     private(set) var leaderChangeCount = 0
     /// The path of this node's ``EtcdMembership`` file. It is nil for clients such as `patronictl` that do not act as a
     /// cluster member.
     private let membershipFile: FilePath?
     private var membership: EtcdMembership?
-    /// Whether etcd is known to still list this node as a member. A node can be removed only while it is unreachable,
-    /// so this is reset whenever the node might have been unreachable: when no etcd server responds, and when the agent
-    /// needs a new lease.
+    /// Whether this node's etcd membership has been verified since the node was last possibly unreachable. Only an
+    /// unreachable node can be removed from etcd. The flag is therefore reset when no etcd server responds and when the
+    /// agent needs a new lease.
     private var isMembershipVerified = false
 
-    /// `discovery` overrides the default discovery, to use a name server other than the system's.
+    /// Creates the gateway. Pass `discovery` to look up SRV records with a name server other than the system's.
     init(
         settings: Etcd3Settings, seed: Int, time: any TimeSource, logger: Logger, discovery: EtcdDiscovery? = nil,
         membershipFile: FilePath? = nil
@@ -152,8 +152,8 @@ actor EtcdGateway: EtcdClient {
         return result
     }
 
-    /// Throws if this node was removed from the etcd cluster. A removed node still has a valid certificate, so the
-    /// agent itself has to refrain from using etcd.
+    /// Throws if this node was removed from the etcd cluster. The agent must enforce this itself, because etcd still
+    /// accepts the certificate of a removed node.
     private func verifyMembership(at host: String, by deadline: Moment) async throws(RequestFailure) {
         guard !isMembershipVerified, let membershipFile else { return }
         // Limit the time for reading the membership file. If the disk hangs, the previously read contents are used.
@@ -178,7 +178,8 @@ actor EtcdGateway: EtcdClient {
                     if case .outcomeUnknown(let failure, _) = error { throw .notApplied(failure) }
                     throw error
                 }
-                // An expired token is handled by the caller's request, after which this check runs again.
+                // If etcd returns an error, such as an expired token, skip the membership check. The caller's request
+                // renews the token, and the check then runs again.
                 guard case .success(let json) = result else { return }
                 list = json
             }
@@ -295,7 +296,7 @@ actor EtcdGateway: EtcdClient {
     func reload(_ new: Etcd3Settings, by deadline: Moment) async -> String? {
         do throws(HTTPFailure) { try await http.applyTLSSettings(new.tls) } catch { return "\(error)" }
         settings.tls = new.tls
-        // A reload often follows a change in etcd membership, so the next request refreshes the member list.
+        // Refresh the etcd member list on the next request, because a reload often follows a change in etcd membership.
         hosts.scheduleRediscovery()
         guard new.credentials != settings.credentials else { return nil }
         formerCredentials = formerCredentials ?? settings.credentials

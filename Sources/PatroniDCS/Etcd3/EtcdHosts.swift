@@ -19,7 +19,7 @@ struct EtcdHosts: Sendable {
     var discovery: EtcdDiscovery?
     private let usesFixedList: Bool
     private var memberListRefreshedAt: Moment?
-    /// How long the client URLs that the etcd servers advertise remain valid. If nil, they are valid for as long as the
+    /// How long etcd's member list is cached before it is fetched again. If nil, the list is kept for as long as the
     /// current server responds.
     var memberListLifetime: Duration?
 
@@ -40,8 +40,8 @@ struct EtcdHosts: Sendable {
         if !configuredURLs.isEmpty { currentURL = configuredURLs[abs(initialServerIndex % configuredURLs.count)] }
     }
 
-    /// Replaces the configured addresses with those found in DNS. The configured addresses might belong to another etcd
-    /// cluster, so they are used only if DNS returns none.
+    /// Replaces the configured etcd addresses with the addresses found in DNS, if there are any. DNS takes precedence,
+    /// because the configured addresses might belong to another etcd cluster.
     mutating func useDiscovered(_ addresses: [String]) {
         if addresses.isEmpty { return }
         let announced = urls.filter { !configuredURLs.contains($0) }
@@ -91,7 +91,8 @@ struct EtcdHosts: Sendable {
         if !urls.contains(currentURL) { urls.append(currentURL) }
     }
 
-    /// Adds the configured addresses again and schedules a DNS lookup, after no server has responded (DCS-077).
+    /// Called after no etcd server has responded. Adds the configured addresses back to the server list and schedules a
+    /// DNS lookup (DCS-077).
     mutating func scheduleRediscovery() {
         urls = (configuredURLs + urls).unique
         discovery?.isLookupDue = true
@@ -113,8 +114,8 @@ protocol EtcdClient: DCSGateway where Server == String {
 }
 
 extension EtcdClient {
-    /// The number of attempts per server that must fit before the deadline, with one, two, and three or more servers.
-    /// The values are the same as in Patroni (DCS-081).
+    /// Divides the timeout so that each etcd server gets three attempts if there is one server, two attempts if there
+    /// are two, and one attempt otherwise. The values are the same as in Patroni (DCS-081).
     static var attemptsPerServer: [Int] { [3, 2, 1] }
     var serverSwitchCount: Int { hosts.serverSwitchCount }
 

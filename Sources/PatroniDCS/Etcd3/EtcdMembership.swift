@@ -4,14 +4,14 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// Identifies this node's etcd member. The node belongs to its cluster for as long as etcd lists this member. etcd
-/// never reuses a member ID, so a replacement with the same name and address is a different member.
+/// Identifies this node's etcd member. The node belongs to the cluster only while etcd lists this member. etcd never
+/// reuses a member ID, so a replacement node is a different member even if it has the same name and address.
 package struct EtcdMembership: Sendable, Equatable {
     package var clusterID: String
     package var memberID: String
     package var peerURL: String
-    /// Whether an etcd quorum has confirmed that this member was removed. It is stored so that the removal is known
-    /// even while no other node is reachable.
+    /// Whether an etcd quorum has confirmed that this member was removed. The flag is saved to disk, so that the agent
+    /// detects the removal even if no other node is reachable.
     package var isRemoved = false
 
     package init(clusterID: String, memberID: String, peerURL: String) {
@@ -39,8 +39,8 @@ package struct EtcdMembership: Sendable, Equatable {
         ]
     }
 
-    /// The body of a linearizable `kv/range` request that is sent before `cluster/member/list`. etcd 3.4 serves the
-    /// member list from local state, which is known to be current only after such a read on the same server.
+    /// The body of a linearizable `kv/range` request. Sending it before `cluster/member/list` makes the server catch up
+    /// with the etcd cluster. This is necessary because etcd 3.4 returns the member list from the server's local state.
     package static let linearizableReadRequestBody: JSONObject = ["key": "AA==", "count_only": true]
 
     /// Whether a response to `cluster/member/list` proves that this node is no longer an etcd member. A snapshot

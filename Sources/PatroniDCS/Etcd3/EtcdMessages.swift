@@ -21,7 +21,8 @@ enum EtcdRequest {
         return body
     }
 
-    /// Requests at most one key written after `revision`, and the total number of keys.
+    /// Builds a request that detects changes cheaply. The response contains the total number of keys, and at most one
+    /// key that was written after `revision`.
     static func checkForChanges(under path: ClusterPath, afterRevision revision: Int64) -> JSONObject {
         var body = keyRange(under: path)
         body["min_mod_revision"] = .string(String(revision + 1))
@@ -141,7 +142,8 @@ struct EtcdAPIError: Error, Sendable, Hashable {
 
     var isLeaseLost: Bool { code == EtcdCode.notFound && message.contains("lease not found") }
     var isCompacted: Bool { code == EtcdCode.outOfRange || message.contains("compacted") }
-    /// Whether the token is missing, expired or lacks a permission, so that a new token might help (DCS-105).
+    /// Whether authenticating again might fix this error, because the token is missing, has expired or lacks a
+    /// permission (DCS-105).
     var requiresNewToken: Bool {
         code == EtcdCode.unauthenticated || code == EtcdCode.permissionDenied || message.contains("user name is empty")
             || message.contains("revision of auth store is old") || message.contains("auth revision")

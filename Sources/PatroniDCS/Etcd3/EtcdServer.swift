@@ -7,7 +7,7 @@ import PatroniHTTP
 import PatroniPorts
 import PatroniSupport
 
-/// The servers of an etcd cluster, accessed through their JSON gateway.
+/// The etcd v3 implementation of `KeyServer`. It accesses the etcd cluster through etcd's JSON gateway.
 struct EtcdServer: KeyServer {
     let dcsType = "etcd3"
     let capabilities = DCSCapabilities.transactions

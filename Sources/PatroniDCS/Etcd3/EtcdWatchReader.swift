@@ -8,7 +8,7 @@ enum EtcdWatchMessage: Sendable {
     /// The watch is established. The value is the server's current revision.
     case created(Int64)
     case events([KeyEvent])
-    /// No key has changed so far.
+    /// A progress notification: the watch is still running, and there are no new events.
     case noChangesYet
     /// The server ended the watch. `isCompacted` is true if its history no longer includes the requested revision.
     case ended(reason: String, isCompacted: Bool)

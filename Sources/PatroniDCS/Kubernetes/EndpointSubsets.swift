@@ -1,5 +1,5 @@
-// Computes the target of the leader Service: the subsets of its Endpoints (DCS-166), or EndpointSlices when a Lease is
-// used. Performs no I/O.
+// Computes the address to which the leader Service routes clients. The address is written to the Service's Endpoints
+// (DCS-166), or to EndpointSlices if the leader lock is a Lease. Performs no I/O.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -41,8 +41,8 @@ struct EndpointSubsets: Sendable {
             && (found["protocol"]?.string ?? "TCP") == (port.protocolName ?? "TCP")
     }
 
-    /// Returns the `targetRef` for this member's pod. An existing reference is reused, because its resource version
-    /// does not have to follow every change to the pod.
+    /// Returns the `targetRef` for this member's pod. An existing reference to the pod is reused even if its resource
+    /// version is old, because Kubernetes does not require the latest version.
     private func targetRef(_ pod: KubernetesObject, in current: JSON?) -> JSON {
         for subset in current?.array ?? [] {
             for address in subset["addresses"]?.array ?? []

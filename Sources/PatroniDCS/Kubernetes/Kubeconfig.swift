@@ -35,7 +35,7 @@ enum Kubeconfig {
         if let name = cluster["tls-server-name"]?.string, !name.isEmpty { access.expectedCertificateName = name }
         try readTLS(cluster: cluster, user: user, fileName: file, into: &access.tls)
         if let path = user["tokenFile"]?.string, !path.isEmpty {
-            // The token file takes precedence over an inline token, because the file is rotated.
+            // Prefer the token file to an inline token, because the token in the file is replaced when it is rotated.
             access.credentials = .tokenFile(FilePath(path))
         } else if let token = user["token"]?.string, !token.isEmpty {
             access.credentials = .token(token)

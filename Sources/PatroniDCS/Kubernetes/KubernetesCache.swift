@@ -6,12 +6,14 @@ import PatroniClusterModel
 /// version is kept, regardless of the order of arrival.
 struct KubernetesCache: Sendable {
     private(set) var objects: [String: KubernetesObject] = [:]
-    /// The resource version from which a watch resumes. It is nil before the first list request, and after the API
-    /// server has discarded the event history for that version.
+    /// The resource version from which a watch resumes. Nil means that the objects must be listed first: either they
+    /// have never been listed, or the API server has discarded the events since that version.
     private(set) var watchResumeVersion: KeyVersion?
-    /// The versions at which objects were deleted, so that a late response does not restore them.
+    /// The resource version at which each object was deleted, by object name. This prevents a delayed response from
+    /// adding a deleted object back to the cache.
     private var deletionVersions: [String: KeyVersion] = [:]
-    /// The number of changes to this cache so far. `lastChangeByName` records this count at each object's last change.
+    /// The number of changes to this cache so far. It serves as a logical clock, to detect objects that changed while a
+    /// request was in progress.
     private(set) var changeCount = 0
     private var lastChangeByName: [String: Int] = [:]
 
@@ -32,9 +34,9 @@ struct KubernetesCache: Sendable {
         return true
     }
 
-    /// Applies the response to a read or write that was sent when ``changeCount`` was `since`. If the cached object has
-    /// not changed since then, the response is accepted even with an older resource version, which means that the API
-    /// server's etcd was restored from a backup. Returns true if the cache changed.
+    /// Caches an object from the response to a read or write, and returns true if the cache changed. If the cached
+    /// object changed while the request was in progress, the newer version is kept. Otherwise the response is accepted
+    /// even with an older resource version, because that means that the API server's etcd was restored from a backup.
     mutating func applyResponse(_ object: KubernetesObject, changeCountAtRequest: Int) -> Bool {
         if lastChangeByName[object.name, default: 0] > changeCountAtRequest { return dcsIfNewer(object) }
         if objects[object.name]?.isSameState(as: object) == true { return false }
@@ -44,8 +46,8 @@ struct KubernetesCache: Sendable {
         return true
     }
 
-    /// Returns whether `object`, from a request that was sent when ``changeCount`` was `since`, is older than the
-    /// version that was already cached at that time. That indicates an etcd restore.
+    /// Returns whether `object` is older than the version that was already cached when the request was sent. If so, the
+    /// API server's etcd was restored from a backup.
     func indicatesEtcdRestore(_ object: KubernetesObject, changeCountAtRequest: Int) -> Bool {
         guard lastChangeByName[object.name, default: 0] <= changeCountAtRequest,
             let known = objects[object.name]?.version ?? deletionVersions[object.name]
@@ -70,9 +72,9 @@ struct KubernetesCache: Sendable {
         objects[name] = nil
     }
 
-    /// Applies a list response that was requested when ``changeCount`` was `since`. For objects that changed in the
-    /// cache since then, the newer version is kept. All other objects are taken from the list. Returns true if the list
-    /// revealed a change that no watch event had reported.
+    /// Updates the cache from a list response. If an object changed in the cache while the request was in progress, the
+    /// newer version is kept. All other objects are taken from the list. Returns true if the list contains a change
+    /// that the watch missed.
     @discardableResult
     mutating func replace(with list: KubernetesList, changeCountAtRequest: Int) -> Bool {
         let fresh = Dictionary(list.objects.map { ($0.name, $0) }, uniquingKeysWith: { $1 })

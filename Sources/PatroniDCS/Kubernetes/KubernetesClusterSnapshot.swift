@@ -1,5 +1,5 @@
-// Maps Kubernetes objects to the keys that every DCS has, so that one parser handles all of them (DCS-149 to DCS-153).
-// Performs no I/O.
+// Converts Kubernetes objects to the keys that the other DCS types use, so that all DCS types share one parser (DCS-149
+// to DCS-153). Performs no I/O.
 
 import PatroniClusterModel
 import PatroniDCSCore
@@ -9,7 +9,8 @@ import PatroniSupport
 /// A snapshot of the cluster's objects.
 struct KubernetesClusterSnapshot: Sendable {
     var lock: KubernetesObject?
-    /// The leader, with the TTL measured on the local clock. If nil, there is no leader, even if the record names one.
+    /// The holder of the leader lock, or nil if the lock is free or has expired. Expiry is measured on the local clock,
+    /// so the lock object might still contain a name.
     var leader: String?
     var configuration: KubernetesObject?
     var failover: KubernetesObject?
@@ -29,7 +30,8 @@ struct KubernetesClusterSnapshot: Sendable {
         copy(lock, "failsafe", as: ClusterKey.failsafe)
         if let lock {
             if let leader {
-                // Every renewal changes the object, so the transition count serves as the version of the leader key.
+                // Use the number of leader transitions as the leader key's version, because the resource version
+                // changes at every renewal.
                 let count = lock.annotations["transitions"] ?? "0"
                 keys[ClusterKey.leader] = StoredKey(value: leader, version: KeyVersion(count))
             }
@@ -44,8 +46,8 @@ struct KubernetesClusterSnapshot: Sendable {
         if let sync {
             let state = Self.annotationsAsJSON(of: sync, named: ["leader", "quorum", "sync_standby"])
             keys[ClusterKey.sync] = StoredKey(value: state.text(), version: sync.version)
-            // The `/sync` state and the successor list share one object, so that RBAC Roles need no permission for
-            // another object name.
+            // The successor list is stored in the same object as `/sync`, so that RBAC Roles do not have to grant
+            // access to an additional object.
             keys[ClusterKey.successors] = StoredKey(
                 value: sync.annotations["successors"] ?? "{}", version: sync.version)
         }
@@ -70,7 +72,7 @@ struct KubernetesClusterSnapshot: Sendable {
     }
 }
 
-/// The annotations that are written for each key.
+/// Builds the Kubernetes annotations that represent each DCS key.
 enum KubernetesAnnotations {
     /// Returns the annotations for the cluster status. Fields that are nil are left unchanged, and empty ones are
     /// deleted.

@@ -18,7 +18,7 @@ enum KubernetesCredentials: Sendable, Hashable {
 
 /// One address of the Kubernetes API.
 struct KubernetesServer: Sendable, Hashable {
-    /// The URL `https://host:port`. The server certificate must match the host.
+    /// The server's URL in the form `https://host:port`. The server certificate must match the host.
     var url: String
     /// The address to connect to instead of resolving the host name.
     var addressOverride: String?
@@ -55,7 +55,7 @@ struct KubernetesConnectionSettings: Sendable {
         var problem: FileError?
         for path in Kubeconfig.paths(environment) {
             do throws(FileError) { files.append((path, try FileReading.bytes(path))) } catch {
-                // If several files are listed, some of them can be missing.
+                // A missing kubeconfig file is not an error, provided that another listed file exists.
                 problem = problem ?? error
                 if FileReading.exists(path) { throw DCSError(.denied, "kubernetes: \(error)") }
             }

@@ -5,8 +5,8 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// Reading all Citus groups requires a client that was created without a group, because only then does its label
-/// selector match the objects of all groups.
+/// To read all Citus groups, create the client without a group. Otherwise its label selector does not match the objects
+/// of the other groups.
 extension KubernetesDCS: CitusGroupReader {
     func readGroups(by deadline: Moment) async throws(DCSError) -> [Int: Cluster] {
         try await readFromServer(watchedResources, by: deadline)

@@ -1,5 +1,5 @@
-// The leader lock (DCS-162 to DCS-166). It is a record in the leader object that is updated by compare-and-swap on the
-// resource version and is valid for its TTL.
+// Acquires, renews and releases the leader lock on Kubernetes (DCS-162 to DCS-166). The lock is a record with a TTL in
+// a Kubernetes object. Updates use compare-and-swap on the object's resource version.
 
 import Logging
 import PatroniClusterModel
@@ -30,8 +30,8 @@ extension KubernetesDCS {
         return outcome
     }
 
-    /// Takes the leader lock in a sealed failover. The conditional write to `/sync` decides which member wins. That
-    /// member is then allowed to overwrite the old leader's lock record.
+    /// Takes the leader lock in a sealed failover. The member first writes `/sync` with compare-and-swap. Only the
+    /// member whose write succeeds then overwrites the old leader's lock record.
     func takeOver(
         _ sync: SyncState, ifVersion version: KeyVersion, by deadline: Moment
     ) async -> LeaderLockResponse {
@@ -57,8 +57,8 @@ extension KubernetesDCS {
         }
     }
 
-    /// Acquires or renews the leader lock. During a migration to a Lease there are two lock objects. The previous one
-    /// (a ConfigMap or Endpoints) is taken first, because the other members rely on it.
+    /// Acquires or renews the leader lock. During a migration to a Lease, the legacy lock object (a ConfigMap or
+    /// Endpoints) is taken before the Lease, because other members still rely on the legacy lock.
     private func claimLeaderLock(
         _ claim: LeaderLockRequestKind, reporting report: [KubernetesMetadataEntry] = [], by deadline: Moment
     ) async -> LeaderLockResponse {
@@ -66,8 +66,8 @@ extension KubernetesDCS {
             let outcome = await claimLockObject(older, claim, with: report, by: deadline)
             guard outcome.isHeld else { return outcome }
         }
-        // If this member has just renewed the previous lock object, it is the leader. The Lease might not exist yet, so
-        // acquire it as in a leader race instead of renewing it.
+        // During a migration, the Lease might not exist yet, so acquire it instead of renewing it. This is safe,
+        // because this member has just renewed the legacy lock and is therefore the leader.
         let outcome = await claimLockObject(
             names.mainLock, names.legacyLock != nil && claim == .renewal ? .acquisitionIfFree : claim, with: report,
             by: deadline)
@@ -121,10 +121,10 @@ extension KubernetesDCS {
         return desired.replacementIfOutdated(current?.subsets)
     }
 
-    /// Detects that another client changed the addresses in the leader's Endpoints, for example by applying a manifest
-    /// with empty Endpoints. It then triggers an HA cycle immediately, which renews the lock and restores the
-    /// addresses, because clients cannot wait for the next regular cycle. This happens at most once per second, because
-    /// a Service with a selector overwrites the Endpoints repeatedly.
+    /// Triggers an immediate HA cycle if another client has changed the addresses in the leader's Endpoints, for
+    /// example by applying a manifest. That cycle renews the lock and restores the addresses, which shortens the outage
+    /// for clients. At most one cycle per second is triggered, because a Service with a selector overwrites the
+    /// Endpoints repeatedly.
     func detectMisroutedEndpoints(_ object: KubernetesObject, _ resource: KubernetesResource) {
         let lock = KubernetesObjectID(resource: resource, name: object.name)
         guard !isControlClient, resource == .endpoints, lock == names.mainLock || lock == names.legacyLock,
@@ -136,8 +136,8 @@ extension KubernetesDCS {
         changeContinuation.yield(.leader(member))
     }
 
-    /// Releases the leader lock. During a migration to a Lease, the previous lock object is released last, because the
-    /// other members rely on it.
+    /// Releases the leader lock. During a migration to a Lease, the legacy lock object is released after the Lease,
+    /// because other members still rely on the legacy lock.
     func releaseLeader(position: LSN?, by deadline: Moment) async -> WriteOutcome {
         await emptyEndpointSlices(by: deadline)
         let outcome = await releaseLockObject(names.mainLock, position, by: deadline)
@@ -207,8 +207,8 @@ extension KubernetesDCS {
         return other.isWritten ? outcome : other
     }
 
-    /// Annotates one lock object, unless it holds another member's leader record. The leader renews its own record in
-    /// the same write, as in Patroni.
+    /// Writes annotations to one lock object, unless another member is recorded there as the leader. If this member is
+    /// the leader, the same write also renews the lock, as in Patroni.
     private func annotateLockObject(
         _ lock: KubernetesObjectID, _ annotations: [KubernetesMetadataEntry], by deadline: Moment
     ) async -> WriteOutcome {

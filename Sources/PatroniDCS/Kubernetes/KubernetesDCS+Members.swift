@@ -10,8 +10,8 @@ import PatroniSupport
 
 extension KubernetesDCS {
     /// Writes this member's status and labels to its pod if they have changed (DCS-157). While Kubernetes considers the
-    /// pod lost or terminating, it also writes a periodic heartbeat, because other members treat such a pod as dead if
-    /// it has no updates.
+    /// pod lost or terminating, this method also writes a periodic heartbeat. Without the heartbeat, other members
+    /// would treat this member as dead.
     func publishMember(_ value: JSONObject, by deadline: Moment) async -> WriteOutcome {
         await ensureConfigurationService(by: deadline)
         let isLeader = lockHolder == member.text
@@ -31,8 +31,8 @@ extension KubernetesDCS {
             by: deadline)
     }
 
-    /// Returns a heartbeat annotation several times per TTL while Kubernetes considers this pod lost or terminating.
-    /// Otherwise the pod's own state is sufficient and the result is empty.
+    /// Returns a heartbeat annotation if one is due, and otherwise an empty array. Heartbeats are needed only while
+    /// Kubernetes considers this pod lost or terminating, and are then due four times per `ttl`.
     private func heartbeatIfDue() -> [KubernetesMetadataEntry] {
         guard cached(.pods, member.text)?.disruption != nil else {
             lastHeartbeatAt = nil
@@ -43,7 +43,8 @@ extension KubernetesDCS {
         return [KubernetesMetadataEntry(PodLivenessTracker.heartbeatAnnotation, time.wallTime.iso8601())]
     }
 
-    /// Removes the status and the role labels. The pod remains, but it is no longer a member and no Service selects it.
+    /// Removes the member status and the role labels from this member's pod. The pod keeps existing, but it is no
+    /// longer a cluster member and no Service selects it.
     func removeMember(by deadline: Moment) async -> WriteOutcome {
         var labels = [KubernetesMetadataEntry(settings.roleLabel, nil)]
         if let name = settings.temporaryRoleLabel { labels.append(KubernetesMetadataEntry(name, nil)) }
@@ -98,8 +99,8 @@ extension KubernetesDCS {
             "the pod \(pod.name) has no label \(missing.name)=\(missing.value): other members can't see it")
     }
 
-    /// Removes the leader label from other pods. A dead member cannot remove its own label, and the Service would keep
-    /// routing clients to it. A pod that has changed since it was cached is left alone, because its agent is alive.
+    /// Removes the leader label from other pods, so that the Service stops routing clients to a dead former leader. A
+    /// pod is skipped if it has changed since it was cached, because the change shows that its agent is alive.
     private func removeLeaderLabelFromOtherPods() {
         let stale = caches[.pods]?.objects.values.filter {
             $0.name != member.text && names.belongsToCitusGroup($0)

@@ -34,9 +34,9 @@ extension KubernetesDCS {
         Task { await gateway.refreshServers(ifOlderThan: age, by: deadline) }
     }
 
-    /// Returns how long a watch can be idle before its cache is compared with the API server. The limit is short for
-    /// the leader lock, which is written once per HA cycle, and long for objects such as pods that change only
-    /// occasionally.
+    /// Returns how long a watch can go without events before its cache is checked against the API server. The limit is
+    /// short for the leader lock, because the leader writes the lock in every HA cycle. It is long for objects that
+    /// rarely change, such as pods.
     private func maximumIdleTime(_ resource: KubernetesResource) -> Duration {
         resource == names.lockResource ? max(.seconds(3), timings.loopWait + .seconds(2)) : .seconds(90)
     }

@@ -1,5 +1,5 @@
-// Maintains the EndpointSlices that route the cluster's Service to the leader when the lock is a Lease. There is one
-// per address family.
+// Maintains the EndpointSlices that route the cluster's Service to the leader if the leader lock is a Lease. IPv4 and
+// IPv6 each have their own EndpointSlice.
 
 import Logging
 import PatroniClusterModel
@@ -18,7 +18,7 @@ struct LeaderEndpointSlice: Sendable {
     var addresses: [String]
     var ports: [KubernetesSettings.Port]
     var pod: KubernetesObject?
-    /// The owner object. Kubernetes deletes the slice together with it.
+    /// The Lease that owns the EndpointSlice. When the Lease is deleted, Kubernetes deletes the slice too.
     var owner: KubernetesObject?
 
     enum Family: String, Sendable, CaseIterable {
@@ -28,7 +28,8 @@ struct LeaderEndpointSlice: Sendable {
         init(of address: String) { self = address.contains(":") ? .ipv6 : .ipv4 }
     }
 
-    /// Returns the request body. The address family is included only if `isTableCreatedByLostTransaction` is true, because it is immutable.
+    /// Returns the request body for this EndpointSlice. The address family is included only for a new slice, because
+    /// Kubernetes does not allow it to change.
     func body(isNew: Bool) -> JSONObject {
         var labels = JSONObject(names.labels.map { ($0.name, .string($0.value)) })
         labels["kubernetes.io/service-name"] = .string(names.clientServiceName)
@@ -95,13 +96,13 @@ extension KubernetesDCS {
         return pod.podIPs.isEmpty ? [pod.podIP].compactMap { $0 } : pod.podIPs
     }
 
-    /// Points the EndpointSlices at this member, and afterwards checks them once per HA cycle. They are polled because
-    /// the documented RBAC permissions do not include watching them. The work runs in the background, because leader
-    /// lock operations must not wait for it.
+    /// Writes this member's address to the EndpointSlices, and then rechecks the slices once per HA cycle. Polling is
+    /// necessary because the documented RBAC permissions do not allow watching EndpointSlices. The work runs in the
+    /// background, so that it cannot delay leader lock operations.
     func updateEndpointSlicesIfNeeded() {
         guard settings.leaderLockObjectType == .lease, endpointSliceUpdateTask == nil, !isClosed else { return }
         let addresses = ownAddresses
-        // If the pod has no address yet, the previous leader's address is still removed.
+        // Continue even if the pod has no address yet, so that the previous leader's address is removed.
         if addresses.isEmpty, cached(.pods, member.text) == nil { return }
         let isRecheck = lastEndpointSliceWrite?.addresses == addresses
         if isRecheck, let last = lastEndpointSliceWrite?.at, time.now - last < timings.loopWait / 2 { return }
@@ -118,15 +119,16 @@ extension KubernetesDCS {
         }
     }
 
-    /// Forgets what was last written to the EndpointSlices, including writes in progress, because another member might
-    /// have changed the slices since.
+    /// Forces the next update to rewrite the EndpointSlices, because another member might have changed them. The result
+    /// of any write in progress is discarded.
     func forgetLastEndpointSliceWrite() {
         endpointSliceWriteGeneration += 1
         lastEndpointSliceWrite = nil
         endpointSliceUpdateTask = nil
     }
 
-    /// Empties the slices before the lock is released, because the cluster then has no leader.
+    /// Removes all addresses from the EndpointSlices. Called before the leader lock is released, so that the Service
+    /// stops routing clients to this member.
     func emptyEndpointSlices(by deadline: Moment) async {
         await endpointSliceUpdateTask?.value
         guard settings.leaderLockObjectType == .lease, lastEndpointSliceWrite != nil else { return }
@@ -158,11 +160,11 @@ extension KubernetesDCS {
             path: KubernetesResource.endpointslices.path(namespace, name),
             errorStatusesHandledByCaller: [.notFound, .forbidden])
         let stored = try await gateway.call(call, by: deadline)
-        // Without permission to read the slice, it is patched blindly. A patch that changes nothing is not stored.
+        // If reading the slice is forbidden, patch it unconditionally. Kubernetes ignores a patch that changes nothing.
         if stored.errorStatus == .forbidden { return try await write(slice, by: deadline) }
         if stored.isSuccess ? slice.matches(stored.json) : slice.addresses.isEmpty { return }
-        // Verify that this member still holds the leader lock. The slice might have been changed by a new leader that
-        // the cache does not show yet.
+        // Before restoring the slice, check with the API server that this member still holds the leader lock. A new
+        // leader might have changed the slice, and the cache might not show the new leader yet.
         let current = try await fetch(names.mainLock, by: deadline)
         guard current.flatMap({ LeaderRecord($0.annotations).leader }) == member.text else { return }
         logger.warning(
@@ -170,8 +172,9 @@ extension KubernetesDCS {
         try await write(slice, by: deadline)
     }
 
-    /// Removes a former leader's address from the Endpoints object that was the leader lock before a migration to a
-    /// Lease. Otherwise Kubernetes mirrors that address into another EndpointSlice of the same Service.
+    /// Removes a former leader's address from the Endpoints object that served as the leader lock before a migration to
+    /// a Lease. Otherwise Kubernetes would mirror the address into an EndpointSlice, and the Service would keep routing
+    /// clients to it.
     private func clearFormerLockEndpoints(keeping addresses: [String], by deadline: Moment) async {
         let place = KubernetesObjectID(resource: .endpoints, name: names.clientServiceName)
         guard names.legacyLock != place, let former = cached(place), LeaderRecord(former.annotations).renewTime != nil

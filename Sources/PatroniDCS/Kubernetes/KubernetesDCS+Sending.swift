@@ -23,13 +23,13 @@ extension KubernetesDCS {
     /// The result of one write request.
     enum SendResult: Sendable {
         case written(KubernetesObject)
-        /// The object already exists or has a different version. If `wasRepeated` is true, an earlier attempt of this
-        /// write might be the cause.
+        /// The object already exists or has a different version. If `wasRepeated` is true, the request was retried, and
+        /// its own earlier attempt might have caused the conflict.
         case conflict(wasRepeated: Bool)
         case objectNotFound
     }
 
-    /// Creates the object if the condition is `absent`, and patches it otherwise.
+    /// Creates the object if the condition is `keyAbsent`, and patches it otherwise.
     func send(
         _ write: KubernetesWrite, if condition: WriteCondition, by deadline: Moment
     ) async throws(DCSError) -> SendResult {
@@ -65,8 +65,9 @@ extension KubernetesDCS {
         return body
     }
 
-    /// Returns the write extended so that it also truncates an oversized timeline history on the configuration object.
-    /// Patroni or an earlier version might have written such a history, and the configuration might not fit next to it.
+    /// Returns `write` with an additional annotation that truncates the timeline history, if the configuration object
+    /// contains an oversized history. Patroni or an earlier release might have written such a history, which could
+    /// leave no room for the configuration.
     private func truncatingHistory(_ write: KubernetesWrite) -> KubernetesWrite {
         guard write.objectID == names.dataObject(names.configurationObjectName),
             let text = cached(write.objectID)?.annotations["history"],
@@ -81,15 +82,15 @@ extension KubernetesDCS {
 
     // MARK: Compare-and-swap with retries
 
-    /// The next step, chosen from the current state of an object.
+    /// The next step of a read-modify-write loop: write the object, or finish with an outcome.
     enum UpdateStep {
         case write(KubernetesWrite)
         case finish(WriteOutcome)
     }
 
-    /// Writes an object as `decide` specifies, and rereads it and retries after each conflict. The second argument of
-    /// `decide` is true if the object already contains the attempted write, whose response was lost. If `anyVersion` is
-    /// true, the write does not require the last seen version.
+    /// Calls `decide` with the current object and performs the write that it returns. After a conflict, rereads the
+    /// object and calls `decide` again. The second argument of `decide` is true if an earlier attempt was applied but
+    /// its response was lost. If `anyVersion` is true, the write is not conditional on the resource version.
     func readModifyWrite(
         _ place: KubernetesObjectID, anyVersion: Bool = false, by deadline: Moment,
         _ decide: (_ found: KubernetesObject?, _ isOurs: Bool) -> UpdateStep
@@ -102,7 +103,8 @@ extension KubernetesDCS {
             for _ in 0..<5 {
                 let isOurs = wasRepeated && tried?.annotations.areApplied(in: found?.annotations ?? [:]) == true
                 switch decide(found, isOurs) {
-                // The cache might be slightly stale, so only a decision based on the server's state is final.
+                // Finish only if the object was read from the API server. If it came from the cache, it might be stale,
+                // so reread it and decide again.
                 case .finish(let outcome): if isFromServer { return outcome }
                 case .write(let write):
                     tried = write

@@ -1,5 +1,5 @@
-// Runs one watch per Kubernetes resource type. A watch resumes where it stopped. If the API server no longer has those
-// events, the objects are listed again first (DCS-168).
+// Runs one watch per Kubernetes resource type. An interrupted watch resumes from its last resource version. If the API
+// server has discarded the events since that version, all objects are listed again first (DCS-168).
 
 import Logging
 import PatroniClusterModel
@@ -14,7 +14,7 @@ struct KubernetesWatchState: Sendable {
     /// The sequence number of the stream. Messages from earlier streams are ignored.
     var streamNumber: Int
     var task: Task<Void, Never>
-    /// Whether a server has accepted the stream and it has not ended.
+    /// Whether the watch stream is currently connected to an API server.
     var isOpen = false
     /// When the last message arrived or the cache was last compared with the server.
     var lastActivity: Moment?
@@ -23,8 +23,9 @@ struct KubernetesWatchState: Sendable {
     /// The server has requested, with `Retry-After`, that no watch be opened before this time.
     var earliestReconnectTime: Moment?
 
-    /// Returns the delay after consecutive failures. It grows because a server that rejects watches or ends them
-    /// immediately is overloaded. `jitter`, from 0 to 1, keeps members from reconnecting together.
+    /// Returns the delay before a watch reconnects. The delay grows with consecutive failures, to relieve an overloaded
+    /// API server that rejects or immediately ends watches. `jitter` (0 to 1) prevents all members from reconnecting at
+    /// the same time.
     static func backoff(failures: Int, jitter: Double) -> Duration {
         let length = Duration.backoff(after: failures + 1, first: .milliseconds(20), upTo: .seconds(30))
         return length - length * Int(jitter * 1000) / 3000
@@ -70,9 +71,9 @@ extension KubernetesDCS {
         startWatch(resource)
     }
 
-    /// Reloads all caches and restarts the watches after resource versions have decreased, as after an etcd restore.
-    /// Otherwise a watch that started from a version that the API server has not reached yet would stay open but report
-    /// nothing. `current` is a resource that has just been listed and needs no reload.
+    /// Reloads all caches and restarts the watches. Called when resource versions have decreased, as they do after an
+    /// etcd restore. The old watches would report nothing until the API server reached their version again. `current`
+    /// is skipped, because that resource has just been listed.
     func reloadCachesAfterEtcdRestore(except current: KubernetesResource? = nil) {
         guard !watches.isEmpty else { return }
         logger.warning(
@@ -103,7 +104,8 @@ extension KubernetesDCS {
         !isClosed && watches[resource]?.streamNumber == number
     }
 
-    /// Runs one connection. Returns the delay before the next one, or nil if the watch has been replaced or closed.
+    /// Runs one watch connection until it ends. Returns the delay before reconnecting, or nil if the watch has been
+    /// replaced or closed.
     private func runStream(
         _ resource: KubernetesResource, _ number: Int, _ failures: inout Int
     ) async -> Duration? {
@@ -150,8 +152,8 @@ extension KubernetesDCS {
             let delay = KubernetesResponse.retryDelay(seconds: stream.header("retry-after").flatMap { Int64($0) })
             watches[resource]?.earliestReconnectTime = time.now + delay
             if refusal.errorStatus == .gone { handleLostWatchHistory(of: resource) }
-            // Treat status 5xx as unreachable. It comes from a proxy whose API server is down, or from an API server
-            // that is behind the requested version.
+            // Treat status 5xx as an unreachable server. Either a proxy cannot reach the API server, or the API server
+            // has not reached the requested version yet.
             throw stream.status >= 500 ? DCSError(.unreachable, refusal.failure.explanation) : refusal.failure
         }
         watches[resource]?.isOpen = true
@@ -186,7 +188,7 @@ extension KubernetesDCS {
         case .failed(let reason, let retryAfter):
             watches[resource]?.earliestReconnectTime = time.now + retryAfter
             logger.info("kubernetes: the watch of \(resource.rawValue) ended: \(reason)")
-            // Whatever the reason was, a new list brings the cache up to date.
+            // After any watch error, list the objects again to bring the cache up to date.
             handleLostWatchHistory(of: resource)
             return false
         case .malformed:

@@ -24,8 +24,8 @@ extension KubernetesDCS {
             case .written(let object): return .written(object.version)
             case .objectNotFound: return .conflict
             case .conflict(let wasRepeated):
-                // The cache is stale, so the object is always reread. After a lost response, the conflict might be with
-                // this client's own write, in which case its annotations are present (DCS-163).
+                // A conflict shows that the cache is stale, so reread the object. If the object already has the
+                // annotations after a retry, an earlier attempt succeeded and only its response was lost (DCS-163).
                 let found = try await fetch(write.objectID, by: deadline)
                 guard wasRepeated, let found, annotations.areApplied(in: found.annotations) else { return .conflict }
                 return .written(found.version)
@@ -51,8 +51,8 @@ extension KubernetesDCS {
             if: version.map(WriteCondition.versionEquals) ?? .always, by: deadline)
     }
 
-    /// Writes the dynamic configuration if it is missing or unreadable. The check is on the annotation, because the
-    /// object also holds other annotations and can exist without the configuration.
+    /// Writes the dynamic configuration if the `config` annotation is missing or unreadable. The existence of the
+    /// Kubernetes object proves nothing, because the object also stores other annotations.
     func restoreConfiguration(_ values: JSONObject, by deadline: Moment) async -> WriteOutcome {
         let annotation = KubernetesMetadataEntry("config", values.text())
         return await addAnnotation(annotation, over: { !StoredConfiguration.isJSONObject($0) }, by: deadline)
@@ -133,8 +133,8 @@ extension KubernetesDCS {
         }
     }
 
-    /// Claims the right to bootstrap the cluster by writing an empty `initialize` annotation. Every member writes the
-    /// same value, so if a response is lost, `managedFields` shows which member wrote it.
+    /// Claims the right to bootstrap the cluster by writing an empty `initialize` annotation. All members write the
+    /// same value, so after a lost response `managedFields` is used to determine which member succeeded.
     func claimInitialize(by deadline: Moment) async -> WriteOutcome {
         await addAnnotation(KubernetesMetadataEntry("initialize", ""), as: initializeFieldManager, by: deadline) {
             found, mayBeOurs in
@@ -146,8 +146,8 @@ extension KubernetesDCS {
         }
     }
 
-    /// Writes an annotation to the configuration object if it is absent or `isReplaceable` accepts its value. Otherwise
-    /// `judge` determines the outcome from the existing annotation.
+    /// Writes an annotation to the configuration object if the annotation is absent or `isReplaceable` returns true for
+    /// its current value. Otherwise nothing is written, and `judge` returns the outcome.
     private func addAnnotation(
         _ annotation: KubernetesMetadataEntry, over isReplaceable: (String) -> Bool = { _ in false },
         as manager: String? = nil, by deadline: Moment,
@@ -171,9 +171,9 @@ extension KubernetesDCS {
     /// Kubernetes does not mirror annotated Endpoints into EndpointSlices.
     static let deletionProtectionAnnotation = KubernetesMetadataEntry("control-plane.alpha.kubernetes.io/leader", "{}")
 
-    /// Adds the annotation that protects Endpoints from deletion to objects that Patroni or an older version created.
-    /// Every member does this, because the leader might be down or run one of those programs. It runs in the
-    /// background, at most once per `ttl`.
+    /// Adds the deletion protection annotation to Endpoints that were created without it by Patroni or an earlier
+    /// release. Every member does this, because the leader might be down or might still run the older software. The
+    /// work runs in the background, at most once per `ttl`.
     func protectEndpointsFromDeletion() {
         let exposed = names.endpointsWithoutTraffic.filter { place in
             cached(place).map { $0.annotations[Self.deletionProtectionAnnotation.name] == nil } ?? false

@@ -9,8 +9,8 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// Keeps the cluster state in annotations of ConfigMaps or Endpoints and of pods, and reads it from caches updated by
-/// watches.
+/// The DCS client for Kubernetes. It stores the cluster state in annotations on pods and on ConfigMaps or Endpoints.
+/// Reads are served from caches that watches keep up to date.
 actor KubernetesDCS: DCSClient {
     nonisolated let dcsType = "kubernetes"
     nonisolated let capabilities: DCSCapabilities = .statusInLeaderObject
@@ -31,8 +31,8 @@ actor KubernetesDCS: DCSClient {
     var caches: [KubernetesResource: KubernetesCache] = [:]
     var watches: [KubernetesResource: KubernetesWatchState] = [:]
     var observedLeader = ObservedLeader()
-    /// The holder of the previous lock object (a ConfigMap or Endpoints), which members also take during a migration to
-    /// a Lease.
+    /// The holder of the legacy lock object (a ConfigMap or Endpoints). During a migration to a Lease, the leader holds
+    /// both that object and the Lease.
     var observedLegacyLockLeader = ObservedLeader()
     /// The leader of each Citus group. Used only by the client that reads all groups.
     var groupLeaders: [Int: (lock: ObservedLeader, older: ObservedLeader)] = [:]
@@ -40,8 +40,8 @@ actor KubernetesDCS: DCSClient {
     /// written since this member became the leader.
     var lastEndpointSliceWrite: (addresses: [String], at: Moment)?
     var endpointSliceUpdateTask: Task<Void, Never>?
-    /// The number of calls to ``forgetLastEndpointSliceWrite()``. It identifies EndpointSlice writes that started
-    /// before the latest call, whose results are discarded.
+    /// Incremented by ``forgetLastEndpointSliceWrite()``. If this number changes while an EndpointSlice write is in
+    /// progress, the result of the write is discarded.
     var endpointSliceWriteGeneration = 0
     /// The keys as of the last change notification. It is nil until all caches are populated.
     var lastReportedKeys: [String: StoredKey]?
@@ -50,13 +50,15 @@ actor KubernetesDCS: DCSClient {
     /// When the leader's Endpoints were last found to point to another address while this member was the leader.
     var endpointsLastFoundMisroutedAt: Moment?
 
-    /// The field manager name with which this process writes the `initialize` annotation. It is unique per process, so
-    /// that the write is not mistaken for that of an earlier agent process with the same member name.
+    /// The Kubernetes field manager name used for writing the `initialize` annotation. The name is unique to this
+    /// process, to distinguish its write from a write by an earlier agent process of the same member.
     let initializeFieldManager: String
-    /// The version that ``writeStatus`` last returned. It is returned again if the status is unchanged.
+    /// The version from the last ``writeStatus`` call. If the status is unchanged, the next call skips the write and
+    /// returns this version.
     var lastWrittenStatusVersion: KeyVersion?
-    /// Whether no further attempt is needed to create the headless Service that keeps the configuration Endpoints from
-    /// being deleted. It either exists or this member is not permitted to create it (DCS-167).
+    /// True if the headless Service for the configuration Endpoints exists, or if this member is not permitted to
+    /// create it (DCS-167). In both cases, no further attempt is made. The Service keeps Kubernetes from deleting the
+    /// Endpoints.
     var hasConfigurationService = false
     /// The earliest time for the next attempt to annotate Endpoints that kube-controller-manager might delete.
     var nextDeletionProtectionAttempt: Moment?
@@ -83,7 +85,8 @@ actor KubernetesDCS: DCSClient {
         names = KubernetesNames(cluster, settings: settings)
         podLabels = PodLabels(settings: settings)
         initializeFieldManager = "patroni-\(member.text.prefix(60))-\(time.now.nanoseconds)"
-        // A slow consumer loses the oldest changes. That is harmless, because any later change triggers a full read.
+        // If the buffer overflows, the oldest change events are dropped. This is harmless, because any later event
+        // makes the agent read all keys.
         (changes, changeContinuation) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(256))
     }
 
@@ -115,14 +118,14 @@ actor KubernetesDCS: DCSClient {
     var cachedLockObject: KubernetesObject? { cached(names.mainLock) }
     var cachedLegacyLockObject: KubernetesObject? { names.legacyLock.flatMap(cached) }
 
-    /// The holder of the leader lock, with the TTL measured on the local clock. During a migration to a Lease there are
-    /// two lock objects, and the holder of either one counts.
+    /// The holder of the leader lock, or nil if the lock is free or has expired on the local clock. During a migration
+    /// to a Lease, a member that holds either lock object counts as the holder.
     var lockHolder: String? {
         observedLeader.holder(at: time.now, ttl: timings.ttl)
             ?? observedLegacyLockLeader.holder(at: time.now, ttl: timings.ttl)
     }
 
-    /// The latest time at which any observed lock expires.
+    /// The time at which the leader lock expires. If there are two lock objects, this is the later expiry.
     private var latestLockExpiry: Moment? {
         [observedLeader.expiry(ttl: timings.ttl), observedLegacyLockLeader.expiry(ttl: timings.ttl)].compactMap { $0 }
             .max()
@@ -134,7 +137,8 @@ actor KubernetesDCS: DCSClient {
         processCacheChanges()
     }
 
-    /// Stores the response to a read or write that was sent when the cache's `changeCount` was `since`.
+    /// Caches an object from the response to a read or write. Reloads all caches if the object's version reveals an
+    /// etcd restore.
     func applyResponse(_ object: KubernetesObject, as resource: KubernetesResource, changeCountAtRequest: Int) {
         let isRollback =
             caches[resource]?.indicatesEtcdRestore(object, changeCountAtRequest: changeCountAtRequest) == true
@@ -188,14 +192,14 @@ actor KubernetesDCS: DCSClient {
     func memberPods(_ names: KubernetesNames) -> [KubernetesObject] {
         let (now, ttl) = (time.now, timings.ttl)
         return (caches[.pods]?.objects.values.filter { names.belongsToCitusGroup($0) } ?? []).filter { pod in
-            // patronictl reads only once and cannot tell how long a pod has gone without updates, so it judges by the
-            // pod's state alone.
+            // For patronictl, use only the pod's state. patronictl reads only once, so it cannot measure how long a pod
+            // has gone without updates.
             if isControlClient { return pod.disruption?.isDead(at: time.wallTime, ttl: ttl) != true }
             return pod.name == member.text || !podLiveness.hasExpired(pod.name, at: now, ttl: ttl)
         }
     }
 
-    /// Starts a timer for the expiry of the leader record, because no watch event reports it.
+    /// Starts a timer that fires when the leader lock expires, because Kubernetes sends no watch event for the expiry.
     private func scheduleExpiryAlarm() {
         guard lockExpiryTimer == nil, !isControlClient, !isClosed, upcomingLockExpiry() != nil else { return }
         let time = time

@@ -23,8 +23,8 @@ struct KubernetesRequest: Sendable {
 
 actor KubernetesGateway: DCSGateway {
     static let name = "kubernetes"
-    /// The number of attempts per server that must fit before the deadline, with one server and with several. The
-    /// values are the same as in Patroni (DCS-173).
+    /// Divides the timeout so that a single API server gets two attempts, and each of several API servers gets one
+    /// attempt. The values are the same as in Patroni (DCS-173).
     static let attemptsPerServer = [2, 1]
     nonisolated let time: any TimeSource
     nonisolated let logger: Logger
@@ -59,7 +59,7 @@ actor KubernetesGateway: DCSGateway {
         }
     }
 
-    /// Closes the connections in the background, because each unresponsive server delays the close by five seconds.
+    /// Closes the connections in the background, because closing takes five seconds for each unresponsive server.
     func close() {
         isClosed = true
         for server in transports.keys { dropConnections(to: server) }
@@ -119,13 +119,13 @@ actor KubernetesGateway: DCSGateway {
             used = open
             response = try await open.send(request(call, at: server), by: deadline)
         } catch {
-            // Drop all connections to this API server, because they might hang too. Keep them if the server has
-            // responded to another request in the meantime, or if they were opened after this request. One slow
-            // response must not cancel all other requests.
+            // After a failed request, drop all connections to this API server, because they might hang too. There are
+            // two exceptions, so that one slow response does not cancel all other requests: the server has responded to
+            // another request in the meantime, or the connections were opened after this request started.
             let isAlive = lastResponseTimes[server].map { $0 > began } ?? false
             if !isAlive, let used, transports[server] === used { dropConnections(to: server) }
-            // Only these errors indicate a certificate problem. A handshake can also fail because the server is
-            // shutting down.
+            // Treat only a name mismatch or a failed verification as a certificate problem. A TLS handshake can also
+            // fail because the server is shutting down.
             if case .tlsFailed(let reason) = error, server != servers.service,
                 reason.contains(CertificateNames.mismatchErrorCode) || reason.contains("CERTIFICATE_VERIFY_FAILED")
             {
@@ -157,8 +157,8 @@ actor KubernetesGateway: DCSGateway {
         return request
     }
 
-    /// Returns the token, rereading its small in-memory file when the cached one is too old. If the file is unreadable,
-    /// the previous token is used.
+    /// Returns the service account token. If the cached token is too old, the token file is read again (it is small and
+    /// on an in-memory file system). If the file is unreadable, the cached token is returned.
     private func freshToken(_ path: FilePath) -> String? {
         if let token, time.now - token.readAt < Self.tokenCacheDuration { return token.text }
         do throws(FileError) {
@@ -176,8 +176,8 @@ actor KubernetesGateway: DCSGateway {
         guard let address = server.addressOverride else { return try HTTPTransport(tls: access.tls, time: time) }
         let host = server.url.dropFirst(server.url.firstRange(of: "://")?.upperBound.utf16Offset(in: server.url) ?? 0)
         let name = Endpoint.splitHostAndPort(String(host), defaultPort: 443)?.host ?? String(host)
-        // Accept a certificate for the IP address only with `bypass_api_service`, where the address is the API server's
-        // published identity. With `tls-server-name`, the certificate must match the name.
+        // With `bypass_api_service`, also accept a certificate issued for the IP address, because Kubernetes publishes
+        // that address for the API server. With `tls-server-name`, the certificate must match that name.
         return try HTTPTransport(
             tls: access.tls, addressOverrides: [name: address], acceptsAddressCertificates: server != access.server,
             time: time
@@ -211,7 +211,7 @@ actor KubernetesGateway: DCSGateway {
         let last = servers.current
         servers.prefer(server)
         logger.info("Selected new K8s API server endpoint \(server.displayAddress)")
-        // This also moves the watch streams to the new server.
+        // Closing the connections to the previous server makes the watches reconnect to the new server.
         dropConnections(to: last)
     }
 

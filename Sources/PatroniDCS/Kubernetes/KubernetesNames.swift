@@ -57,7 +57,7 @@ struct KubernetesNames: Sendable, Hashable {
     /// The label selector for the objects of this Citus group only.
     var groupSelector: String { Self.selector(labels) }
 
-    /// The resource of the objects that hold everything except the leader lock.
+    /// The Kubernetes resource type (Endpoints or ConfigMaps) that stores all cluster data except the leader lock.
     var dataObjectResource: KubernetesResource { usesEndpoints ? .endpoints : .configmaps }
     /// The resource of the leader lock object.
     var lockResource: KubernetesResource { usesLease ? .leases : dataObjectResource }
@@ -67,8 +67,8 @@ struct KubernetesNames: Sendable, Hashable {
     func dataObject(_ name: String) -> KubernetesObjectID {
         KubernetesObjectID(resource: dataObjectResource, name: name)
     }
-    /// The previous leader lock object (a ConfigMap or Endpoints), which members hold in addition to the Lease during a
-    /// migration to a Lease.
+    /// The ConfigMap or Endpoints object that served as the leader lock before a migration to a Lease. During the
+    /// migration, the leader holds both locks. Nil if no migration is in progress.
     var legacyLock: KubernetesObjectID? {
         guard usesLease, let legacyLockResource else { return nil }
         return KubernetesObjectID(

@@ -11,8 +11,8 @@ struct KubernetesObject: Sendable, Hashable {
     /// `metadata.resourceVersion`.
     var version: KeyVersion
     var labels: [String: String]
-    /// The object's annotations. For a Lease, the fields of its spec are included too, under the annotation names that
-    /// ConfigMap and Endpoints locks use.
+    /// The object's annotations. For a Lease, this also contains the `spec` fields, renamed to the equivalent
+    /// annotations of a ConfigMap or Endpoints lock.
     var annotations: [String: String]
     /// The `subsets` of an Endpoints object, or nil for other kinds.
     var subsets: JSON?
@@ -56,7 +56,8 @@ struct KubernetesObject: Sendable, Hashable {
         }
     }
 
-    /// Compares versions numerically. The API documents them as opaque, but every API server uses numbers (DCS-160).
+    /// Returns whether this object's resource version is numerically lower than `other`. Kubernetes documents versions
+    /// as opaque, but every API server uses numbers (DCS-160).
     func isOlder(than other: KeyVersion) -> Bool {
         guard let mine = version.number, let theirs = other.number else { return version != other }
         return mine < theirs
@@ -92,7 +93,8 @@ struct KubernetesMetadataEntry: Sendable, Hashable {
 extension [KubernetesMetadataEntry] {
     var json: JSON { .object(JSONObject(map { ($0.name, JSON($0.value)) })) }
 
-    /// Returns whether all entries already have their values in `texts`.
+    /// Returns whether the labels or annotations in `texts` already match all of these entries, so that no write is
+    /// needed.
     func areApplied(in texts: [String: String]) -> Bool { allSatisfy { texts[$0.name] == $0.value } }
 }
 

@@ -15,7 +15,7 @@ enum KubernetesErrorStatus: Int, Sendable {
     case gone = 410
 }
 
-/// A result, or an error status with its reason.
+/// A response from the API server: either a JSON result, or an error status with its reason.
 struct KubernetesResponse: Sendable {
     var status: Int
     var json: JSON = .null
@@ -54,7 +54,7 @@ extension KubernetesResponse {
         let failure = DCSError(
             errorStatus == .forbidden ? .denied : .unavailable,
             "kubernetes \(server.displayAddress): status \(status): \(reason)")
-        // A server that is overloaded or denies access has not started to process the request.
+        // Status 403 (forbidden) and 429 (too many requests) guarantee that the request was not applied.
         throw [403, 429].contains(status) ? .notApplied(failure, after: wait) : .outcomeUnknown(failure, after: wait)
     }
 }

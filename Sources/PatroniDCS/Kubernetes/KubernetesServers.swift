@@ -33,7 +33,8 @@ struct KubernetesServers: Sendable, Hashable {
         serviceBypassState = bypasses ? .on(since: nil) : .off
     }
 
-    /// The servers in the order to try. The Service comes last, because it might route to a server that is not listed.
+    /// The API servers in the order in which they are tried. The `kubernetes` Service is the last resort, because it
+    /// might reach an API server that is missing from the list.
     var serversInRetryOrder: [KubernetesServer] {
         [current] + candidates.filter { $0 != current }
             + (candidates.contains(service) || current == service ? [] : [service])

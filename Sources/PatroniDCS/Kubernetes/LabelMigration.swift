@@ -1,5 +1,5 @@
-// Plans a change of the role label values without downtime: which Services to change, and when it is safe. Performs no
-// I/O.
+// Plans how to change the values of the pods' role label without downtime. The plan lists the Services to update and
+// checks that each step is safe. Performs no I/O.
 
 import PatroniConfiguration
 
@@ -9,9 +9,9 @@ package struct ServiceWithSelector: Sendable, Hashable {
     package var selector: [String: String]
 }
 
-/// A change of the pods' role label values, in two steps that an administrator starts. First the Services select a
-/// temporary label, whose values never change. The members can then be restarted one at a time with new values for the
-/// role label, and the second step switches the Services back.
+/// Changes the values of the pods' role label without downtime. An administrator first switches the Services to a
+/// temporary label with fixed values. The administrator then restarts the members one at a time with the new values,
+/// and finally switches the Services back to the role label.
 package struct LabelMigration: Sendable {
     package enum Step: String, Sendable, CaseIterable {
         /// Switches the Services to the temporary label.
@@ -30,7 +30,8 @@ package struct LabelMigration: Sendable {
 
     let roleLabel: String
     let temporaryLabel: String
-    /// The configured values of the role label. All other values are outdated.
+    /// The configured values of the role label for the leader and for replicas. Any other value on a pod is from before
+    /// the migration.
     let leaderValue: String
     let followerValue: String
 
@@ -41,7 +42,8 @@ package struct LabelMigration: Sendable {
         followerValue = settings.followerLabelValue
     }
 
-    /// Returns the role that a label value denotes. The value can be a configured one or the default of any version.
+    /// Returns the role for a value of the role label. Recognizes the configured values and the default values of all
+    /// versions.
     private func role(of value: String) -> String? {
         if [leaderValue, "primary", "master"].contains(value) { return "primary" }
         if [followerValue, "replica"].contains(value) { return "replica" }

@@ -18,8 +18,8 @@ struct LeaderRecord: Sendable, Hashable {
         transitions = annotations["transitions"]
     }
 
-    /// Returns the annotations that `name` writes to acquire or renew the lock. A new holder increments the transition
-    /// count, and a renewal preserves the acquisition time (DCS-163).
+    /// Returns the annotations that acquire or renew the leader lock for the member `name`. A change of leader
+    /// increments the transition count. A renewal keeps the original acquisition time (DCS-163).
     static func lockAnnotations(
         holder name: String, replacing last: LeaderRecord?, ttl: Duration, at time: WallTime
     ) -> [KubernetesMetadataEntry] {
@@ -27,7 +27,7 @@ struct LeaderRecord: Sendable, Hashable {
         let isSame = last?.leader == name
         // The count in a Lease is a 32-bit integer, so it restarts instead of overflowing.
         let count = last?.transitions.flatMap { Int32($0) }.flatMap { $0 < .max ? $0 : nil } ?? 0
-        // The count begins at zero for a record that never had a holder.
+        // The first holder of a lock does not count as a leader transition.
         let hadHolder = last.map { $0.leader != nil || $0.acquireTime != nil } ?? false
         return [
             KubernetesMetadataEntry("leader", name),
@@ -39,8 +39,8 @@ struct LeaderRecord: Sendable, Hashable {
     }
 }
 
-/// The last observed leader lock record and when it was first observed. The lock is valid for its TTL from that local
-/// time, so the clocks of other hosts are irrelevant.
+/// The most recent leader lock record, and the local time at which this member first saw it. The lock expires one TTL
+/// after that local time, so clock differences between hosts do not matter.
 struct ObservedLeader: Sendable, Hashable {
     private(set) var record = LeaderRecord([:])
     private(set) var firstObservedAt: Moment?

@@ -9,7 +9,8 @@ enum PodDisruption: Sendable, Hashable {
     case terminated
     /// The kubelet on its node is not responding. The agent might still be running.
     case lostNode
-    /// The pod was deleted and must be gone by `end`, which is `grace` after the deletion.
+    /// The pod is being deleted. `grace` is its termination grace period, and `end` is the time at which that period
+    /// ends.
     case deleted(grace: Duration, end: WallTime?)
 
     init?(_ pod: JSON) {
@@ -28,8 +29,8 @@ enum PodDisruption: Sendable, Hashable {
         }
     }
 
-    /// Returns whether the node controller marked the pod as not ready because its kubelet is unresponsive. A kubelet
-    /// reports a container-related reason, whereas the node controller does not.
+    /// Returns whether the node controller marked the pod as not ready because its kubelet is unresponsive. The
+    /// condition's `reason` shows this: only a kubelet sets a container-related reason.
     private static func isMarkedUnreadyByNodeController(_ status: JSON?) -> Bool {
         guard let ready = status?["conditions"]?.array?.first(where: { $0["type"]?.string == "Ready" }) else {
             return false
@@ -37,8 +38,8 @@ enum PodDisruption: Sendable, Hashable {
         return ready["status"]?.string == "False" && ["", "NodeNotReady"].contains(ready["reason"]?.string ?? "")
     }
 
-    /// Returns whether the pod is dead, judging by a single read, which cannot show how long it has gone without
-    /// updates.
+    /// Returns whether the pod's state alone proves that it is dead. Used by clients that read the pod only once and
+    /// therefore cannot track its heartbeats.
     func isDead(at time: WallTime, ttl: Duration) -> Bool {
         switch self {
         case .terminated: true
@@ -48,8 +49,8 @@ enum PodDisruption: Sendable, Hashable {
     }
 }
 
-/// Tracks when the agents of lost or terminating pods last wrote to their pod. An agent that is still running keeps
-/// writing heartbeats, and it remains a member for as long as it does.
+/// Tracks when each lost or terminating pod was last updated by its agent. Such a pod remains a cluster member for as
+/// long as its agent keeps writing heartbeats.
 struct PodLivenessTracker: Sendable {
     private struct LastUpdate: Sendable, Hashable {
         var disruption: PodDisruption
@@ -60,7 +61,7 @@ struct PodLivenessTracker: Sendable {
 
     private var lastUpdates: [String: LastUpdate] = [:]
 
-    /// The annotation with which an agent shows that it is alive when nothing else has changed.
+    /// The name of the pod annotation that holds the agent's heartbeat timestamp.
     static let heartbeatAnnotation = "confirmed"
 
     mutating func observe(_ pods: some Sequence<KubernetesObject>, at now: Moment) {
@@ -75,8 +76,8 @@ struct PodLivenessTracker: Sendable {
         lastUpdates = seen
     }
 
-    /// Returns whether the pod no longer counts as a member. That is the case once it has been without updates for as
-    /// long as a member key in another DCS would take to expire.
+    /// Returns whether a lost or terminating pod has gone without updates for too long to count as a member. The
+    /// timeout corresponds to the expiry of a member key in other DCS types.
     func hasExpired(_ name: String, at now: Moment, ttl: Duration) -> Bool {
         guard let sighting = lastUpdates[name] else { return false }
         return switch sighting.disruption {

@@ -38,8 +38,8 @@ struct PodLabels: Sendable {
             MemberState.initializing, .runningCustomBootstrap, .startingAfterCustomBootstrap, .creatingReplica,
         ].map(\.rawValue))
 
-    /// Returns the leader labels to remove from the pod of a member that is not the leader, whose own agent might be
-    /// dead. The result is empty if there are none.
+    /// Returns the leader labels that must be removed from the pod of a former leader, or an empty array if the pod has
+    /// none. The pod's own agent might be dead and unable to remove them.
     func staleLeaderLabels(in labels: [String: String]) -> [KubernetesMetadataEntry] {
         var entries: [KubernetesMetadataEntry] = []
         let leaders = [settings.leaderLabelValue, settings.standbyLeaderLabelValue]

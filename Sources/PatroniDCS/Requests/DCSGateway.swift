@@ -11,7 +11,8 @@ protocol DCSGateway: Actor {
 
     /// The name of the DCS in messages.
     static var name: String { get }
-    /// The number of attempts per server that must fit before the deadline. See ``RetrySchedule``.
+    /// The number of attempts per server that must fit into the timeout. The first element applies if there is one
+    /// server, the second if there are two, and so on. See ``RetrySchedule``.
     static var attemptsPerServer: [Int] { get }
     nonisolated var time: any TimeSource { get }
     nonisolated var logger: Logger { get }
@@ -19,15 +20,16 @@ protocol DCSGateway: Actor {
     /// Returns the servers to try, the current one first. `isRetry` is true if no server responded in the previous
     /// round.
     func serversToTry(isRetry: Bool, by deadline: Moment) async throws(RequestFailure) -> [Server]
-    /// Makes `server` the first one to try, after it responded and others did not.
+    /// Makes `server` the first server to try for later requests. Called when `server` responded after another server
+    /// failed.
     func makePreferredServer(_ server: Server)
     /// Called after a round in which no server responded.
     func handleAllServersFailed()
 }
 
 extension DCSGateway {
-    /// Tries the servers in order until one responds. Throws the most informative failure, in which case it is unknown
-    /// whether the request was applied.
+    /// Tries the servers in order until one responds. If none responds by the deadline, throws the most informative
+    /// error. The request might have been applied even then.
     func withRetries<Answer: Sendable>(
         isUrgent: Bool = true, by deadline: Moment,
         _ send: (Server, Moment) async throws(RequestFailure) -> Answer
@@ -45,8 +47,8 @@ extension DCSGateway {
                     isFirst = true
                 case .send(let server, let end):
                     let response = try await send(server, end)
-                    // Change the preferred server only if the first one failed. Preferring the first server again could
-                    // undo a switch that a concurrent request has made in the meantime.
+                    // Change the preferred server only after the first server has failed. If the first server
+                    // responded, leave the preference alone, because a concurrent request might have just changed it.
                     if !isFirst { makePreferredServer(server) }
                     return RetriedResponse(value: response, wasRepeated: attempts.mightHaveBeenApplied)
                 case .waitBeforeNextRound(let pause, let least):

@@ -5,8 +5,8 @@ struct LineReader: Sendable {
     /// The maximum line length. No DCS accepts objects larger than 1.5 MiB.
     private static let maximumLineLength = 8 << 20
 
-    /// Returns the complete, non-empty lines. Data that exceeds the limit is returned as it is, and the caller rejects
-    /// it as malformed.
+    /// Appends `bytes` to the buffer and returns all complete, non-empty lines. An incomplete line that exceeds the
+    /// maximum length is returned too, so that the caller rejects it as malformed.
     mutating func feed(_ bytes: [UInt8]) -> [[UInt8]] {
         buffer += bytes
         var lines: [[UInt8]] = []

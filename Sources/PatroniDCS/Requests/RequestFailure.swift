@@ -8,8 +8,8 @@ import PatroniHTTP
 @dynamicMemberLookup
 struct RetriedResponse<Response: Sendable>: Sendable {
     var value: Response
-    /// Whether an earlier attempt of the same request might have been applied. If so, a failed condition might have
-    /// been caused by that attempt.
+    /// Whether the request was retried after an attempt with an unknown outcome. If so, that attempt might have been
+    /// applied and caused the retry's condition to fail.
     var wasRepeated: Bool
 
     subscript<Part>(dynamicMember part: KeyPath<Response, Part>) -> Part { value[keyPath: part] }
@@ -20,13 +20,14 @@ enum RequestFailure: Error, Sendable {
     /// The request was not applied and retrying is useless, as with a wrong password, a missing permission or an
     /// invalid request.
     case permanentlyRejected(DCSError)
-    /// The request was not applied. Another server or a later attempt might succeed. `after` is the delay that the
+    /// The request was not applied. Another server or a later attempt might succeed. `retryAfter` is the delay that the
     /// server requested.
     case notApplied(DCSError, after: Duration? = nil)
     /// The request might have been applied. The response was lost or inconclusive.
     case outcomeUnknown(DCSError, after: Duration? = nil)
 
-    /// Converts a network failure. `prefix` names the DCS, and the server if the failure does not.
+    /// Converts a network failure. `prefix` starts the error message. It contains the DCS name, and also the server
+    /// address if `failure` lacks it.
     init(_ prefix: String, _ failure: HTTPFailure) {
         let converted = DCSError(.unreachable, "\(prefix) \(failure)")
         self = failure.wasNotSent ? .notApplied(converted) : .outcomeUnknown(converted)

@@ -5,16 +5,17 @@ import PatroniClusterModel
 import PatroniDCSCore
 import PatroniSupport
 
-/// Retries in rounds that try each server once, with growing delays between rounds (DCS-055).
+/// Schedules the retries of one DCS request. Each round tries every server once, and the delay between rounds grows
+/// (DCS-055).
 struct RetrySchedule<Server: Sendable>: Sendable {
     enum Step: Sendable {
-        /// Start a new round by discovering the servers, which must finish by this time. The remaining time is reserved
+        /// Start a new round by discovering the servers. Discovery must finish by the given time, so that time remains
         /// for the requests.
         case findServers(by: Moment)
         case send(Server, until: Moment)
         /// No server responded in this round. Members add jitter to the delay, so that they do not all retry at once.
         case waitBeforeNextRound(Duration, atLeast: Duration)
-        /// Stop retrying. The failure is nil if there was no time for even one attempt.
+        /// Stop retrying and report this error. The error is nil if the deadline passed before the first attempt.
         case giveUp(DCSError?)
     }
 
@@ -30,13 +31,13 @@ struct RetrySchedule<Server: Sendable>: Sendable {
     private(set) var mightHaveBeenApplied = false
     private var permanentFailure: DCSError?
     private var mostInformativeFailure: DCSError?
-    /// Whether the last attempt had so little time that its failure says nothing about the server's health.
+    /// Whether the last attempt had less than 500 ms, so that its failure is no evidence of a server problem.
     private var wasLastAttemptTooShort = false
     private var serverRequestedDelay: Duration = .zero
 
-    /// `attemptsPerServer` gives the number of attempts per server that must fit before the deadline, for one server,
-    /// two servers, and so on. The last entry applies to all larger clusters. A hanging server therefore never uses up
-    /// the whole timeout.
+    /// Creates a schedule that divides the timeout into attempts, so that a hanging server cannot use up all of it. The
+    /// first element of `attemptsPerServerByServerCount` applies if there is one server, the second if there are two,
+    /// and so on. The last element applies to all larger clusters.
     init(attemptsPerServer: [Int], isUrgent: Bool = true, by deadline: Moment) {
         (self.attemptsPerServer, self.isUrgent, self.deadline) = (attemptsPerServer, isUrgent, deadline)
     }
@@ -72,7 +73,7 @@ struct RetrySchedule<Server: Sendable>: Sendable {
 
     /// Records the failure of the last step.
     mutating func record(_ problem: RequestFailure) {
-        // If no server was found, the round is over.
+        // If server discovery failed, no servers remain to be tried, which ends the round.
         remainingServers = remainingServers ?? []
         switch problem {
         case .permanentlyRejected(let failure): permanentFailure = failure

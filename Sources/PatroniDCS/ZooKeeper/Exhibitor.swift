@@ -29,8 +29,8 @@ actor Exhibitor {
         http = try HTTPTransport(time: time)
     }
 
-    /// Returns the ZooKeeper servers, and polls Exhibitor in the background if a poll is due. It waits for the poll
-    /// only if no server is known yet. Returns nil if Exhibitor has never responded.
+    /// Returns the ZooKeeper servers, or nil if Exhibitor has never responded. Starts a background poll of Exhibitor if
+    /// one is due. The call waits for that poll only if no server is known yet.
     func servers(by deadline: Moment) async -> [Endpoint]? {
         if nextPoll.map({ time.now >= $0 }) ?? true, !isPolling {
             isPolling = true
@@ -44,8 +44,8 @@ actor Exhibitor {
 
     private func poll() async {
         defer { isPolling = false }
-        // Exhibitor runs on every ZooKeeper host, so the discovered hosts might be available when the configured ones
-        // are not.
+        // Try the previously discovered hosts as well as the configured hosts, because Exhibitor runs on every
+        // ZooKeeper host.
         var hosts = knownServers.map(\.host)
         hosts += settings.hosts.filter { !hosts.contains($0) }
         for host in hosts {

@@ -21,7 +21,7 @@ final class ZooKeeperChannel: Sendable {
         var closeReason: HTTPFailure?
         /// The batches that await responses, in the order in which they were sent.
         var pendingBatches: [PendingBatch] = []
-        /// The sequence numbers of the requests that are still waiting.
+        /// The sequence numbers of the requests that are waiting for a response.
         var waitingRequestNumbers: Set<Int> = []
         var lastRequestNumber = 0
     }
@@ -72,7 +72,8 @@ final class ZooKeeperChannel: Sendable {
         }
         let alarm = time.alarm(at: deadline) { [weak self] in self?.handleTimeout(number) }
         defer {
-            // A cancelled alarm might still fire, so the request must no longer count as waiting.
+            // Remove the request from the waiting set, so that its timeout handler does nothing if it fires despite the
+            // cancellation.
             state.withLock { _ = $0.waitingRequestNumbers.remove(number) }
             alarm.cancel()
         }
@@ -85,7 +86,8 @@ final class ZooKeeperChannel: Sendable {
         let end = state.withLock { state -> HTTPFailure? in
             if let end = state.closeReason { return end }
             state.pendingBatches.append(PendingBatch(outstandingCount: messages.count, continuation: continuation))
-            // Send under the lock, so that the pending batches are in the same order as the responses.
+            // Send while holding the mutex, so that `pendingBatches` stays in the order in which the responses will
+            // arrive.
             state.connection?.send(messages)
             return nil
         }

@@ -28,17 +28,18 @@ final class ZooKeeperConnection: Sendable {
         self.settings = settings
     }
 
-    /// Resumes `session`, or creates a session that lasts for `ttl`. Returns nil if the session has expired.
+    /// Resumes `session`, or creates a session with the given `ttl` if `session` is nil. Returns nil if the session has
+    /// expired.
     ///
-    /// The server informs the leader of the ZooKeeper ensemble before it responds, and that leader measures the TTL
-    /// from then on.
+    /// Before the server responds, it reports the session to the leader of the ZooKeeper ensemble, which restarts the
+    /// session's TTL.
     static func open(
         _ line: ZooKeeperChannel, _ session: ZooKeeperSession?, ttl: Duration, _ settings: ZooKeeperSettings,
         by deadline: Moment
     ) async throws(RequestFailure) -> ZooKeeperConnection? {
         var hello = ZooKeeperWireWriter()
-        // The protocol version and the last seen transaction ID. The latter is always zero, because stale responses are
-        // detected elsewhere.
+        // Write the protocol version and the last seen transaction ID. The transaction ID is always zero, because
+        // `SessionKeyBackend` detects stale responses itself.
         hello.writeInt32(0)
         hello.writeInt64(0)
         hello.writeInt32(Int32(clamping: ttl.inNanoseconds / 1_000_000))
@@ -90,8 +91,8 @@ final class ZooKeeperConnection: Sendable {
     /// Yields when a watched node changes. The stream ends with the connection.
     var watchEvents: AsyncStream<Void> { channel.events }
 
-    /// Sends the requests and returns their responses, including errors about a node's existence or version. Throws for
-    /// all other errors.
+    /// Sends the requests and returns their responses. Errors about a node's existence or version are returned in the
+    /// responses. All other errors are thrown.
     func send(_ requests: [ZooKeeperRequest], by deadline: Moment) async throws(RequestFailure) -> [ZooKeeperResponse] {
         let messages = requests.enumerated().map { $1.encoded(requestID: Int32($0 + 1), acl: settings.aclEntries) }
         var responses: [ZooKeeperResponse] = []

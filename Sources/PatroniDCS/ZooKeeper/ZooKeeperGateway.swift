@@ -9,8 +9,8 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// The ZooKeeper client. All requests share the one connection that holds the session. The server is therefore chosen
-/// by ``connectWithSession(by:)`` from `serverIndex`, and not by the retry loop as for other DCS types.
+/// The ZooKeeper client. All requests share one connection, which holds the session. Unlike in other DCS types, the
+/// retry loop does not choose the server: ``connectWithSession(by:)`` does.
 actor ZooKeeperGateway: DCSGateway {
     static let name = "zookeeper"
     static let attemptsPerServer = [2]
@@ -29,8 +29,8 @@ actor ZooKeeperGateway: DCSGateway {
     private var connection: ZooKeeperConnection?
     private var session: ZooKeeperSession?
     private var ttl = DCSTimings().ttl
-    /// Whether keys might be attached to the session. If so, the session is not closed on exit, so that the keys
-    /// survive an agent restart.
+    /// Whether the session must stay open when the agent exits. True if keys might be attached to the session, so that
+    /// those keys survive an agent restart.
     private var mustKeepSessionOnExit = false
     private var isConnectionLockHeld = false
 
@@ -61,9 +61,9 @@ actor ZooKeeperGateway: DCSGateway {
         }.value
     }
 
-    /// Renews the session by reconnecting. Only the response to a connection request proves that the leader of the
-    /// ZooKeeper ensemble has seen the renewal. For other requests, the connected server informs that leader later, or
-    /// never if it is isolated. The leader might then expire a session that this client considers valid.
+    /// Renews the session by reconnecting. Only a successful connection request proves that the leader of the ZooKeeper
+    /// ensemble has renewed the session. Other requests reach that leader late, or never if the connected server is
+    /// isolated. The session could then expire while this client still relies on it.
     func renewSession(
         _ id: String, isUrgent: Bool, by deadline: Moment
     ) async throws(DCSError) -> SessionGrant? {
@@ -84,8 +84,8 @@ actor ZooKeeperGateway: DCSGateway {
 
     // MARK: Requests
 
-    /// Sends requests. If `session` is given, they are sent only in that session, and the result is nil if it has
-    /// expired.
+    /// Sends requests on the shared connection. If `session` is given and is no longer the current session, nothing is
+    /// sent and the result is nil.
     func send(
         _ requests: [ZooKeeperRequest], in session: String? = nil, isUrgent: Bool, by deadline: Moment
     ) async throws(DCSError) -> RetriedResponse<[ZooKeeperResponse]?> {
@@ -128,8 +128,8 @@ actor ZooKeeperGateway: DCSGateway {
 
     // MARK: Connections
 
-    /// Waits for the exclusive right to open a connection. Two concurrent attempts would each create a session, or take
-    /// the session from each other.
+    /// Waits until no other task is opening a connection. Two concurrent attempts would create two sessions, or would
+    /// take the same session from each other.
     private func acquireConnectionLock(by deadline: Moment) async throws(RequestFailure) {
         while isConnectionLockHeld {
             guard time.now < deadline else {
@@ -142,7 +142,7 @@ actor ZooKeeperGateway: DCSGateway {
 
     /// Connects and resumes the session, or creates a new one if it has expired.
     private func connectWithSession(by deadline: Moment) async throws(RequestFailure) -> ZooKeeperConnection {
-        // A server that closed the connection is tried last.
+        // If the previous connection was closed, continue with the next server.
         if connection?.isClosed == true { serverIndex += 1 }
         connection?.close()
         connection = nil

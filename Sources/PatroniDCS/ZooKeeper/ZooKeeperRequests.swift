@@ -3,7 +3,8 @@
 import PatroniConfiguration
 
 enum ZooKeeperRequest: Sendable {
-    /// If `watch` is true, this connection is notified once, of the next change.
+    /// Reads a node's metadata. If `watch` is true, the server sends one notification on this connection when the node
+    /// next changes.
     case getMetadata(String, watch: Bool = false)
     case getValue(String, watch: Bool = false)
     case getChildren(String, watch: Bool = false)
@@ -104,8 +105,8 @@ extension ZooKeeperRequest {
         return response
     }
 
-    /// Returns the error of a transaction. The response has one result per change. If one change failed, all results
-    /// are errors, and those of the other changes only indicate that they were not applied.
+    /// Returns the error code of a failed transaction, or zero on success. The response has one result per operation.
+    /// If one operation fails, the others report a generic "not applied" error, which is skipped.
     private static func transactionErrorCode(in body: inout ZooKeeperWireReader) throws(ZooKeeperDecodingError) -> Int32
     {
         while true {

@@ -46,8 +46,8 @@ extension ZooKeeperServer {
         -> ZooKeeperNodeSnapshot
     {
         let keys = Set(write.operations.compactMap(\.key) + [write.conditionKey]).map(path)
-        // Read the directories before the keys. A key that is created in between then makes the transaction fail (see
-        // `preconditions`).
+        // Read the directories before the keys, so that the transaction fails if a key is created between the two reads
+        // (see `preconditions`).
         let directories = Set([clusterNodePath] + keys.flatMap(directoriesAbove)).sorted()
         let paths = directories + keys
         let responses = try await send(
@@ -76,8 +76,8 @@ extension ZooKeeperServer {
         Dictionary(zip(paths, responses).filter { $1.nodeMetadata != nil }, uniquingKeysWith: { $1 })
     }
 
-    /// Returns the directories between the cluster directory and `path`, such as `/service/demo/members`. The client
-    /// might have no permissions above the cluster directory.
+    /// Returns the directories between the cluster directory and `path`, such as `/service/demo/members`. Directories
+    /// above the cluster directory are omitted, because the client might not be permitted to access them.
     private func directoriesAbove(_ path: String) -> [String] {
         path.indices.dropFirst(clusterNodePath.count + 1).filter { path[$0] == "/" }.map { String(path[..<$0]) }
     }
@@ -165,8 +165,8 @@ extension ZooKeeperServer {
     }
 }
 
-/// Decides when a member must re-create its key instead of updating it. Patroni watches the list of members but not
-/// their values, so only a re-creation makes the leader notice a change (DCS-135).
+/// Decides when a member must delete and re-create its key instead of updating it. A leader that runs Patroni watches
+/// only the list of member keys, so it is not notified of a changed value (DCS-135).
 enum MemberKeyChange {
     private static let significantFields = ["state", "tags", "version", "checkpoint_after_promote"]
 

@@ -44,9 +44,9 @@ final class ZooKeeperServer: KeyServer {
     // MARK: Reading
 
     func read(isNewest: Bool, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeySnapshot {
-        // For a quorum read, start with a transaction that only checks a node. Even if the node does not exist, the
-        // transaction goes through a quorum, and the responding server has caught up with it. The check uses the
-        // cluster directory, because access to other nodes might be denied.
+        // For a quorum read, first send a transaction that only checks a node. Every transaction goes through a quorum,
+        // even a failing one, so the server is up to date afterwards. The transaction checks the cluster directory,
+        // because access to other nodes might be denied.
         let first: ZooKeeperRequest =
             isNewest
             ? .transaction([.checkVersion(clusterNodePath, version: ZooKeeperChange.anyVersion)])
@@ -111,8 +111,8 @@ final class ZooKeeperServer: KeyServer {
     ) async throws(DCSError) {
         let connection = try await gateway.openSeparateConnection(attempt: attempt, by: deadline)
         let timeout = connection.session.grantedTTL / 3
-        // Send periodic requests, because a host that is down does not close its connections, and an idle session
-        // expires.
+        // Send periodic keep-alive requests. They prevent the idle session from expiring, and they detect a server host
+        // that went down without closing the connection.
         let keepAlive = Task { [time, clusterNodePath] in
             while !Task.isCancelled, !connection.isClosed {
                 await time.sleep(until: time.now + timeout)

@@ -1,5 +1,5 @@
-// The local cache of a cluster's keys, updated by a watch (DCS-103). It performs no I/O, and it determines when cached
-// keys can be used.
+// The local cache of a cluster's keys, updated by a watch (DCS-103). The cache also tracks whether it is current enough
+// to replace a DCS read. Performs no I/O.
 
 import PatroniClusterModel
 import PatroniPorts
@@ -13,15 +13,15 @@ package struct KeyCache: Sendable {
     package private(set) var revision: Int64?
     /// The highest revision seen in this client's own writes and reads. A cache older than this is not used.
     package private(set) var minimumUsableRevision: Int64 = 0
-    /// The last time at which the cache was known to be complete. It is nil if no watch is running or if nothing has
-    /// been read since the watch started. Watch events do not advance it, because a host that was frozen receives old
-    /// events when it resumes.
+    /// When a DCS server last confirmed that the cache contains every change. Nil if no watch is running, or if nothing
+    /// has been read since the watch started. Watch events do not count as confirmation, because a frozen host receives
+    /// old events when it resumes.
     package private(set) var confirmedCompleteAt: Moment?
 
     package init() {}
 
-    /// Returns whether the cache can be used instead of a read. That requires an open watch, a confirmation by a DCS
-    /// server within `age`, and that no known write is missing.
+    /// Returns whether the cache can be used instead of a DCS read. The watch must be open, a DCS server must have
+    /// confirmed the cache within `age`, and the cache must include all of this client's writes.
     package func isFresh(_ now: Moment, within age: Duration) -> Bool {
         guard let confirmedCompleteAt, let revision else { return false }
         return now - confirmedCompleteAt <= age && revision >= minimumUsableRevision
@@ -34,9 +34,9 @@ package struct KeyCache: Sendable {
         minimumUsableRevision = max(minimumUsableRevision, revision)
     }
 
-    /// Replaces the keys with the result of a read and returns the changes. If `isNewest` is true, the result comes
-    /// from a quorum and is accepted even if the cache has a higher revision, which means that the DCS cluster was
-    /// rebuilt.
+    /// Replaces the cached keys with the result of a read and returns the changes. A result with a lower revision than
+    /// the cache is ignored, unless `isNewest` is true. A lower revision from a quorum read means that the DCS cluster
+    /// was rebuilt.
     package mutating func replace(_ read: [String: StoredKey], at revision: Int64, isNewest: Bool) -> [DCSChange] {
         if let own = self.revision, revision < own, !isNewest { return [] }
         let changes = self.revision == nil ? [] : DCSChange.between(keys, read)
@@ -46,24 +46,26 @@ package struct KeyCache: Sendable {
         return changes
     }
 
-    /// Records that a server queried at `moment` had no changes that are missing from the cache.
+    /// Records that a DCS server confirmed that the cache contained every change up to `moment`.
     package mutating func markConfirmedComplete(at moment: Moment) {
         confirmedCompleteAt = max(confirmedCompleteAt ?? moment, moment)
     }
 
-    /// Records that no key of this cluster changed up to `revision`. The revisions in between affected other keys.
+    /// Advances the cache to `revision` without changing any key. Call this if the revisions in between changed only
+    /// keys outside this cluster.
     package mutating func advance(to revision: Int64) {
         guard let own = self.revision else { return }
         self.revision = max(own, revision)
     }
 
-    /// Records that a new watch continues exactly where the previous one stopped. No event is missing, but the cache is
-    /// not fresh until a DCS server confirms it.
+    /// Records that a new watch has resumed without missing any event. The cache can be used again after a DCS server
+    /// has confirmed it.
     package mutating func recordWatchResumed() {
         if revision != nil { confirmedCompleteAt = confirmedCompleteAt ?? Moment(nanoseconds: 0) }
     }
 
-    /// Marks the cache as unconfirmed because the stream has ended or might have ended.
+    /// Prevents use of the cache until a DCS server confirms it again. Called when the watch stream has ended or might
+    /// have ended.
     package mutating func markUnconfirmed() { confirmedCompleteAt = nil }
 
     /// Invalidates the cache because the DCS servers no longer have the events that the watch needs in order to resume.

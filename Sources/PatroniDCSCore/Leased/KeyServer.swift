@@ -1,14 +1,14 @@
-// The interface to a DCS with sessions, revisions and transactions. `SessionKeyBackend` decides which request to send and
-// when.
+// The interface to a DCS with sessions, revisions and transactions. `SessionKeyBackend` decides which request to send
+// and when.
 
 import PatroniClusterModel
 import PatroniPorts
 import PatroniSupport
 
-/// The servers of one DCS, such as an etcd cluster. Keys are relative to the cluster path.
+/// Low-level access to the servers of one DCS, such as an etcd cluster. Keys are relative to the cluster path.
 ///
-/// Every call returns by its deadline. `isUrgent` is false if a delay is harmless. Such calls are retried less often
-/// after an outage.
+/// Every call returns by its deadline. Calls with `isUrgent` set to false can tolerate a delay, so they are retried
+/// less often after an outage.
 package protocol KeyServer: Sendable {
     var dcsType: String { get }
     var capabilities: DCSCapabilities { get }
@@ -22,8 +22,8 @@ package protocol KeyServer: Sendable {
     var supportsCacheValidation: Bool { get }
 
     func createSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> SessionGrant
-    /// Renews the session, or returns nil if it has expired. Success does not prove that a quorum agrees: a DCS server
-    /// whose disk hangs keeps renewing sessions that the other servers have expired.
+    /// Renews the session, or returns nil if it has expired. A successful renewal does not prove that the session is
+    /// valid. A DCS server with a hung disk keeps renewing a session after the other servers have expired it.
     func renewSession(
         _ id: String, isUrgent: Bool, by deadline: Moment
     ) async throws(DCSError) -> SessionGrant?
@@ -36,8 +36,8 @@ package protocol KeyServer: Sendable {
         -> KeyChangeCheck
     func write(_ write: KeyWrite, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeyWriteResult
 
-    /// Passes all changes since `revision` to `handle` until it returns false, the stream fails or the task is
-    /// cancelled. `attempt` selects the server. The stream must be open by `deadline`.
+    /// Passes each change since `revision` to `handle`. Returns when `handle` returns false, the stream fails or the
+    /// task is cancelled. `attempt` selects the server. `deadline` limits only the time to open the stream.
     func watch(
         from revision: Int64, attempt: Int, by deadline: Moment, _ handle: (KeyWatchMessage) -> Bool
     ) async throws(DCSError)
@@ -58,8 +58,8 @@ extension KeyServer {
     }
 }
 
-/// A newly created or renewed session. The DCS keeps it for `validity`, which can differ from the requested TTL.
-/// `revision` is the DCS revision at the time of the response.
+/// A newly created or renewed session. `validity` is the TTL that the DCS granted, which can differ from the requested
+/// TTL. `revision` is the DCS revision at the time of the response.
 package typealias SessionGrant = (id: String, validity: Duration, revision: Int64?)
 
 package typealias KeySnapshot = (keys: [String: StoredKey], revision: Int64)
@@ -97,12 +97,13 @@ package struct KeyWrite: Sendable, Hashable {
 }
 
 package enum KeyWriteResult: Sendable {
-    /// `hasChanged` is false if there was nothing to delete. No watch event follows in that case.
+    /// The write was applied at `revision`. `hasChanged` is false for the deletion of a key that did not exist, which
+    /// produces no watch event.
     case applied(revision: Int64, hasChanged: Bool)
     /// The condition failed. The first value is the current state of the key. If `wasRepeated` is true, an earlier
     /// attempt of the same write might have been applied.
     case conditionFailed(ExistingKey?, wasRepeated: Bool)
-    /// The session to which a key was to be attached has expired.
+    /// The write failed, because it would have attached a key to an expired session.
     case sessionLost
 }
 
@@ -123,7 +124,7 @@ package enum KeyWatchMessage: Sendable {
     case events([KeyEvent])
     /// The current state of all keys, from a DCS that does not report individual changes.
     case fullSnapshot(KeySnapshot)
-    /// No key has changed so far.
+    /// A progress notification: the watch is still running, and there are no new events.
     case noChangesYet
     /// The watch ended. `isCompacted` is true if the server's history no longer includes the requested revision.
     case ended(reason: String, isCompacted: Bool)

@@ -1,5 +1,5 @@
-// Validates the key cache. The response to each session renewal includes the revision of the responding server, so most
-// checks need no extra request. A quorum read is used where correctness depends on it.
+// Checks that the key cache is up to date. Most checks need no extra request, because each session renewal returns the
+// DCS revision. A quorum read is used if stale data would be unsafe.
 
 import PatroniClusterModel
 import PatroniPlatform
@@ -17,7 +17,7 @@ struct ObservedRevision: Sendable, Hashable {
 /// Records when a quorum read last confirmed that the key cache was complete.
 struct QuorumConfirmation: Sendable, Hashable {
     var readSentAt: Moment
-    /// The term of the DCS servers, which changes with each of their elections, at the time of the quorum read.
+    /// The election term of the DCS servers at the time of the quorum read.
     var term: Int
 }
 
@@ -28,23 +28,25 @@ extension SessionKeyBackend {
     /// Whether this member is the leader according to the cache, that is, the leader key is attached to its session.
     private var isLeader: Bool { session.id != nil && cache.keys[ClusterKey.leader]?.session == session.id }
 
-    /// Whether another member is the leader according to the cache. This member then has no lease to lose and no leader
-    /// lock to acquire, so its requests are not urgent.
+    /// Whether the cache shows another member as the leader. If so, this member's DCS requests are not urgent, because
+    /// it does not have to renew or acquire the leader lock.
     var isFollower: Bool {
         guard let leader = cache.keys[ClusterKey.leader] else { return false }
         return leader.session != session.id && leader.version != acquiredLeaderKeyVersion
     }
 
-    /// Before a read, renews the session of a non-leader if renewal is due, because the revision in the response shows
-    /// whether the key cache is current. The leader skips this, because it renews immediately after reading.
+    /// Renews a non-leader's session before a read, if renewal is due. The response contains the DCS revision, which
+    /// shows whether the key cache is up to date. The leader skips this step, because it renews its session immediately
+    /// after the read.
     func validateCacheBySessionRenewal(by deadline: Moment) async {
         guard cache.confirmedCompleteAt != nil, session.id != nil, !isLeader else { return }
         // Use at most half of the remaining time, because a server might be able to serve reads but not renewals.
         _ = try? await ensureSession(by: time.now + (deadline - time.now) / 2)
     }
 
-    /// Compares the key cache with the DCS revision from the last session renewal. If other clusters write to the same
-    /// DCS, the revision advances anyway, and a small request verifies that this cluster's keys are unchanged.
+    /// Checks that the key cache is up to date by comparing it with the DCS revision from the last session renewal. A
+    /// higher DCS revision might be caused by other clusters in the same DCS, so in that case a small request checks
+    /// this cluster's keys.
     func validateCache(by deadline: Moment) async throws(DCSError) {
         guard let seen = revisionAtLastRenewal.take(), isWatchOpen, cache.confirmedCompleteAt != nil else { return }
         // The DCS server reported an older revision than the cache had. Either that server is lagging or the DCS
@@ -57,9 +59,9 @@ extension SessionKeyBackend {
         _ = try await quorumConfirmedKeys(by: deadline)
     }
 
-    /// Returns whether the key cache was confirmed by a quorum read recently enough. A DCS server whose disk hangs
-    /// keeps reporting an old revision, so a stale cache would appear current. Non-leaders therefore perform a quorum
-    /// read periodically, and whenever the DCS servers elect a new leader.
+    /// Returns whether a quorum read has confirmed the key cache within ten `ttl` periods and since the last DCS leader
+    /// election. The revision from a single DCS server is not enough: a server with a hung disk keeps reporting an old
+    /// revision, which makes a stale cache appear current.
     private func hasRecentQuorumConfirmation() async -> Bool {
         guard let quorumConfirmation, time.now - quorumConfirmation.readSentAt < session.timings.ttl * 10 else {
             return false
@@ -67,7 +69,8 @@ extension SessionKeyBackend {
         return await server.dcsLeaderTerm == quorumConfirmation.term
     }
 
-    /// Returns the keys according to a quorum. Usually a small request is enough to show that the cache is complete.
+    /// Returns the cluster's keys as confirmed by a DCS quorum. Usually a small request confirms the cache, so that the
+    /// keys do not have to be read again.
     func quorumConfirmedKeys(by deadline: Moment) async throws(DCSError) -> [String: StoredKey] {
         // If the cache is behind the last observed revision, wait briefly, because the watch event might still be in
         // transit.
@@ -82,12 +85,12 @@ extension SessionKeyBackend {
         return try await readFromServer(isNewest: true, by: deadline)
     }
 
-    /// Returns the cached keys if a quorum confirms that they are unchanged, or nil if they might have changed. If no
-    /// key was written and the number of keys is the same, no key was deleted either.
+    /// Returns the cached keys if a quorum confirms that they are unchanged, or nil if they might have changed. Writes
+    /// are detected by revision, and deletions by the number of keys.
     private func cachedKeysIfUnchanged(by deadline: Moment) async throws(DCSError) -> [String: StoredKey]? {
         let term = await server.dcsLeaderTerm
-        // After the DCS servers' term has changed, the same revision can contain different keys, so a full read is
-        // required.
+        // Require a full read if the DCS election term has changed, because the same revision number might now refer to
+        // different data.
         guard term == quorumConfirmation?.term else { return nil }
         let (keys, base) = (cache.keys, cache.revision ?? 0)
         let (sent, number) = (time.now, watchStreamNumber)

@@ -54,13 +54,13 @@ extension SessionKeyBackend {
         await claimLeaderKey(name, .acquisitionIfFree, by: deadline)
     }
 
-    /// Renews the leader lock. Normally only the session is renewed, because a change to the key would wake the other
-    /// members (DCS-196). A missing key is not re-created: another member might have been the leader in the meantime,
-    /// and only a leader race checks for that.
+    /// Renews the leader lock. Normally only the session is renewed, because writing the leader key would wake the
+    /// other members (DCS-196). A missing leader key is not re-created, because another member might have been the
+    /// leader in the meantime. Only a leader race checks for that.
     ///
-    /// A successful session renewal is not sufficient. An operator might have deleted or changed the key, or a server
-    /// with a hung disk might have renewed a session that the other servers have expired. Each renewal is therefore
-    /// followed by a quorum read, and it counts only if the DCS leader did not change in between.
+    /// Each session renewal is followed by a quorum read of the leader key, for two reasons. An operator might have
+    /// deleted or changed the key. A DCS server with a hung disk might also have renewed an expired session. If the DCS
+    /// servers elect a new leader between the renewal and the read, both are repeated.
     package func renewLeader(_ name: String, by deadline: Moment) async -> LeaderLockResponse {
         do throws(DCSError) {
             for _ in 0..<Self.maximumRenewalAttempts {
@@ -82,16 +82,16 @@ extension SessionKeyBackend {
 
     private static var maximumRenewalAttempts: Int { 5 }
 
-    /// Confirms the leader lock after the leader key was written. The session was renewed before that write, and the
-    /// renewal counts only if the DCS servers are still in the same `term`. Otherwise the session is renewed again.
+    /// Confirms the leader lock after the leader key was written. If the DCS servers have held an election since
+    /// `term`, the earlier session renewal cannot be trusted, so the session is renewed again.
     private func confirmAcquisition(_ name: String, for validity: Duration, since term: Int, by deadline: Moment) async
         -> LeaderLockResponse
     {
         await server.dcsLeaderTerm == term ? .held(for: validity) : await renewLeader(name, by: deadline)
     }
 
-    /// Writes the leader key under this client's session. A key that this member wrote under an earlier session is
-    /// moved to the current one.
+    /// Writes the leader key and attaches it to this client's session. If this member already holds the key under an
+    /// earlier session, the key is moved to the current session.
     private func claimLeaderKey(_ name: String, _ claim: LeaderLockRequestKind, by deadline: Moment) async
         -> LeaderLockResponse
     {
@@ -118,7 +118,8 @@ extension SessionKeyBackend {
                     takesOver = true
                 case .conditionFailed(nil, _):
                     if claim == .renewal { return .lostTo(nil) }
-                    // The key disappeared during the attempt to move it to this session, so any member can acquire it.
+                    // The leader key disappeared before it could be moved to the current session. The lock is now free,
+                    // so retry as a normal acquisition.
                     takesOver = false
                 case .sessionLost: self.session.markLost()
                 }
@@ -145,8 +146,8 @@ extension SessionKeyBackend {
         }
     }
 
-    /// Overwrites the leader key regardless of its holder and writes `value` to `key`, provided that `key` meets the
-    /// condition.
+    /// Takes the leader key from any holder and writes `value` to `key`, in one write. The write is applied only if
+    /// `key` meets the condition.
     private func takeLeaderKey(
         _ name: String, ifKey key: String, is condition: WriteCondition, writing value: String, by deadline: Moment
     ) async -> LeaderLockResponse {
@@ -161,7 +162,8 @@ extension SessionKeyBackend {
                 case .applied(let revision, _):
                     acquiredLeaderKeyVersion = KeyVersion(revision)
                     return await confirmAcquisition(name, for: validity, since: term, by: deadline)
-                // Only this member writes this value, so an earlier attempt succeeded and its response was lost.
+                // The key already has the value that only this member writes. An earlier attempt therefore succeeded,
+                // and its response was lost.
                 case .conditionFailed(let found?, wasRepeated: true) where found.stored.value == value:
                     return await renewLeader(name, by: deadline)
                 case .conditionFailed: return .lostTo(nil)
@@ -174,9 +176,9 @@ extension SessionKeyBackend {
         return .unknown(DCSError(.unavailable, "\(dcsType): the new session is lost already"))
     }
 
-    /// Deletes the leader key, conditional on its current version. The condition is needed because the request might
-    /// arrive after the caller has timed out. By then this member might hold the lock again, and an unconditional
-    /// delete would release the lock of a running primary.
+    /// Releases the leader lock by deleting the leader key, but only at the expected version. A delayed request might
+    /// reach the DCS after this member has acquired the lock again. Without the version check, that request would
+    /// release the lock of a running primary.
     package func releaseLeader(
         _ name: String, writing keys: [(key: String, value: String)], by deadline: Moment
     ) async -> WriteOutcome {

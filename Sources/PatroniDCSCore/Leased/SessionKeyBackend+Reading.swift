@@ -19,8 +19,8 @@ extension SessionKeyBackend {
             await time.sleep(until: time.now + .milliseconds(2))
         }
         await validateCacheBySessionRenewal(by: deadline)
-        // Use a fresh cache. This is safe for the leader too, because it renews its lock immediately after this read,
-        // which either confirms the cache or shows that it is stale.
+        // Return the cached keys if they are fresh. This is also safe for the leader, because its lock renewal
+        // immediately after this read detects a stale cache.
         if cache.isFresh(time.now, within: session.renewalInterval + .seconds(2)) { return cache.keys }
         return try await readFromServer(by: deadline)
     }
@@ -36,18 +36,18 @@ extension SessionKeyBackend {
         var term = await server.dcsLeaderTerm
         var read = try await read(isNewest: isNewest, by: deadline)
         if read.revision < max(least, known), !isNewest {
-            // This DCS server is behind a revision that this client has already seen, or its cluster was rebuilt.
-            // Repeat the read as a quorum read.
+            // The response is older than a revision that this client has already seen. Either this DCS server is
+            // lagging or the DCS cluster was rebuilt. Repeat the read as a quorum read.
             (sent, isNewest) = (time.now, true)
             term = await server.dcsLeaderTerm
             read = try await self.read(isNewest: true, by: deadline)
         }
         if isNewest { quorumConfirmation = QuorumConfirmation(readSentAt: sent, term: term) }
         let isOvertaken = (cache.revision ?? 0) > read.revision
-        // A quorum read returns an older revision than one already seen only if the DCS cluster was rebuilt.
+        // If even a quorum read returns an older revision than this client has seen, the DCS cluster was rebuilt.
         let wasRebuilt = isNewest && read.revision < max(least, known)
         if wasRebuilt { restartWatch() }
-        // Compare the keys themselves, because changes to some keys produce no change notification.
+        // Detect missed watch events by comparing the keys directly, because some keys produce no change notification.
         let isMissingSome = wasConfirmed && !isOvertaken && cache.keys != read.keys
         for change in cache.replace(read.keys, at: read.revision, isNewest: wasRebuilt) {
             changeContinuation.yield(change)
@@ -66,8 +66,8 @@ extension SessionKeyBackend {
         return reading
     }
 
-    /// Restarts the watch unless it soon reports the changes that a direct read has revealed. A watch that stays silent
-    /// about them has failed without being closed.
+    /// Restarts the watch if it delivers no events within a short delay. Called when a direct read finds changes that
+    /// the watch has not reported, because the watch might have stalled without disconnecting.
     private func restartWatchIfStalled() {
         let (number, heard) = (watchStreamNumber, receivedWatchMessageCount)
         Task {

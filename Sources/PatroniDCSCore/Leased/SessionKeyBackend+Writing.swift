@@ -4,8 +4,8 @@ import PatroniClusterModel
 import PatroniSupport
 
 extension SessionKeyBackend {
-    /// Sends a write. If it is rejected but an earlier attempt might have been applied, the `found` closure determines
-    /// the outcome from the current state of the key.
+    /// Sends a write. If its condition fails after a retry, an earlier attempt might have been applied. The `found`
+    /// closure then examines the current key and returns the outcome.
     func performWrite(
         underSession: Bool = false, by deadline: Moment, _ make: (_ session: String?) -> KeyWrite,
         found judge: (ExistingKey?, _ session: String?) -> WriteOutcome = { _, _ in .conflict }
@@ -17,7 +17,8 @@ extension SessionKeyBackend {
                 switch try await send(make(session), by: deadline) {
                 case .applied(let revision, _): return .written(KeyVersion(revision))
                 case .conditionFailed(let key, let wasRepeated):
-                    // Only this process writes under its session, so the key might be the result of an earlier attempt.
+                    // Let `judge` check whether an earlier attempt of this write succeeded. A key attached to this
+                    // process's session can only have been written by this process.
                     return key == nil || wasRepeated || session != nil ? judge(key, session) : .conflict
                 case .sessionLost:
                     self.session.markLost()

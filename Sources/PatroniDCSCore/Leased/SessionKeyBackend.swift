@@ -1,4 +1,5 @@
-// A DCS client that reads from a cache updated by a watch and uses one session for all keys that this member holds.
+// A DCS client that serves reads from a cache, which a watch keeps up to date. One session covers all of this member's
+// expiring keys.
 
 import Logging
 import PatroniClusterModel
@@ -23,19 +24,20 @@ package actor SessionKeyBackend: KeyBackend {
     /// The version of the leader key when this process last acquired it.
     var acquiredLeaderKeyVersion: KeyVersion?
     var cache = KeyCache()
-    /// The DCS revision from the last session renewal. It is cleared once the cache has been compared with it.
+    /// The DCS revision that the last session renewal returned, or nil if the cache has already been validated against
+    /// that revision.
     var revisionAtLastRenewal: ObservedRevision?
-    /// The last comparison of the cache with a quorum read.
+    /// When a quorum read last confirmed that the cache was complete.
     var quorumConfirmation: QuorumConfirmation?
     var watchTask: Task<Void, Never>?
     /// The sequence number of the current watch stream. Messages from earlier streams are ignored.
     var watchStreamNumber = 0
-    /// Whether a server has accepted the current stream and the stream has not ended.
+    /// Whether the watch stream is currently connected to a DCS server.
     var isWatchOpen = false
     /// The number of watch messages that contained events, across all watch streams.
     var receivedWatchMessageCount = 0
-    /// The client's count of DCS server switches when the watch was opened. The watch is restarted when the count
-    /// changes.
+    /// The value of `serverSwitchCount` when the watch was opened. If the client has switched to another DCS server
+    /// since then, the watch is restarted.
     var serverSwitchCountAtWatchStart = 0
     var isClosed = false
 
@@ -49,7 +51,8 @@ package actor SessionKeyBackend: KeyBackend {
         self.isControlClient = isControlClient
         self.time = time
         self.logger = logger
-        // A slow consumer loses the oldest changes. That is harmless, because any later change triggers a full read.
+        // If the buffer overflows, the oldest change events are dropped. This is harmless, because any later event
+        // makes the agent read all keys.
         (changes, changeContinuation) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(256))
     }
 
@@ -77,9 +80,9 @@ package actor SessionKeyBackend: KeyBackend {
         await performWrite(by: deadline) { _ in KeyWrite("", [.deleteAll]) }
     }
 
-    /// Claims the right to bootstrap the cluster by creating the `/initialize` key. The key is first attached to this
-    /// client's session, so that after a lost response this client can tell whether it created the key. It is then
-    /// rewritten without a session, as in Patroni.
+    /// Claims the right to bootstrap the cluster by creating the `/initialize` key. The key is created with this
+    /// client's session attached, which identifies the creator if the response is lost. The key is then rewritten
+    /// without a session, as Patroni stores it.
     package func claimInitializeKey(by deadline: Moment) async -> WriteOutcome {
         let key = ClusterKey.initialize
         let claim = await put(key, "", underSession: true, if: .keyAbsent, by: deadline)

@@ -20,6 +20,7 @@ package struct ClusterPath: Sendable, Hashable {
             ? String(decoding: path.utf8.dropFirst(prefix.utf8.count), as: UTF8.self) : nil
     }
 
-    /// The exclusive end of the key range: the prefix with its last byte, a slash, incremented by one.
+    /// The exclusive upper bound for a range query over the cluster's keys. It is the prefix with the final `/`
+    /// replaced by the next ASCII character, `0`.
     package var rangeEnd: String { String(prefix.dropLast()) + "0" }
 }

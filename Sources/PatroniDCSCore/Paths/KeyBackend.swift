@@ -38,7 +38,8 @@ package protocol KeyBackend: Sendable {
     /// includes every acknowledged write. Otherwise it can come from a cache.
     func readAll(isNewest: Bool, by deadline: Moment) async throws(DCSError) -> [String: StoredKey]
 
-    /// Returns the ID of a valid session. The session is renewed if that is due, and re-created if it was lost.
+    /// Returns the ID of a valid session. Renews the current session if renewal is due, or creates a new session if the
+    /// current one has expired.
     func ensureSession(by deadline: Moment) async throws(DCSError) -> String
 
     func put(
@@ -53,7 +54,8 @@ package protocol KeyBackend: Sendable {
     func releaseLeader(
         _ name: String, writing keys: [(key: String, value: String)], by deadline: Moment
     ) async -> WriteOutcome
-    /// Writes `key` if it has the given version, and at the same time takes the leader lock from its current holder.
+    /// Takes the leader lock from its current holder and writes `key`. Both happen only if `key` still has the given
+    /// version.
     func takeOver(
         _ name: String, from holder: String?, writing key: String, _ value: String, ifVersion: KeyVersion,
         by deadline: Moment

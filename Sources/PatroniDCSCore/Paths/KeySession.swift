@@ -12,8 +12,8 @@ package struct KeySession<ID: Sendable & Hashable>: Sendable, Hashable {
     /// How long the DCS keeps the session without a renewal. This is the granted TTL, not the requested one.
     package private(set) var grantedTTL: Duration
     package private(set) var timings: DCSTimings
-    /// If true, non-leaders renew their session only every second HA cycle and use a session TTL that is one cycle
-    /// longer. They therefore still tolerate the same number of failed renewals before their keys are deleted.
+    /// If true, non-leaders renew their session only in every second HA cycle. Their session TTL is one cycle longer to
+    /// compensate, so that they tolerate the same number of failed renewals.
     private let followersRenewEverySecondCycle: Bool
     /// Whether the current session lasts one HA cycle longer than `ttl`.
     private var hasExtendedTTL = false
@@ -27,8 +27,8 @@ package struct KeySession<ID: Sendable & Hashable>: Sendable, Hashable {
     /// The time between two renewals.
     package var renewalInterval: Duration { hasExtendedTTL ? timings.loopWait * 2 : timings.loopWait }
 
-    /// The session age at which renewal is due. HA cycles are not exactly `loop_wait` apart, and renewing slightly
-    /// early is better than renewing one cycle late.
+    /// The time after the last renewal at which the next renewal is due. It is 90% of the renewal interval, so that an
+    /// HA cycle that starts slightly early does not skip the renewal.
     private var ageWhenRenewalIsDue: Duration { renewalInterval * 9 / 10 }
 
     private var extendedTTL: Duration { followersRenewEverySecondCycle ? timings.ttl + timings.loopWait : timings.ttl }
@@ -39,9 +39,9 @@ package struct KeySession<ID: Sendable & Hashable>: Sendable, Hashable {
         case create(ttl: Duration)
     }
 
-    /// Returns whether to use, renew or create the session for a call that requires a valid one. `isForced` is true for
-    /// the leader key, whose session is always renewed and must not last longer than `ttl`. `follows` is true if
-    /// another member holds the leader lock.
+    /// Returns whether the session can be used as it is, must be renewed, or must be created. Pass `isForced` for
+    /// leader lock operations, which always renew the session and require a TTL of at most `ttl`. `isFollower` is true
+    /// if another member holds the leader lock.
     package func nextStep(isForced: Bool, follows: Bool = false, at now: Moment) -> Step {
         let desired = follows && !isForced ? extendedTTL : timings.ttl
         guard let id else { return .create(ttl: desired) }
@@ -50,15 +50,15 @@ package struct KeySession<ID: Sendable & Hashable>: Sendable, Hashable {
         return desired > timings.ttl && !hasExtendedTTL ? .create(ttl: desired) : .renew(id)
     }
 
-    /// Records a renewal. `sent` is the time just before the request, because the DCS cannot start its own timer any
-    /// earlier.
+    /// Records a session renewal. The TTL is measured from `sent`, the time just before the request was sent. This is
+    /// safe, because the DCS cannot restart the TTL any earlier.
     package mutating func recordRenewal(_ id: ID, sent: Moment, validity: Duration) {
         guard self.id == id else { return }
         (renewedAt, self.grantedTTL) = (sent, validity)
     }
 
-    /// Records a new session. `ttl` is the requested TTL. If the settings have changed in the meantime, the session is
-    /// used for one call only and the next call creates another.
+    /// Records a new session that was requested with `ttl`. If the configured TTL changed during the request, the
+    /// session is not recorded, so the next call creates another session.
     package mutating func recordCreation(_ id: ID, ttl: Duration, sent: Moment, validity: Duration) {
         guard ttl == timings.ttl || ttl == extendedTTL else { return markLost() }
         (self.id, renewedAt, self.grantedTTL) = (id, sent, validity)
@@ -67,8 +67,8 @@ package struct KeySession<ID: Sendable & Hashable>: Sendable, Hashable {
 
     package mutating func markLost() { (id, renewedAt, hasExtendedTTL) = (nil, nil, false) }
 
-    /// Applies new timings. Most DCS types cannot change the TTL of an existing session, so the keys move to a new
-    /// session and the old one expires (DCS-096).
+    /// Applies new timings. If the TTL changes, the next call creates a new session, because most DCS types cannot
+    /// change the TTL of an existing session. The keys move to the new session, and the old session expires (DCS-096).
     package mutating func applyTimings(_ timings: DCSTimings, keepsSession: Bool = false) {
         let ttlChanged = timings.ttl != self.timings.ttl || hasExtendedTTL && timings.loopWait != self.timings.loopWait
         if ttlChanged { if keepsSession { renewedAt = nil } else { markLost() } }

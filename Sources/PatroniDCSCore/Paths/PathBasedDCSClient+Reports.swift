@@ -62,8 +62,8 @@ extension PathBasedDCSClient {
         }
     }
 
-    /// Writes the key only if its stored value equals `last`, the value that the caller has seen. The comparison is
-    /// needed because this client might have read a newer value since.
+    /// Writes the key only if it still has the value `last`, and returns a conflict otherwise. Checking the cached
+    /// version is not enough, because the cache might be newer than the value that the caller has seen.
     private func compareAndSwap<Value: Equatable>(
         _ key: String, to text: String, expecting last: Value?, by deadline: Moment, parsing reading: (String) -> Value?
     ) async -> WriteOutcome {

@@ -15,7 +15,8 @@ package actor PathBasedDCSClient: DCSClient {
     /// The keys from the last read, updated with this client's writes. They are used to detect redundant writes.
     var cachedKeys: [String: StoredKey] = [:]
     private var reader = IncrementalClusterParser()
-    /// The last value written to this member's key, kept for a cheap comparison.
+    /// The last value written to this member's key, as JSON and as text. It is used to skip unchanged writes without
+    /// serializing the value again.
     var lastPublishedMemberValue: (value: JSONObject, text: String)?
 
     package init(_ backend: any KeyBackend, member: MemberName) {
@@ -81,7 +82,7 @@ package actor PathBasedDCSClient: DCSClient {
     ) async -> LeaderLockResponse {
         let response = await backend.takeOver(
             member.text, from: holder?.text, writing: key, value.text(), ifVersion: version, by: deadline)
-        // The new versions of both keys are unknown until the next read.
+        // Remove both keys from the cache, because their new versions are unknown until the next read.
         (cachedKeys[key], cachedKeys[ClusterKey.leader]) = (nil, nil)
         return response
     }

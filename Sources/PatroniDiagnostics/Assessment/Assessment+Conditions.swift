@@ -29,7 +29,8 @@ extension Assessment {
         }
     }
 
-    /// Reports a failed base backup. The agent retries it forever, so the member's state alone would suggest progress.
+    /// Returns a problem if the member's base backup has failed. The member's state does not show the failure, because
+    /// the agent keeps retrying.
     func cloneProblem(of name: MemberName) -> Problem? {
         guard let reason = facts.responses[name]?.whyResponse?["clone_failure"]?.string else { return nil }
         let advice =

@@ -13,12 +13,12 @@ package struct Assessment: Sendable {
         /// The member's agent is not responding. Its PostgreSQL might still be running.
         package var isUnreachable = false
         package var problem: Problem?
-        /// The member would take over if the leader failed.
+        /// Whether this replica is eligible for promotion if the leader fails.
         package var isFailoverCandidate = false
         /// The larger of the replay lag and the receive lag.
         package var lag: ByteCount?
-        /// The member is the leader, and its agent is unreachable or its PostgreSQL is not running. The headline
-        /// reports the details, so ``problem`` is not set.
+        /// Whether this member is the leader and either its agent is unreachable or its PostgreSQL is not running. In
+        /// that case ``problem`` is nil, because the cluster's status summary reports the failure.
         var isFailingLeader = false
 
         package var severity: Headline.Level {
@@ -129,10 +129,10 @@ package struct Assessment: Sendable {
         member.problem = replicaProblem(of: row, leader: leader, member: member)
         let mayLead = facts.cluster.member(row.name)?.isEligibleForPromotion ?? false
         let isSafe = !settings.isSynchronous || row.role == .syncStandby || row.role == .quorumStandby
-        // Paused replay does not disqualify a replica, because promotion resumes replay and replays all received WAL.
-        // Neither does a broken stream, if the lag is still within the limit.
+        // A replica remains a failover candidate if its replay is paused, because promotion replays all received WAL.
+        // It also remains one if it is not streaming but its lag is within `maximum_lag_on_failover`.
         let isHarmless = response?.isReplayPaused == true || isWithinMaximumLag(row)
-        // A delayed replica can be missing WAL even if no problem is reported for it.
+        // A delayed replica that is not streaming has no reported problem, but can still lag too much to be promoted.
         let isStalled = applyDelay(of: row.name) != nil && row.state != "streaming" && !isWithinMaximumLag(row)
         let isFit = member.problem == nil && !isStalled || isHarmless && member.problem?.isSevere == false
         let isOutdated = row.timeline.map { own in leader?.timeline.map { own < $0 } ?? false } ?? false
@@ -177,7 +177,8 @@ package struct Assessment: Sendable {
         // It is normal for a delayed replica not to stream. After a restart or a timeline switch, PostgreSQL streams
         // only when it has replayed the WAL that it already has.
         if isDelayed, lacksStream, reason == nil { return nil }
-        // If the replica reports why it is not streaming, that reason also explains its lag.
+        // Report excessive lag only if the replica gives no reason for not streaming. Such a reason is the more useful
+        // diagnosis.
         if reason == nil, let lag = row.progress?.furthest.lag, settings.maximumLagOnFailover > .zero,
             lag > settings.maximumLagOnFailover
         {
@@ -273,7 +274,7 @@ package struct Assessment: Sendable {
     func postgresFailureReason(of name: MemberName) -> String? {
         let why = facts.responses[name]?.whyResponse
         let failure = why?["last_failure"]
-        // If the member has to be reinitialized, failed starts are only a consequence.
+        // If the member has to be reinitialized, report that instead of the start failures that result from it.
         if let trouble = ReportedMemberProblem(page: why), trouble.needsReinit { return trouble.text }
         switch facts.cluster.member(name)?.state {
         // PostgreSQL is being stopped, so the last recorded failure belongs to an earlier operation.

@@ -57,7 +57,8 @@ package struct MemberResponse: Sendable {
     }
 
     package var status: Status
-    /// The body of `GET /why`, or nil if the member has no flight record or was not queried.
+    /// The body of the member's `GET /why` response, which explains its recent decisions. It is nil if the member has
+    /// no flight record or was not queried.
     package var whyResponse: JSON?
     /// The result of `GET /writes`, or nil if the member was not queried or does not have that endpoint.
     package var writeReport: WriteReport?

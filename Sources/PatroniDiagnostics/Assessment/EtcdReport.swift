@@ -35,9 +35,9 @@ package struct EtcdReport: Sendable, Hashable {
     /// /metrics`.
     package static func metricsPath(scope: String) -> String { "/run/patroni-care/\(scope).prom" }
 
-    /// Returns this report, or a warning that patroni-care has stopped reporting if the report is more than four
-    /// minutes old. The service's longest task takes three minutes. `now` is measured on the clock of the node that
-    /// wrote the report.
+    /// Returns this report, or a warning if it is more than four minutes old. The limit allows for the longest task of
+    /// the patroni-care service, which takes three minutes. `now` must come from the clock of the node that wrote the
+    /// report.
     package func replacedByWarningIfStale(from member: MemberName, at now: WallTime) -> EtcdReport {
         guard now - at > .seconds(240) else { return self }
         let trouble =
@@ -56,7 +56,8 @@ extension Assessment {
         }.sorted { $0.at > $1.at }
     }
 
-    /// Adds etcd's problems to the headline. They come after PostgreSQL's problems and replace "Nothing to do".
+    /// Adds etcd's problems and summary to the cluster's status summary. If the cluster is otherwise healthy, the first
+    /// etcd problem makes it a warning and replaces the advice.
     func addingEtcdStatus(_ plain: Headline) -> Headline {
         var (headline, problems) = (plain, [String]())
         let reports = etcdReports

@@ -154,7 +154,7 @@ extension Assessment {
         return Headline(.bad, "New clients can't write. PostgreSQL on \(leader) refuses them: \(why).", todo)
     }
 
-    /// A hint to switch over. It is empty unless the DCS is reachable and a replica can be promoted.
+    /// Advice that suggests a switchover, or an empty string if the DCS is unreachable or no replica can be promoted.
     private var switchoverHint: String {
         if facts.dcsError != nil || failoverCandidates.isEmpty { return "" }
         return " A switchover\(actionHint(hotkey: "s", command: "switchover")) moves the writes."

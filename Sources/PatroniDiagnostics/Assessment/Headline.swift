@@ -13,8 +13,8 @@ package struct Headline: Sendable, Hashable {
     package var advice: String
     /// Additional details, each describing one problem or fact.
     package var details: [String]
-    /// If true, `advice` ends with "when the lease ends" and has no full stop, so that the remaining time can be
-    /// appended.
+    /// Whether the remaining validity of the leader lock must be appended to `advice` before it is displayed. If true,
+    /// `advice` is an unfinished sentence.
     package var adviceNeedsLeaseCountdown: Bool
 
     init(
@@ -106,7 +106,8 @@ extension Assessment {
     var reachableMembers: [Member] {
         members.filter { !$0.isUnreachable && facts.responses[$0.name]?.statusPage != nil }
     }
-    /// The longest time that an agent can go without a response from a healthy DCS.
+    /// The longest normal interval between an agent's successful DCS requests. A longer gap means that the agent has
+    /// lost the DCS.
     private var maximumDCSContactInterval: Duration { settings.loopWait + settings.retryTimeout }
 
     /// Whether the member cannot reach the DCS. Python Patroni does not report its clock, so its `dcs_last_seen`
@@ -120,8 +121,8 @@ extension Assessment {
         return facts.observedAt - seen > maximumDCSContactInterval
     }
 
-    /// Whether the DCS is considered down. That is the case if every reachable member has lost the DCS, or if there is
-    /// no leader and this process cannot read the DCS.
+    /// Whether the DCS is considered down: either no reachable member can reach it, or this process cannot read it and
+    /// no leader is known.
     private var isDCSDown: Bool {
         !reachableMembers.isEmpty && (reachableMembers.allSatisfy(hasLostDCS) || facts.dcsError != nil && leader == nil)
     }
@@ -147,8 +148,8 @@ extension Assessment {
     }
 
     private var agentsUnreachableHeadline: Headline {
-        // Name the member if only one is known. Without the DCS, this process might have the address of only one of
-        // several members.
+        // If only one member is known, name it instead of giving a count. Without the DCS, there might be other members
+        // that this process has no address for.
         let only = members.count == 1 ? members.first?.name : nil
         let silent =
             only.map { facts.dcsError == nil ? "\($0) does not answer" : "Neither the store nor \($0) answers" }
@@ -247,8 +248,8 @@ extension Assessment {
             details: against.map(describePromotionObstacle))
     }
 
-    /// Describes why a member cannot be promoted. If PostgreSQL cannot start, its error message is used, because the
-    /// promotion obstacle only states that it is not running.
+    /// Describes why a member cannot be promoted. If PostgreSQL fails to start, returns PostgreSQL's error instead of
+    /// the generic "not running" reason.
     private func describePromotionObstacle(_ obstacle: (name: MemberName, word: String, text: String)) -> String {
         guard ["not_running", "starting", "busy"].contains(obstacle.word),
             postgresFailureReason(of: obstacle.name) != nil,
@@ -267,8 +268,8 @@ extension Assessment {
         "backing_off", "busy", "lost_race", "not_asked", "settling_down", "starting", "undecided",
     ]
 
-    /// Why each member cannot be promoted. A member's report about itself is preferred. Otherwise the entry comes from
-    /// the election report that covers the most members.
+    /// The reason why each member cannot be promoted, taken from its own report if available. Otherwise the reason
+    /// comes from the report that lists the most members.
     private var promotionObstacles: [(name: MemberName, word: String, text: String)] {
         let views = facts.responses.sorted { $0.key < $1.key }.compactMap { name, response in
             response.whyResponse?["nobody_leads"]?["members"]?.array.map { (name: name, rows: $0) }

@@ -1,5 +1,5 @@
-// Advice to reinitialize a member. This is the most expensive remedy, so it is offered last, with its size and
-// duration.
+// Advice to reinitialize a member, including the size and estimated duration of the base backup. It is offered as a
+// last resort.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -21,8 +21,8 @@ extension Assessment {
             ReinitAdvice.sizeAndDurationText)
     }
 
-    /// Returns the cause from an agent's message, together with advice to reinitialize the member and the cost of doing
-    /// so. Returns nil if the problem might be fixed without reinitializing.
+    /// Returns the cause of a member's problem and advice to reinitialize it, including the size and duration of the
+    /// base backup. Returns nil if reinitializing might not be necessary.
     func reinitAdvice(for name: MemberName, in reason: String, needsReinit: Bool) -> (why: String, cure: String)? {
         let copy =
             "its data anew\(actionHint(hotkey: "i", command: "reinit \(facts.scope) \(name)"))\(reinitSizeAndDurationText.map { ": \($0)" } ?? "")."
@@ -31,7 +31,8 @@ extension Assessment {
             guard !facts.settings.usePgRewind, reason.contains("is not in this server's history") else { return nil }
             return (reason, "Switch postgresql.use_pg_rewind on, or copy \(copy)")
         }
-        // The advice names the full command, which makes the member's own hint redundant.
+        // Remove the generic `patronictl reinit` hint from the member's message, because the advice already contains
+        // the full command.
         return (reason.replacing(" " + ReinitAdvice.marker, with: "", maxReplacements: 1), "Copy \(copy)")
     }
 }

@@ -4,7 +4,7 @@ import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-/// The keys `trouble` and `trouble_details` of `GET /why`.
+/// A member's current problem, as reported in the `trouble` and `trouble_details` fields of `GET /why`.
 package struct ReportedMemberProblem: Sendable, Hashable {
     package let text: String
     /// Why the replica cannot stream, if that is the problem.
@@ -29,7 +29,7 @@ package struct ReportedMemberProblem: Sendable, Hashable {
         }
     }
 
-    /// Returns nil if the page reports no problem.
+    /// Parses the problem from a `GET /why` response. Returns nil if the response reports no problem.
     package init?(page: JSON?) {
         guard let text = page?["trouble"]?.string else { return nil }
         guard let details = page?["trouble_details"] else {
@@ -45,11 +45,12 @@ package struct ReportedMemberProblem: Sendable, Hashable {
         page["trouble_details"] = ["stream_obstacle": JSON(reasonNotStreaming), "needs_reinit": .bool(needsReinit)]
     }
 
-    /// The most specific part of the report: PostgreSQL's error if one is quoted, otherwise the stream obstacle or the whole text.
+    /// The most specific description of the problem: the quoted PostgreSQL error, otherwise the reason for not
+    /// streaming, otherwise the whole text.
     var mostSpecificMessage: String { quotedPostgresError ?? reasonNotStreaming ?? text }
 
-    /// Whether ``mostSpecificMessage`` itself calls for a reinitialization. A quoted PostgreSQL error, such as a failed
-    /// login of pg_rewind, has its own remedy.
+    /// Whether to advise reinitializing the member when ``mostSpecificMessage`` is shown. It is false if that message
+    /// is a PostgreSQL error with another remedy, such as a failed pg_rewind login.
     var specificMessageRequiresReinit: Bool { needsReinit && (reasonNotStreaming != nil || quotedPostgresError == nil) }
 
     private var quotedPostgresError: String? {
@@ -57,7 +58,7 @@ package struct ReportedMemberProblem: Sendable, Hashable {
     }
 }
 
-/// The key `kind` of `last_failure` in `GET /why`.
+/// The kind of operation that last failed on a member, as reported in `last_failure.kind` of `GET /why`.
 package enum FailedJobKind: String, Sendable {
     /// A job that starts or restarts PostgreSQL.
     case start

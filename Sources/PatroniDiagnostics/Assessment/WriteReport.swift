@@ -15,7 +15,7 @@ package enum WriteProbeKind: Sendable, Hashable {
     package var timeout: Duration { self == .commit ? .seconds(4) : .seconds(2) }
 }
 
-/// The result of a write probe. Only a successful write proves that writes work.
+/// The result of testing whether a new client can write to the primary.
 package struct WriteReport: Sendable, Hashable {
     package enum Outcome: Sendable, Hashable {
         /// A new session committed a write, and all required standbys confirmed it. For
@@ -23,7 +23,7 @@ package struct WriteReport: Sendable, Hashable {
         case written
         /// The commit is on the primary's disk, and no standby confirms it.
         case unconfirmedByStandbys
-        /// The named setting makes new sessions read-only.
+        /// New sessions are read-only because of a PostgreSQL setting. The associated value is the setting's name.
         case readOnly(String)
         /// PostgreSQL rejects new connections with this error message.
         case connectionRefused(String)
@@ -43,7 +43,8 @@ package struct WriteReport: Sendable, Hashable {
     }
 
     package var outcome: Outcome
-    /// Applies only if the outcome is ``Outcome/connectionRefused(_:)``.
+    /// Why PostgreSQL refused the connection. It is meaningful only if the outcome is
+    /// ``Outcome/connectionRefused(_:)``.
     package var refusalCause = RefusalCause.serverError
     /// The time of the probe, on the member's clock.
     package var at: WallTime
@@ -95,7 +96,8 @@ package struct WriteReport: Sendable, Hashable {
         return out
     }
 
-    /// Returns nil if the JSON is not a write report. Patroni responds to every unknown path with its status page.
+    /// Parses a `GET /writes` response. Returns nil for any other JSON, such as the status page that Python Patroni
+    /// returns for unknown paths.
     package init?(json: JSON?) {
         guard let json, let word = json["writes"]?.string, let at = json["at"]?.wallTime else { return nil }
         let says = json["says"]?.string ?? ""

@@ -63,7 +63,7 @@ package struct CycleRecord: Sendable, Hashable, Codable {
     }
 }
 
-/// The first step at which a replay differs from the record.
+/// The first step at which rerunning the decision rules on a recorded HA cycle gives a different decision.
 package struct ReplayDifference: Sendable, Hashable {
     /// The 1-based number of the step.
     package var step: Int
@@ -72,8 +72,8 @@ package struct ReplayDifference: Sendable, Hashable {
 }
 
 extension CycleRecord {
-    /// Replays the record against the current rules. Returns nil if they make the same decisions, even if a rule has
-    /// been renamed.
+    /// Reruns the current decision rules on the recorded inputs and returns the first differing decision, or nil if all
+    /// match. Rule names are not compared.
     package func firstReplayDifference() -> ReplayDifference? { firstReplayDifference(using: Rules.tables) }
 
     /// Replays the record against other rules, for tests.
@@ -91,7 +91,8 @@ extension CycleRecord {
 }
 
 extension Reason {
-    /// The reason without values that change in every HA cycle, such as remaining seconds, lag and error messages.
+    /// This reason with its frequently changing values (remaining time, lag, error messages) cleared, so that repeated
+    /// HA cycles compare equal.
     package var withoutVolatileValues: Reason {
         switch self {
         case .dcsUnreachable(let failure): .dcsUnreachable(failure.withoutMessage)

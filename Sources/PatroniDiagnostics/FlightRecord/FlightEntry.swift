@@ -5,7 +5,7 @@ import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-/// An event and the time at which it completed.
+/// One entry of the flight record (the agent's decision log): an event on a member and the time at which it completed.
 package struct FlightEntry: Sendable, Hashable, Codable {
     package var at: WallTime
     package var member: MemberName
@@ -14,7 +14,7 @@ package struct FlightEntry: Sendable, Hashable, Codable {
     private enum CodingKeys: String, CodingKey { case at, member, event }
 
     package enum Event: Sendable, Hashable, Codable {
-        /// The agent started, with this version.
+        /// The agent started. `version` is its software version.
         case agentStarted(version: String)
         /// An HA cycle whose decisions differ from those of the previous one.
         case cycle(CycleRecord)

@@ -4,7 +4,8 @@ import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-/// The outcome of an HA cycle without its volatile values. Cycles with equal fingerprints are repetitions.
+/// A summary of an HA cycle's outcome, used to detect repeated cycles. It omits values that change in every cycle, such
+/// as lag.
 struct CycleFingerprint: Sendable, Hashable {
     private let rules: [String]
     private let reason: Reason?
@@ -34,8 +35,8 @@ package struct FlightLog: Sendable {
     package private(set) var leaderLastSeen: Moment?
     private var electionReport: ElectionReport?
     private var lastPeerQuery: (fingerprint: [MemberName: String], at: Moment)?
-    /// The interval at which the other members are queried for why they cannot be promoted, while there is no leader
-    /// and nothing changes.
+    /// How often to query the other members for why they cannot be promoted, while the cluster has no leader and the
+    /// reasons are unchanged.
     private static let peerQueryInterval: Duration = .seconds(30)
 
     package init() {}
@@ -52,8 +53,8 @@ package struct FlightLog: Sendable {
         if cycle.cluster?.isLeaderLockFree == false { leaderLastSeen = cycle.began }
         let isRepeated = previous?.fingerprint == fingerprint
         if isRepeated, cycle.actions.isEmpty { return nil }
-        // Skip a repeated cycle within the repetition interval. The interval is measured from the last repetition that
-        // was written, so that a fast loop is still recorded periodically.
+        // Record identical HA cycles at most once per `repetitionInterval`. Keep the time of the last recorded cycle,
+        // so that skipped cycles do not extend the interval.
         if isRepeated, let previous, cycle.began - previous.at < Self.repetitionInterval, !cycle.beginsJob {
             lastCycle = previous
             return nil
@@ -72,16 +73,16 @@ package struct FlightLog: Sendable {
         return entry
     }
 
-    /// Stores the election report and returns it if it differs from the last one. Returns nil if there is a leader or
-    /// nothing has changed.
+    /// Stores the latest reasons why members cannot be promoted. Returns the report if those reasons have changed, or
+    /// nil if they are unchanged or there is a leader.
     package mutating func updateElection(_ report: ElectionReport?) -> ElectionReport? {
         defer { self.electionReport = report }
         guard let report, report.obstacleCodesByMember != self.electionReport?.obstacleCodesByMember else { return nil }
         return report
     }
 
-    /// Returns true, and records the time, if it is time to query the other members for why they cannot be promoted.
-    /// This is needed when the HA cycle reached its decision without querying them.
+    /// Returns whether it is time to query the other members for why they cannot be promoted, and if so restarts the
+    /// query interval. The query is needed if the HA cycle did not contact them.
     package mutating func beginPeerQueryIfDue(_ report: ElectionReport, at now: Moment) -> Bool {
         if let lastPeerQuery, lastPeerQuery.fingerprint == report.obstacleCodesByMember,
             now - lastPeerQuery.at < Self.peerQueryInterval

@@ -59,7 +59,7 @@ extension CycleRecord {
             case .startJob, .takeOverInSealedFailover: text += " (\(reason.logLine(for: observation.me)))"
             default: break
             }
-            // A job that has just started has no duration yet. The line for its end reports it.
+            // Omit the duration of a job that has only just started. A later line reports it when the job ends.
             let took: Duration? = if case .startJob = action { nil } else { step.took }
             return TransitionReport.Line(
                 at: at, text: text, took: took, rule: step.verdict.ruleName, ruleExplanation: because)

@@ -4,7 +4,7 @@ import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-/// A member's role when no transition is in progress.
+/// A member's stable role: it is the leader or follows one, and no failover or other operation is in progress.
 package enum SteadyState: Sendable, Hashable {
     case leading
     case following(MemberName)
@@ -94,8 +94,8 @@ package struct TransitionReport: Sendable, Hashable {
 }
 
 extension FlightLog {
-    /// The transitions, oldest first. The last one might still be in progress. Minor repairs within a steady state are
-    /// omitted.
+    /// The member's state transitions in the flight record, oldest first. The last one might still be in progress.
+    /// Minor operations that leave the state unchanged are omitted.
     package var transitions: [TransitionReport] {
         var stories: [TransitionReport] = []
         var standing: SteadyState?
@@ -119,8 +119,8 @@ extension FlightLog {
         _ run: [FlightEntry], after previous: CycleRecord?, from before: SteadyState?, to after: SteadyState?
     ) -> TransitionReport {
         var lines: [TransitionReport.Line] = []
-        // Remove any failover request from the preceding cycle, so that the report mentions the request even if an
-        // uneventful HA cycle saw it first.
+        // Clear the failover request in the preceding cycle's record. The report lists only changes, and would
+        // otherwise omit a request that the preceding cycle had already seen.
         var previous = previous?.withoutFailoverRequest
         for entry in run {
             lines += entry.reportLines(after: previous)
@@ -144,7 +144,8 @@ extension CycleRecord {
 }
 
 extension FlightEntry {
-    /// Whether the entry is worth reporting even if the member ends up in the same state.
+    /// Whether this entry records the end of a job that belongs in a transition report even if the member's role and
+    /// leader are unchanged.
     fileprivate var isSignificant: Bool {
         guard case .jobEnded(let job, _, took: _) = event else { return false }
         switch job {

@@ -4,8 +4,8 @@ import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-/// The acceptable cost of losing one member. A nil limit accepts whatever the cluster's settings allow, provided that
-/// the cluster recovers automatically.
+/// The maximum acceptable downtime and data loss if one member fails. A nil limit is not checked, but the cluster must
+/// still recover automatically.
 package struct FailureBudget: Sendable, Hashable {
     package var maximumDowntime: Duration?
     package var maximumDataLoss: ByteCount?
@@ -20,7 +20,7 @@ package struct FailureReadiness: Sendable, Hashable {
     package enum Verdict: String, Sendable {
         case ready
         case notReady = "not ready"
-        /// The result depends on a member that is unreachable.
+        /// Readiness cannot be determined because a member is unreachable.
         case unknown
     }
 
@@ -40,7 +40,7 @@ package struct FailureReadiness: Sendable, Hashable {
 
     package var findings: [MemberFailureFinding]
     package var unreachableMembers: [MemberName]
-    /// A problem that exists even without another failure.
+    /// A problem that the cluster already has, before any hypothetical failure.
     package var currentProblem: Problem?
     /// The replication slots that are missing or unusable on a member. Their consumers could not continue on that
     /// member after a failover.
@@ -72,7 +72,8 @@ package struct FailureReadiness: Sendable, Hashable {
         }
     }
 
-    /// Adjusts the verdict for the cluster's current health, which takes precedence over the forecasts.
+    /// Downgrades the verdict if the cluster is currently unhealthy or its health is unknown, regardless of the failure
+    /// forecasts.
     package mutating func apply(_ headline: Headline) {
         switch headline.level {
         case .good, .warning: return
@@ -82,7 +83,8 @@ package struct FailureReadiness: Sendable, Hashable {
         currentProblem = Problem(headline)
     }
 
-    /// Creates the result for an unreachable DCS, based only on the members' responses.
+    /// Creates a result with the verdict `unknown`, for when the DCS is unreachable. The cluster's status summary is
+    /// reported as the problem.
     package init(withoutDCS headline: Headline) {
         (findings, unreachableMembers, verdict) = ([], [], .unknown)
         currentProblem = Problem(headline)

@@ -16,8 +16,8 @@ package struct Forecast: Sendable, Hashable {
 
     package enum DataLoss: Sendable, Hashable {
         case nothing
-        /// The WAL that the next leader has not received is lost. `now` is its current size, and `limit` is the most
-        /// that the settings allow beyond the leader's last reported LSN.
+        /// WAL that the next leader has not received is lost. `now` is the current replication lag in bytes, and
+        /// `limit` is `maximum_lag_on_failover`.
         case unreplicatedWAL(now: ByteCount, limit: ByteCount)
     }
 
@@ -25,8 +25,8 @@ package struct Forecast: Sendable, Hashable {
     package var formerLeader: MemberName?
     /// The possible next leaders. If there are several, the first to acquire the leader lock wins.
     package var possibleNextLeaders: [MemberName]
-    /// The members that would become the leader instead if they had received more WAL than the other replicas at the
-    /// time of the event.
+    /// The replicas that are not expected to win the election, but would win it if they had the most WAL at the time of
+    /// the event.
     package var leadersIfTheyHadMoreWAL: [MemberName] = []
     /// The members that cannot become the leader, with the reasons.
     package var ineligibleMembers: [ElectionReport.Candidate] = []
@@ -216,7 +216,7 @@ extension LiveCluster {
             _ = rehearsal.run(for: simulationHorizon, until: { _ in false })
             rehearsal.isDCSAvailable = true
             rehearsal.removeLeaderLock()
-            // In the slow case, add `retry_timeout`, because an agent might still be waiting for a DCS request that it
+            // In the worst case, add `retry_timeout`, because an agent might still be waiting for a DCS request that it
             // sent during the outage.
             let waiting = pace == .quick ? Duration.zero : settings.retryTimeout
             if let back = rehearsal.run(for: simulationHorizon, until: { $0.writablePrimary != nil }) {

@@ -3,14 +3,15 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// The starting point of every forecast.
+/// A snapshot of the real cluster, used as the initial state for failover forecasts.
 package struct LiveCluster: Sendable, Hashable {
     package var cluster: Cluster
     package var settings: ClusterSettings
     package var wallTime: WallTime
     /// The reports of the members that responded.
     package var reports: [MemberName: MemberReport]
-    /// The minimum lifetime of the leader lock. Some DCS backends can expire it before `ttl`.
+    /// The shortest time for which the leader lock is valid after a renewal. On some DCS backends this is less than
+    /// `ttl`.
     package var minimumLeaderLockLifetime: Duration
 
     package init(
@@ -29,8 +30,8 @@ package struct LiveCluster: Sendable, Hashable {
     /// The members that did not respond. They might or might not be running.
     package var unreachableMembers: [MemberName] { cluster.members.map(\.name).filter { reports[$0] == nil } }
 
-    /// The cluster as if the unreachable members were running, with their state taken from the DCS. This covers the
-    /// case in which only the local connection to those members is broken.
+    /// A copy of this snapshot in which unreachable members are assumed to be running, with their state taken from the
+    /// DCS. They might be unreachable only from this host.
     package var assumingAllReachable: LiveCluster {
         var copy = self
         for member in cluster.members where reports[member.name] == nil {

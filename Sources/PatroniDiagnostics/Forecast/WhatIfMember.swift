@@ -25,10 +25,10 @@ struct WhatIfMember {
     /// The leader that the member considered unreachable at the last check.
     var unreachableLeader: MemberName?
     var seal: Seal?
-    /// The synchronous standbys and quorum to use after this member's promotion, if they were fixed when it took the
-    /// leader lock.
+    /// The synchronous standbys and quorum that this member will use after its promotion. They are set in advance
+    /// during a sealed failover, and are nil otherwise.
     var synchronousInputsForPromotion: Promotion.SynchronousReplicationInputs?
-    /// The time from which commits succeed, or nil if they never do because no standby confirms them.
+    /// When commits on this member start to succeed, or nil if they block forever because no standby confirms them.
     var commitsSucceedFrom: Moment? = Moment(nanoseconds: 0)
     /// The reason with which the member's last HA cycle ended.
     var lastCycleReason: Reason?

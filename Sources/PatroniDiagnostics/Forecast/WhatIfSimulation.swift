@@ -7,7 +7,7 @@ import PatroniSupport
 /// Runs each member's HA cycle exactly as an agent does, so a forecast always agrees with the rules. The DCS and the
 /// servers are simple models, and time jumps from one event to the next.
 struct WhatIfSimulation {
-    /// The assumed durations of operations such as a promotion or a shutdown, as a best case and a worst case. Real
+    /// Selects best-case or worst-case durations for simulated operations such as a promotion or a shutdown. Real
     /// durations lie between the two.
     enum Timing: CaseIterable {
         case quick, slow
@@ -29,7 +29,7 @@ struct WhatIfSimulation {
     let settings: ClusterSettings
     let timing: Timing
     let startTime = Moment(nanoseconds: 1_000_000_000_000_000)
-    /// The member that reacts to every event before the other members, so that it wins ties in the leader race.
+    /// The member that is given a head start on every event, so that it wins ties in the leader race.
     private let fastestMember: MemberName?
     private let wallTime: WallTime
     private let failsafeMap: FailsafeMap
@@ -40,7 +40,7 @@ struct WhatIfSimulation {
     var isDCSAvailable = true
     var lockExpiry: Moment
     var members: [WhatIfMember]
-    /// When the last server stopped being a primary.
+    /// When a primary most recently stopped accepting writes because of a demotion.
     var writesStoppedAt: Moment?
     /// Why an operator's request was refused.
     private(set) var requestRefusalReason: Reason?
@@ -76,8 +76,8 @@ struct WhatIfSimulation {
         initializeLease(live)
     }
 
-    /// Sets a streaming replica's LSN to that of the most advanced replica. Small differences between them are
-    /// artifacts, because the LSNs were read at different times.
+    /// Raises a streaming replica's LSN to that of the most advanced replica. This removes small differences that exist
+    /// only because the LSNs were read at different times.
     private mutating func alignWithMostAdvancedReplica(_ name: MemberName, isAhead: Bool) {
         let front = members.filter { !$0.server.isPrimary }.map(\.position).max() ?? .zero
         for index in members.indices where members[index].name == name {
@@ -89,8 +89,8 @@ struct WhatIfSimulation {
         }
     }
 
-    /// Sets up the leader's lease. With `quick` timing the leader is about to renew its lock, and with `slow` timing it
-    /// has just renewed it.
+    /// Sets the leader's initial lease. In the best case the lock is about to be renewed, so it expires soonest after a
+    /// failure. In the worst case it has just been renewed.
     private mutating func initializeLease(_ live: LiveCluster) {
         let left =
             timing == .quick ? max(live.minimumLeaderLockLifetime - settings.loopWait, .seconds(1)) : settings.ttl
@@ -174,8 +174,7 @@ struct WhatIfSimulation {
     mutating func scheduleEarlyCycles(after notice: Duration) {
         for index in members.indices where members[index].isConnected {
             let own = members[index].name == fastestMember ? Duration.zero : .milliseconds(400)
-            // Replace the regularly scheduled HA cycle, because another member's regular cycle might come before that
-            // of the member that must react first.
+            // Overwrite the regular cycle time even if it is earlier, so that `fastestMember` always reacts first.
             members[index].nextCycleTime = now + notice + own
         }
     }
@@ -194,8 +193,8 @@ struct WhatIfSimulation {
             members[index].leaderMonitor.recordProbe(isServerAlive: false, at: now)
         }
         let missed = members[index].leaderMonitor.unreachableLeader(at: now)
-        // With a successor list, the fastest of several equal replicas takes over, so delay the others. With `/sync`,
-        // the decision rules choose the replica.
+        // Delay all replicas except `fastestMember`, because with a successor list the first of several equal replicas
+        // takes over. In synchronous mode, the decision rules choose the replica instead.
         let isSlower = takeoverList.key == .successors && members[index].name != fastestMember
         if missed != members[index].unreachableLeader {
             members[index].nextCycleTime = now + (isSlower ? .seconds(1) : .zero)

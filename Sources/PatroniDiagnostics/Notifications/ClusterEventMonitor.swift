@@ -4,9 +4,9 @@ import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-/// Detects cluster events for notifications. Every member runs this monitor, but only the leader sends notifications. A
-/// new leader therefore already has a record of what its predecessor reported and does not repeat it. A restarted agent
-/// has lost that record, so it reports ongoing problems again when it becomes the leader.
+/// Detects cluster events for notifications. Only the leader sends notifications, but every member runs this monitor,
+/// so that a new leader does not repeat its predecessor's notifications. The monitor's state is lost when the agent
+/// restarts, so ongoing problems can then be reported again.
 package struct ClusterEventMonitor: Sendable, Hashable {
     private struct OngoingProblem: Sendable, Hashable {
         var since: Moment
@@ -17,7 +17,7 @@ package struct ClusterEventMonitor: Sendable, Hashable {
     private var members: Set<MemberName> = []
     private var memberProblems: [MemberName: OngoingProblem] = [:]
     private var redundancyProblem: OngoingProblem?
-    /// Set while writes on the leader are blocked. Only the leader itself checks this.
+    /// The ongoing failure of writes on the leader, or nil if there is none. Only the leader's own agent tracks it.
     private var writeProblem: OngoingProblem?
 
     package init() {}
@@ -56,7 +56,7 @@ package struct ClusterEventMonitor: Sendable, Hashable {
         return notices
     }
 
-    /// Whether writes are blocked, in which case they should be probed again soon.
+    /// Whether the last write probe found writes blocked. If so, the caller should probe again soon.
     package var areWritesBlocked: Bool { writeProblem != nil }
 
     /// Returns the notifications for changes since the leader's last write probe.

@@ -10,11 +10,11 @@ package struct AlternateDCSLocation: Sendable, Hashable {
     package enum Kind: Sendable, Hashable {
         /// The same DCS, without the configured Citus group.
         case withoutCitusGroup
-        /// The same DCS, in a Citus group, although none is configured.
+        /// The same DCS, but under a Citus group, although this member's configuration has no Citus group.
         case citusGroup(Int)
         /// Kubernetes, with the other value of `kubernetes.use_endpoints`.
         case otherUseEndpointsValue
-        /// Another DCS section of the configuration.
+        /// The DCS of another section in the configuration file, which has more than one DCS section.
         case otherDCSSection(String, inUse: String)
     }
 
@@ -36,8 +36,8 @@ package struct AlternateDCSLocation: Sendable, Hashable {
     }
 }
 
-/// The DCS location of the cluster that this member's data belongs to. All members must use the same location, because
-/// members that use different leader keys would each elect a primary.
+/// The DCS location that holds the keys of this member's cluster. All members must use the same location. Members in
+/// different locations would use different leader keys and elect separate primaries.
 package enum ClusterDCSLocation: Sendable, Hashable {
     /// No other location contains the cluster.
     case atConfiguredLocation
@@ -54,9 +54,9 @@ package enum ClusterDCSLocation: Sendable, Hashable {
         cluster.initialize == .absent && cluster.isLeaderLockFree
     }
 
-    /// Determines where the cluster is, given the search results of all alternate DCS locations. A cluster at an
-    /// alternate location counts as moved only if it is in maintenance mode, in which no member is promoted, and no
-    /// other member still uses that location.
+    /// Determines where the cluster is from the search results of all alternate DCS locations. A cluster at an
+    /// alternate location counts as moved under two conditions. The cluster must be in maintenance mode, so that no
+    /// member is promoted. No other member can still be using that location.
     package static func locateCluster(
         owning directory: DataDirectoryState, among locations: [AlternateDCSLocation], me: MemberName
     )
@@ -78,8 +78,9 @@ package enum ClusterDCSLocation: Sendable, Hashable {
         return home
     }
 
-    /// Whether this member belongs to `cluster`. Existing data is matched by system identifier. A member without data
-    /// matches any initialized cluster, because it would otherwise create a second one with the same name.
+    /// Whether this member belongs to `cluster`. If the member has data, the system identifiers must match. A member
+    /// without data belongs to any initialized cluster, so that the member does not bootstrap a second cluster with the
+    /// same name.
     private static func isOwnCluster(_ cluster: Cluster, _ directory: DataDirectoryState) -> Bool {
         switch directory {
         case .initialized(let control): cluster.initialize.systemIdentifier == control.systemIdentifier

@@ -40,8 +40,8 @@ package struct ElectionReport: Sendable, Hashable, Codable {
             + candidates.map { $0.name == me ? "\($0.text) (this member)" : $0.text }.joined(separator: "; ")
     }
 
-    /// The obstacle code of each member. It omits numbers that keep changing, such as the replication lag, so that two
-    /// reports of the same situation have the same fingerprint.
+    /// The code of the reason why each member is not promoted. The codes omit changing numbers such as the replication
+    /// lag, so they can be compared to detect a repeated report.
     package var obstacleCodesByMember: [MemberName: String] {
         Dictionary(candidates.map { ($0.name, $0.obstacle?.code ?? "") }, uniquingKeysWith: { first, _ in first })
     }
@@ -65,8 +65,8 @@ extension ElectionReport {
 }
 
 extension Situation {
-    /// All other members that the DCS lists now, or listed when the cluster last had a leader, whether or not their
-    /// status was queried.
+    /// All other members that the DCS lists now or listed when the cluster last had a leader. Members whose status was
+    /// not queried are included.
     fileprivate var allOtherMembers: [Member] {
         var known: [MemberName: Member] = [:]
         for member in (observation.lastClusterWithLeader?.members ?? []) + (cluster?.members ?? [])
@@ -74,8 +74,8 @@ extension Situation {
         return known.values.sorted { $0.name < $1.name }
     }
 
-    /// Returns the reason why the agent of `member` would not promote it, as inferred from the information that this
-    /// member has.
+    /// Infers why `member` cannot be promoted, using only the information available to the local agent. Returns nil if
+    /// no reason is found.
     func inferredPromotionObstacle(for member: Member, responses: [PeerStatus]?) -> PromotionObstacle? {
         guard let peer = responses?.first(where: { $0.name == member.name }) else {
             return promotionObstacleFromMemberState(of: member) ?? promotionObstacleKnownWithoutQuery(
@@ -94,7 +94,8 @@ extension Situation {
         return obstacleFromBetterCandidate(for: peer, among: responses ?? [])
     }
 
-    /// Returns the obstacle implied by the state in the member key, which can explain a missing response.
+    /// Returns why the member cannot be promoted according to the PostgreSQL state in its member key, such as starting
+    /// or stopped. That state can explain why the member did not respond.
     private func promotionObstacleFromMemberState(of member: Member) -> PromotionObstacle? {
         switch cluster?.member(member.name)?.state {
         case .starting, .restarting, .startingAfterCustomBootstrap: .starting

@@ -1,5 +1,5 @@
-// Rules that decide whether this member acquires a free leader lock (HA-033). A member that is still starting never
-// does (HA-086).
+// Rules that decide whether this member acquires a free leader lock (HA-033). A member does not acquire the lock while
+// its PostgreSQL is still starting (HA-086).
 
 import PatroniClusterModel
 import PatroniSupport
@@ -76,8 +76,8 @@ enum LeaderRace {
 
     /// Rules that check this member's own eligibility, without querying other members.
     private static let eligibilityRules: [Rule] = [
-        // Disconnecting from the former leader comes before the eligibility checks, because the LSN of a member that
-        // cannot be promoted still counts as a vote with quorum commit.
+        // Disconnect from the former leader before checking eligibility for promotion. With quorum commit, even an
+        // ineligible member votes with its LSN, so that LSN must stop changing.
         Rule(
             "leave-the-former-leader",
             "Its machine may have slept, and wake up for a moment: what this standby confirmed then would be in no vote (HA-102)."
@@ -168,7 +168,7 @@ enum LeaderRace {
         },
         Rule("not-synchronous", "Only synchronous standbys are known to have every acknowledged commit (HA-093).") {
             situation in
-            // After a restore of the DCS, `unconfirmed-after-restore` takes the place of this rule.
+            // Skip this rule after a DCS restore, because the `unconfirmed-after-restore` rule applies instead.
             guard situation.isMissingFromSyncKey, situation.settings.synchronousMode == .on,
                 !isManualFailoverToSelf(situation),
                 situation.observation.dcsRollback == nil
@@ -181,8 +181,8 @@ enum LeaderRace {
         situation.promotionEligibility.isManualFailover(to: situation.me)
     }
 
-    /// Returns this member's timeline and the timeline recorded in the DCS if they do not match, or nil otherwise. They
-    /// do not match if this member's timeline is older or unknown, or has the recorded ID but was created by a
+    /// Returns this member's timeline and the timeline recorded in the DCS if they do not match, or nil otherwise. An
+    /// older or unknown local timeline is a mismatch. So is a local timeline that has the recorded ID but comes from a
     /// different promotion.
     static func timelineMismatch(_ situation: Situation) -> (own: Timeline?, recorded: Timeline)? {
         guard let recorded = situation.cluster?.timeline, !situation.settings.isStandbyCluster,

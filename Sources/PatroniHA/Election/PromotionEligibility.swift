@@ -33,8 +33,8 @@ package struct PromotionEligibility: Sendable {
         return !sync.contains(name)
     }
 
-    /// Whether failsafe mode is on and the member is missing from the `/failsafe` key. Such a member is never promoted,
-    /// because a primary that continues without the DCS would not request its consent (HA-092).
+    /// Whether failsafe mode is on and the `/failsafe` key does not list the member. An unlisted member is never
+    /// promoted, because the primary could keep running during a DCS outage without that member's consent (HA-092).
     package func isMissingFromFailsafeKey(_ name: MemberName) -> Bool {
         guard settings.isFailsafeModeEnabled, let map = cluster?.failsafe else { return false }
         return !map.isEmpty && map[name] == nil

@@ -33,11 +33,12 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
     case primaryWithoutLock
     /// The member's own promotion has just failed.
     case backingOffAfterFailedPromotion
-    /// The member received WAL so recently that the leader might still be running.
+    /// The member is waiting out `primary_race_backoff`, because it received WAL recently and the leader might still be
+    /// running.
     case raceBackoff(left: Duration)
     case notInFailsafeMap
-    /// In failsafe mode, the member has promised, or might have promised, not to take over from these members while
-    /// they continue as primary without the DCS.
+    /// This member has given, or might have given, a failsafe promise to the listed members. The promise forbids a
+    /// takeover while they run as primary without the DCS.
     case boundByFailsafePromise([MemberName])
     /// The outcome of the member's request for the leader lock is unknown.
     case lockOutcomeUnknown
@@ -134,8 +135,8 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
 }
 
 extension Reason {
-    /// Converts the final reason of an HA cycle without a leader into the obstacle that prevents this member's
-    /// promotion. Returns nil if the reason does not prevent promotion.
+    /// Returns why this member was not promoted, given the reason that ended an HA cycle in a leaderless cluster.
+    /// Returns nil if that reason does not prevent promotion.
     package func promotionObstacle(in situation: Situation) -> PromotionObstacle? {
         switch self {
         case .taggedNoFailover, .demotedBecauseTaggedNoFailover: .taggedNoFailover

@@ -1,4 +1,5 @@
-// With quorum commit, a voter's LSN is used in an election only after it can no longer change.
+// With quorum commit, makes standbys disconnect from the former leader, so that their LSNs stop changing before an
+// election compares them.
 
 import PatroniClusterModel
 
@@ -26,15 +27,15 @@ enum QuorumVoterDisconnection {
         return member?.sealedFailoverStatus == nil
     }
 
-    /// Whether the election still waits for voters to disconnect from the former leader. The wait is limited, because a
-    /// voter that cannot reach the DCS never disconnects on purpose. Its WAL receiver drops an unresponsive leader
-    /// after `wal_receiver_timeout`, which is one minute.
+    /// Whether the election is still waiting for voters to disconnect from the former leader. The wait has a time
+    /// limit, because a voter that cannot reach the DCS does not initiate the disconnect. Such a voter loses the
+    /// connection to an unresponsive leader after `wal_receiver_timeout` (one minute).
     private static func isStillWaitingForDisconnects(_ situation: Situation) -> Bool {
         situation.hasLeaderLockBeenFree(forLessThan: max(situation.settings.ttl, .seconds(60)))
     }
 
-    /// Whether this member can disconnect from its upstream. It cannot in maintenance mode, or before PostgreSQL 13,
-    /// which would need a restart to disconnect.
+    /// Whether this member can disconnect from its upstream. The result is false in maintenance mode. It is also false
+    /// before PostgreSQL 13, because disconnecting would require a restart.
     private static func canDisconnectFromUpstream(_ situation: Situation) -> Bool {
         !situation.isPaused && (situation.runningServer?.version ?? 0) >= 130_000
     }

@@ -83,14 +83,14 @@ enum RaceComparison {
         },
     ]
 
-    /// Returns the peers that compete in the race: those that are reachable, eligible for promotion and have a working
-    /// watchdog (HA-101, HA-384). The leader that an operator is replacing is excluded, because it is ahead of all
-    /// others but must not be chosen (HA-118).
+    /// Returns the peers that compete in the leader race. A competitor is reachable, is eligible for promotion and has
+    /// a working watchdog (HA-101, HA-384). During a requested switchover or failover, the old leader is excluded. The
+    /// old leader has the highest LSN but must not win (HA-118).
     private static func competingPeers(_ situation: Situation) -> [PeerStatus] {
         (situation.facts.peers ?? []).filter { peer in
             guard let response = peer.response, !response.hasWatchdogFailed else { return false }
-            // LSNs of different databases are not comparable, so after a major upgrade a member with the old database
-            // does not compete.
+            // After a major upgrade, exclude a member that still has the old database. Its LSN cannot be compared with
+            // LSNs of the upgraded database.
             if let theirs = response.systemIdentifier, theirs == situation.cluster?.upgrade?.oldSystemIdentifier,
                 situation.systemIdentifier == situation.cluster?.upgrade?.newSystemIdentifier
             {
@@ -109,16 +109,15 @@ enum RaceComparison {
             if usesSynchronousReplication(situation), let sync = situation.cluster?.sync, !sync.contains(peer.name) {
                 if situation.settings.synchronousMode == .on { return false }
                 // If `/sync` names this member as the leader, ignore replicas that `/sync` does not list. This member
-                // has every commit that was acknowledged since its name was written there, so those replicas cannot
-                // have more.
+                // already has every commit acknowledged since it became the leader in `/sync`.
                 if sync.leader?.matches(situation.me) == true, response.isInRecovery { return false }
             }
             return tags(peer, response, situation).isEligibleForPromotion || isQuorumVoter(peer, situation)
         }
     }
 
-    /// Whether the peer can join the race. A member that is missing from `/failsafe` cannot, although it might have
-    /// more WAL because it kept streaming while it could not reach the DCS.
+    /// Whether the peer can join the leader race. A peer that `/failsafe` does not list is excluded, even if it has
+    /// more WAL. A peer can be in that state if it kept streaming while disconnected from the DCS.
     private static func canJoinRace(_ peer: PeerStatus, _ situation: Situation) -> Bool {
         !situation.promotionEligibility.isMissingFromFailsafeKey(peer.name)
     }
@@ -141,8 +140,8 @@ enum RaceComparison {
     static func waitDecisionIfTooFewVotes(_ situation: Situation) -> Decision? {
         guard usesQuorum(situation), let sync = situation.cluster?.sync, sync.leader?.matches(situation.me) != true
         else { return nil }
-        // If `/sync` does not list this member, its own LSN is not a vote, so one more vote is needed from the other
-        // members.
+        // If `/sync` does not list this member, this member cannot vote for itself and needs one more vote from the
+        // others.
         let needed = sync.quorum + (sync.contains(situation.me) ? 0 : 1)
         let votes = countOfVotersNotAhead(situation)
         if votes >= needed { return nil }
@@ -170,12 +169,12 @@ enum RaceComparison {
         return position > situation.ownLSN && !isSlightlyBehindWhileStreaming(situation, comparedTo: peer)
     }
 
-    /// Whether this member is only slightly behind a peer because both are still receiving WAL. Such lag is ignored in
-    /// the leader race. Otherwise, while the upstream keeps writing, each member would always find the others ahead and
-    /// none would be promoted.
+    /// Whether this member trails a peer only slightly while both are still receiving WAL. The leader race ignores such
+    /// lag. Otherwise, as long as the upstream keeps writing, every member would see another member ahead and none
+    /// would be promoted.
     ///
-    /// This happens in a standby cluster, in a standby cluster that was promoted while it had no leader, and among the
-    /// replicas of a primary that keeps writing after its agent died.
+    /// This happens in a standby cluster, including one that was promoted while it had no leader. It also happens when
+    /// a primary keeps writing after its agent has died.
     private static func isSlightlyBehindWhileStreaming(_ situation: Situation, comparedTo peer: PeerStatus) -> Bool {
         let isFed =
             isReplicatingFromRemote(situation)
@@ -209,7 +208,8 @@ enum RaceComparison {
         competingPeers(situation).count {
             isQuorumVoter($0, situation) && ($0.response?.position ?? .zero) > .zero && !isPeerAhead($0, situation)
                 && QuorumVoterDisconnection.hasFinalLSN($0, situation)
-                // A voter on an older timeline with a higher LSN might have commits that this member lacks.
+                // Do not count a voter with a higher LSN, even on an older timeline, because it might have commits that
+                // this member lacks.
                 && ($0.response?.position ?? .zero) <= situation.ownLSN
         }
     }

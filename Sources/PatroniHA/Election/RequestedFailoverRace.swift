@@ -70,8 +70,8 @@ enum RequestedFailoverRace {
         return request.scheduledAt.map { $0.time <= situation.observation.wallTime } ?? true
     }
 
-    /// Whether to keep waiting for the requested candidate to acquire the leader lock. The wait ends after `ttl`,
-    /// because a candidate that responds but has not acquired the lock by then cannot reach the DCS.
+    /// Whether to keep waiting for the requested candidate to acquire the leader lock. The wait ends after `ttl`. A
+    /// responsive candidate that has not acquired the lock by then is assumed to be unable to reach the DCS.
     static func isStillWaitingForCandidate(_ situation: Situation) -> Bool {
         situation.hasLeaderLockBeenFree(forLessThan: situation.settings.ttl)
     }

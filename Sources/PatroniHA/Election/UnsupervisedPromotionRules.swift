@@ -1,5 +1,5 @@
-// Rules for a replica that might still complete a promotion that this agent does not supervise, for example one that
-// was requested before the agent restarted.
+// Rules for a replica that might have a leftover promotion request, for example from before the agent restarted. Such a
+// replica could become a primary without the agent's supervision.
 
 import PatroniClusterModel
 
@@ -25,9 +25,9 @@ enum UnsupervisedPromotionRules {
             }
         ])
 
-    /// Whether PostgreSQL has a pending promotion request that must be discarded. The result is false if a job was
-    /// cancelled in this HA cycle, because the observation is then out of date. It is also false in maintenance mode
-    /// while this member holds the leader lock, so that an operator's failover can continue.
+    /// Whether PostgreSQL has a pending promotion request that must be discarded. The result is false if this HA cycle
+    /// cancelled a job, because PostgreSQL was observed before the cancellation. The result is also false if this
+    /// member holds the leader lock in maintenance mode, so that a manual failover can finish.
     private static func hasUnsupervisedPromotionRequest(_ situation: Situation) -> Bool {
         situation.observation.hasPendingPromotionRequest == true && !situation.hasPerformed(.cancelJob)
             && !(situation.isPaused && situation.holdsLeaderLock)

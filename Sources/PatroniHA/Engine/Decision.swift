@@ -30,10 +30,10 @@ package enum Decision: Sendable, Hashable, Codable {
 package enum FactRequest: Sendable, Hashable, Codable {
     /// Query the status of all other members concurrently.
     case statusOfPeers
-    /// Request consent from these members for the primary to keep running. They are contacted concurrently, with
-    /// retries until the deadline.
+    /// Request the failsafe consent of these members, so that the primary can keep running without the DCS. The
+    /// requests are sent concurrently and retried until the deadline.
     case failsafeConsent([MemberName: String], by: Moment)
-    /// Compare the running standby's recovery settings with those for this upstream.
+    /// Check whether the running replica's recovery settings already point to the given upstream.
     case upstreamSettingsCheck(FollowTarget)
     /// Query which of these members can still reach the leader.
     case leaderReachability(MemberName, [MemberName])
@@ -66,20 +66,21 @@ package enum Action: Sendable, Hashable, Codable {
     case recordTimelineHistory
     /// Report this member's new role to the callbacks and the DCS.
     case announceRole(MemberRole)
-    /// Set this member's role after a bootstrap without reporting a role change. The callbacks run for a regular start
-    /// when PostgreSQL is next observed (HA-054, HA-056).
+    /// Set this member's role after a bootstrap without running the role change callback. The regular start callbacks
+    /// run when PostgreSQL is next observed (HA-054, HA-056).
     case setRoleAfterBootstrap(MemberRole)
     /// Resume replay if PostgreSQL itself has paused it. Replay that an operator paused stays paused.
     case resumeReplay
     /// Disconnect from a leader that has lost the leader lock.
     case disconnectUpstream
-    /// For a sealed failover, stop receiving WAL from an unresponsive leader that still holds the leader lock, and
-    /// record that commitment (the seal) on disk.
+    /// Stop receiving WAL from an unresponsive leader that still holds the leader lock, in preparation for a sealed
+    /// failover. The commitment to stay disconnected (the seal) is saved on disk.
     case sealAgainstLeader(Seal)
     /// Complete a sealed failover. Write this member as the leader in `/sync`, and take the leader lock in the same DCS
     /// request.
     case takeOverInSealedFailover
-    /// Take the leader lock back from the member that holds it in a restored DCS.
+    /// After the DCS was restored from a backup, take the leader lock back from the member that the backup shows as its
+    /// holder.
     case reclaimLockAfterDCSRestore
     /// Rewrite `/sync` and the reserved timeline ID in a DCS that was restored from a backup.
     case rewriteKeysAfterDCSRestore
@@ -186,7 +187,8 @@ package enum FollowTarget: Sendable, Hashable, Codable {
     private enum CodingKeys: String, CodingKey { case nobody, member, remote }
 }
 
-/// The server whose timeline history a member compares its WAL with before it starts to replicate.
+/// The reference server for a divergence check. A member compares its own WAL with this server's timeline history
+/// before it starts to replicate.
 package enum HistorySource: Sendable, Hashable, Codable, ExpressibleByStringLiteral, CustomStringConvertible {
     case member(MemberName)
     /// The primary of the cluster that this standby cluster replicates from (HA-229).
@@ -223,8 +225,8 @@ package enum DemotionMode: Sendable, Hashable, Codable {
     case immediate
     /// Shut down without a checkpoint. Another member already holds the leader lock.
     case immediateWithoutLock
-    /// The cluster has become a standby cluster. Perform a fast shutdown, archive the last segment, and keep the leader
-    /// lock unless a replica has all WAL (HA-144, HA-407).
+    /// Demote because the cluster has become a standby cluster. Perform a fast shutdown and archive the last WAL
+    /// segment. Keep the leader lock unless a replica has all WAL (HA-144, HA-407).
     case toStandbyCluster
 
     private enum CodingKeys: String, CodingKey {

@@ -1,5 +1,5 @@
-// One HA cycle: observe, then repeatedly decide, query or act, and record the result, until the rules report that
-// nothing is left to do.
+// The decision loop of one HA cycle. The rules are evaluated again after each query or action, until they end the
+// cycle.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -76,8 +76,8 @@ package struct DecisionCycle: Sendable, Hashable {
     package private(set) var facts = CycleFacts()
     private var stepCount = 0
 
-    /// The limit on decisions in one HA cycle, which is higher than any cycle needs. A cycle exceeds it only if a rule
-    /// does not recognize the effect of its own action and keeps repeating it.
+    /// The maximum number of decisions in one HA cycle. A normal cycle stays below this limit. The limit stops a faulty
+    /// rule that repeats the same action forever.
     package static let maximumSteps = 40
 
     package init(_ observation: Observation, _ ruleState: RuleState) {
@@ -105,8 +105,8 @@ package struct DecisionCycle: Sendable, Hashable {
         return verdict
     }
 
-    /// Records the result of a query or action. It also advances the cycle's clock to `now`, because the lease keeps
-    /// running down during the step.
+    /// Records the result of a query or action and advances the cycle's clock to `now`. The rules thus see how much of
+    /// the lease remains after the step.
     package mutating func record(_ result: CycleStepResult, at now: Moment? = nil) {
         if let now { observation.now = max(now, observation.now) }
         switch result {
@@ -124,7 +124,7 @@ package struct DecisionCycle: Sendable, Hashable {
         case .dcsWriteOutcome(let action, let outcome):
             facts.performedActions.append(action)
             if action == .createInitializeKey { facts.initializeKeyCreation = outcome }
-            // The lease ends as soon as a release is attempted, regardless of the outcome.
+            // Treat the lease as expired once a release of the leader lock was attempted, even if the release failed.
             if action == .releaseLeaderLock { observation.lease = .none }
         case .actionPerformed(let action):
             facts.performedActions.append(action)
@@ -136,8 +136,8 @@ package struct DecisionCycle: Sendable, Hashable {
                 ruleState.recordJobStart(job, at: observation.now)
                 observation.job = RunningJob(job: job, since: observation.now)
             }
-            // Assume that the job ended as cancelled, because flight records from older versions do not contain the
-            // outcome of a cancelled job.
+            // Record the job's outcome as cancelled. Flight records from older versions use this case and do not
+            // contain the actual outcome.
             if action == .cancelJob { recordJobEnd(.cancelled) }
         case .cancelledJobEnded(let action, let outcome):
             facts.performedActions.append(action)

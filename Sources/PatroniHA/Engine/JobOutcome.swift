@@ -8,8 +8,8 @@ package enum OwnTimelineState: Sendable, Hashable, Codable {
     /// A promotion has started, and the new timeline ID is not known yet.
     case promotionStarted
     case createdByOwnPromotion(Timeline)
-    /// PostgreSQL was already a primary before this agent started, and its timeline ID has not been read yet. The
-    /// timeline is treated as created by this member until PostgreSQL receives WAL from another server.
+    /// PostgreSQL was a primary before this agent started, and the agent has not read its timeline ID yet. This member
+    /// counts as the timeline's creator until PostgreSQL receives WAL from another server.
     case predatesAgentAndUnread
     case predatesAgent(Timeline)
 

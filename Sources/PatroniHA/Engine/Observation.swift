@@ -1,4 +1,5 @@
-// The state that this member observes at one time. The agent collects it, and the rules have no other external input.
+// A snapshot of the DCS, PostgreSQL and the settings. The agent collects the snapshot, and the rules have no other
+// external input.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -16,19 +17,19 @@ package struct Observation: Sendable, Hashable, Codable {
     package var lastClusterWithLeader: Cluster?
     package var dataDirectory: DataDirectoryState
     package var server: ServerStatus
-    /// The history file entry at which the running server's timeline began. It is nil on timeline 1 or if the file is
-    /// unreadable.
+    /// The entry in the timeline history file that records the switch to the running server's current timeline. The
+    /// value is nil on timeline 1 or if the file is unreadable.
     package var historyRowStartingTimeline: TimelineHistory.Row?
     /// The running job, if any. At most one job runs at a time.
     package var job: RunningJob?
     package var lease: Lease
     /// This member has a `bootstrap` section and is allowed to create the cluster (CFG-122).
     package var mayBootstrap: Bool
-    /// A configured replica method needs no running member, only a backup (HA-065).
+    /// Whether a configured replica creation method can restore from a backup without a running member (HA-065).
     package var mayCloneWithoutLeader: Bool
     /// The permanent logical slots that this replica still has to copy from the primary (HA-273).
     package var missingLogicalSlots: [String]
-    /// The known reason why this replica has not received WAL from its upstream for some time.
+    /// Why this replica has received no WAL from its upstream for some time, or nil if no cause is known.
     package var streamingObstacle: StreamingFailure?
     /// Why the required watchdog is unusable. It is nil if the watchdog works or is not required.
     package var watchdogProblem: String?
@@ -40,7 +41,7 @@ package struct Observation: Sendable, Hashable, Codable {
     package var nameConflict: NameConflict?
     /// Set after the DCS was restored from a backup, until a leader has rewritten the restored keys.
     package var dcsRollback: DCSRollback?
-    /// True if the running postmaster received a promotion request and has not been seen as a primary since.
+    /// Whether the running postmaster has received a promotion request but has not yet been observed as a primary.
     package var hasPendingPromotionRequest: Bool?
     /// When the agent suspended PostgreSQL.
     package var postgresSuspendedSince: Moment?
@@ -114,7 +115,8 @@ package enum Lease: Sendable, Hashable, Codable {
 package struct RunningJob: Sendable, Hashable, Codable {
     package var job: Job
     package var since: Moment
-    /// The job can no longer be undone, as when PostgreSQL has received a promotion request.
+    /// Whether the job can no longer be undone, for example because PostgreSQL has already received the promotion
+    /// request.
     package var isIrreversible: Bool
 
     private enum CodingKeys: String, CodingKey { case job, since, isIrreversible = "isPastReturn" }
@@ -132,9 +134,10 @@ package struct CycleFacts: Sendable, Hashable {
     package var peers: [PeerStatus]?
     /// The queried members that can still reach the leader.
     package var membersReachingLeader: [MemberName]?
-    /// Whether the running replica has the correct upstream.
+    /// Whether the running replica's recovery settings point to the desired upstream, or nil if they have not been
+    /// checked in this cycle.
     package var upstream: RecoverySettingsStatus?
-    /// The result of the final check of an unresponsive primary.
+    /// Whether this member's unresponsive primary showed a sign of life in the check that precedes killing it.
     package var ownPrimaryLiveness: PrimaryLiveness?
     package var lockRenewal: LeaderLockOutcome?
     package var lockAcquisition: LeaderLockOutcome?

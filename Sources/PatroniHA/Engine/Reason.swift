@@ -66,7 +66,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case leaderUnreachable(MemberName)
     case leaderReachableByOtherMember(MemberName, by: MemberName)
     case sealed(against: MemberName)
-    /// This member stops receiving WAL from the former leader, because the election needs this member's final LSN.
+    /// This member is disconnecting from the former leader, so that its LSN stops changing before the election.
     case disconnectingFromFormerLeader
     case tooFewSeals(Int, needed: Int)
     case yieldingTakeover(to: MemberName)
@@ -161,21 +161,21 @@ package enum Reason: Sendable, Hashable, Codable {
     // Duplicate members and a restored DCS
     /// The leader lock has this member's name, but another agent acquired it.
     case lockHeldByOtherAgent
-    /// The leader lock is released. It has this member's name, but this agent did not win it in an election, and this
+    /// This member released a leader lock that had its name. The agent had not won the lock in an election, and the
     /// member is not eligible for promotion.
     case releasedUnverifiedLock(PromotionObstacle)
-    /// Another member has agreed to let a primary with this member's name continue in failsafe mode, and that primary
-    /// belongs to a different agent.
+    /// A different agent with this member's name is running as the primary in failsafe mode, as shown by another
+    /// member's failsafe promise.
     case sameNamedAgentIsFailsafePrimary
     case waitingForPrimaryInEmptyDCS(left: Duration)
     case reclaimingLockAfterDCSRestore
     case rewritingKeysAfterDCSRestore
     case releasedLockAfterDCSRestore
-    /// The DCS was restored from a backup. The member that was the leader before the restore can still have a valid
-    /// lease for the time `left`.
+    /// The DCS was restored from a backup, and this member is waiting for the previous leader's lease to expire. `left`
+    /// is the remaining wait.
     case waitingForOldLeaseAfterDCSRestore(MemberName, left: Duration)
-    /// The DCS was restored from a backup, and too few of the listed members have confirmed that this member has all
-    /// acknowledged commits.
+    /// After a DCS restore, this member might lack acknowledged commits. Too few of the listed members have responded
+    /// with an LSN that rules this out.
     case mightLackCommitsAfterDCSRestore([MemberName])
 
     // Switchover and failover

@@ -1,4 +1,5 @@
-// The state that the rules carry from one HA cycle to the next. It contains only what cannot be observed again.
+// The state that the rules carry from one HA cycle to the next. It holds only facts about the past that a new
+// observation cannot provide.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -18,7 +19,7 @@ package struct RuleState: Sendable, Hashable, Codable {
     package var startingSince: Moment?
     /// When the running PostgreSQL stopped responding.
     package var unresponsiveSince: Moment?
-    /// The LSN that PostgreSQL has replayed during a promotion, and when that LSN last advanced.
+    /// During a promotion, the last replayed LSN and the time when replay last advanced.
     package private(set) var replayProgress: ReplayProgress?
     /// This member skips the leader race until this time, because its promotion has just failed (HA-085, HA-399).
     package var raceBackoffUntil: Moment?
@@ -34,16 +35,16 @@ package struct RuleState: Sendable, Hashable, Codable {
     package var configuredUpstream: FollowTarget?
     /// When the upstream of the running replica was last changed.
     package var upstreamChangedAt: Moment?
-    /// When a rewind was last cancelled.
+    /// When a rewind was last cancelled. The next attempt is delayed from this time.
     package var rewindPostponedAt: Moment?
     /// When this member's WAL was last compared with the leader's history.
     package var divergenceCheckedAt: Moment?
-    /// The LSN that the local PostgreSQL had at least `loop_wait` ago. It is replaced by `positionSample` when the next
-    /// sample is taken.
+    /// The local LSN as sampled at least `loop_wait` ago, for detecting whether WAL is still arriving. Each new sample
+    /// moves the previous `positionSample` here.
     package var lsnOneLoopWaitAgo: LSN?
     private var positionSample: PositionSample?
-    /// The timeline that this member created by a promotion. The value is cleared once this member's WAL is verified to
-    /// be part of the leader's history.
+    /// The timeline that this member's own promotion created. The value becomes nil once the local WAL is verified not
+    /// to have diverged from the leader.
     package var ownTimeline: OwnTimelineState?
     /// The clone or reinitialize job that populated the data directory. The value is cleared once PostgreSQL has been
     /// started on that directory.
@@ -52,14 +53,14 @@ package struct RuleState: Sendable, Hashable, Codable {
     package var slotsCopiedAt: Moment?
     /// Whether this agent has seen a running postmaster.
     package private(set) var hasSeenPostmaster: Bool?
-    /// Whether the previous agent process held the leader lock and might have requested a promotion from the running
-    /// postmaster. The value becomes true if this agent finds a leader lock or lease of that process, and false once no
-    /// such request can be pending. Until then it is nil.
+    /// Whether a promotion request from the previous agent process might still be pending in PostgreSQL. The value
+    /// starts as nil. It becomes true if that process left a leader lock or lease behind, and false once no request can
+    /// be pending.
     package private(set) var mayHavePromotionRequestFromPreviousAgent: Bool?
-    /// True if the leader lock had this member's name while this agent had no valid lease and PostgreSQL was not a
-    /// primary. Such a lock does not prove that this member won an election.
+    /// Whether this member holds a leader lock that it might not have won in an election. The flag is set if the lock
+    /// has this member's name while the agent has no valid lease and PostgreSQL is not a primary.
     package private(set) var hasLockWithoutProofOfElection: Bool?
-    /// This agent process has had a lease on the leader lock.
+    /// Whether this agent process has ever held the leader lock with a lease.
     package private(set) var hasHeldLease: Bool?
     private var wasPostgresRunning = false
     private var wasInMaintenanceMode = false
@@ -80,7 +81,7 @@ package struct RuleState: Sendable, Hashable, Codable {
 
     package init() {}
 
-    /// A failed attempt to start or clone PostgreSQL. Its time is recorded to delay the next attempt, because an
+    /// A failed attempt to start or clone PostgreSQL. The failure time is used to delay the next attempt, because an
     /// immediate retry would fail again.
     package struct FailedAttempt: Sendable, Hashable, Codable {
         package var reason: String
@@ -195,8 +196,8 @@ extension RuleState {
     /// Derives the role from `pg_control`. A newly started agent has no other source for the role while PostgreSQL is
     /// not responding.
     private mutating func deriveRoleFromControlData(_ observation: Observation) {
-        // If a promotion was pending and `pg_control` shows a primary, the promotion completed while the agent was
-        // frozen, and the fencer then terminated PostgreSQL.
+        // Handle a promotion that finished while the agent was frozen, after which the fencer terminated PostgreSQL. In
+        // that case the promotion is still recorded as pending, but `pg_control` shows a primary.
         if ownTimeline == .promotionStarted, observation.server == .stopped,
             case .initialized(let control) = observation.dataDirectory,
             control.state.wasPrimary
@@ -252,7 +253,8 @@ extension RuleState {
         case .demote: bootstrap = .inactive
         case .start(.standby(let upstream)):
             configuredUpstream = upstream
-            // Clear the old role, because the rules would otherwise treat this server as a second primary.
+            // Mark a former leader as demoted when it starts as a replica. With its old role, the rules would treat the
+            // server as a second primary.
             if role == .primary || role == .standbyLeader { role = .demoted }
         case .start(.standbyLeader):
             configuredUpstream = .remote
@@ -285,7 +287,8 @@ extension RuleState {
             cloneFailure = failureRecord
             cloneJobAwaitingFirstStart = outcome == .succeeded ? job : nil
             divergence = outcome == .succeeded ? .none : .unchecked
-            // Clear the timeline only after a successful clone, because after a failure the old data might still exist.
+            // Forget this member's own timeline only if the clone succeeded. After a failed clone, the old data might
+            // still exist.
             if outcome == .succeeded { ownTimeline = nil }
             wasPostgresRunning = false
             crashedAt = nil
@@ -299,8 +302,8 @@ extension RuleState {
             if failure != nil { raceBackoffUntil = now + settings.ttl }
             if outcome == .succeeded { role = .primary }
         case .demote:
-            // If the demotion failed, PostgreSQL could not be stopped. It keeps its role, so that the rules stop it
-            // again.
+            // A failed demotion means that PostgreSQL could not be stopped. Keep the role unchanged, so that the rules
+            // retry the stop.
             if failure != nil { break }
             mayHavePromotionRequestFromPreviousAgent = false
             // Treat the demoted primary's timeline as created by this member, even if the promotion happened before
@@ -332,7 +335,8 @@ extension RuleState {
             if divergence == .none { ownTimeline = nil }
             rewindPostponedAt = outcome == .cancelled ? now : nil
         case .follow:
-            // A replica that changes its upstream might have more WAL than the new upstream (HA-234).
+            // Require a new divergence check after an upstream change, because the replica might have more WAL than its
+            // new upstream (HA-234).
             if outcome == .succeeded { divergence = .unchecked }
         }
         // If the standby cluster was promoted during the job, check for divergence again. WAL that matches the remote
@@ -342,9 +346,9 @@ extension RuleState {
         }
     }
 
-    /// Returns the last row of the cluster's history if this member's timeline has the same ID as the recorded timeline
-    /// but is a different timeline. That is the case if this member's history file has another switchpoint, or if this
-    /// member created its timeline independently of the recorded promotion.
+    /// Detects two different timelines with the same ID, one local and one recorded in the DCS. Returns the last row of
+    /// the cluster's history if there is such a conflict, or nil otherwise. There is a conflict if the switchpoints
+    /// differ, or if this member created its timeline independently of the recorded promotion.
     package func conflictingHistoryRow(in cluster: Cluster?, me: MemberName, ownHistoryRow: TimelineHistory.Row?)
         -> TimelineHistory.Row?
     {
@@ -355,8 +359,8 @@ extension RuleState {
         guard let creator = row.newLeader, creator != me else { return nil }
         switch ownTimeline {
         case .createdByOwnPromotion(let own) where own == row.timeline.next: return row
-        // The history names another member as the timeline's creator, but this member might have been renamed. If the
-        // timestamps are equal, this member created the recorded timeline and there is no conflict.
+        // Compare the promotion timestamps, because the creator named in the history might be this member under a
+        // former name. Equal timestamps mean that this member created the recorded timeline, so there is no conflict.
         case .predatesAgent(let own) where own == row.timeline.next:
             guard let time = row.time, let ownTime = ownHistoryRow?.time, time != ownTime else { return nil }
             return row

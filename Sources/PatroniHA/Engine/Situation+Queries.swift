@@ -39,8 +39,7 @@ extension Situation {
                 .timeline.next == timeline
     }
 
-    /// Whether PostgreSQL accepts writes or could do so at any time, because it is a running, starting or unresponsive
-    /// primary.
+    /// Whether PostgreSQL might accept writes. This is true for a primary that is running, starting or unresponsive.
     package var mayBeWritable: Bool {
         switch server {
         case .running(let running): running.isPrimary
@@ -50,8 +49,8 @@ extension Situation {
     }
 
     /// Whether a restart requested by an operator starts PostgreSQL as a primary. A responsive server keeps its role. A
-    /// stopped or unresponsive server starts as a primary only if no other member can have been promoted. The data
-    /// directory alone does not prove that, because a copy of a primary looks the same.
+    /// stopped or unresponsive server starts as a primary only if a promotion of another member is ruled out. The data
+    /// directory cannot rule that out, because a copy of a primary's data looks like the original.
     package var restartsAsPrimary: Bool {
         if let runningServer { return runningServer.isPrimary }
         guard ruleState.role == .primary else { return false }
@@ -64,9 +63,9 @@ extension Situation {
     /// commits.
     package var isMissingFromSyncKey: Bool { promotionEligibility.isMissingFromSyncKey(me) }
 
-    /// Whether `/sync` shows this member as the most recent leader. `/sync` can be more recent than the timeline
-    /// history in the DCS. That happens if an operator promoted this member although it lacked the recorded timeline,
-    /// and the member failed before it recorded its new timeline.
+    /// Whether `/sync` names this member as the most recent leader. `/sync` can be newer than the timeline history in
+    /// the DCS. For example, an operator can promote a member that is on an older timeline, and that member can fail
+    /// before it updates the history.
     package var isLeaderInSyncKey: Bool { promotionEligibility.isLeaderInSyncKey(me) }
 
     /// Whether the leader lock has been free for less than `span`.
@@ -91,9 +90,9 @@ extension Situation {
         }
     }
 
-    /// Whether a promotion is running and PostgreSQL is still a replica. Such a promotion needs a lease even in
-    /// maintenance mode, because PostgreSQL might replay WAL for minutes and then accept writes after another leader
-    /// has been chosen.
+    /// Whether a promotion is running and PostgreSQL is still a replica. An unfinished promotion needs a lease even in
+    /// maintenance mode. Otherwise PostgreSQL could replay WAL for minutes and start accepting writes after another
+    /// leader was chosen.
     var hasUnfinishedPromotion: Bool { job == .promote && runningServer?.isPrimary == false }
 
     /// Whether this cluster replicates from another cluster and has no primary of its own (HA-221).
@@ -111,8 +110,8 @@ extension Situation {
         return until - observation.now
     }
 
-    /// How long before the lease expires the primary starts to shut down. The margin is long enough for a fast
-    /// shutdown, and short enough not to demote a primary that could still renew the leader lock.
+    /// How long before the lease expires the primary starts to shut down. The margin leaves time for a fast shutdown.
+    /// It is kept small so that the primary has as long as possible to renew the leader lock.
     package var shutdownMarginBeforeLeaseExpiry: Duration { settings.shutdownMarginBeforeLeaseExpiry }
 
     /// The other members that a leader race or switchover must query. These are the members that the DCS lists now or

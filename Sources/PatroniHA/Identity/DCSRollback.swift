@@ -13,12 +13,14 @@ package struct DCSRollback: Sendable, Hashable, Codable {
     /// The newest timeline that the DCS had recorded, or reserved for a promotion, before the rollback.
     package var newestTimelineBeforeRollback: Timeline?
     package var leaderBeforeRollback: MemberName?
-    /// The time until which the former leader can accept writes, although the DCS does not show its lock.
+    /// When the lease of the leader from before the rollback expires. That leader can accept writes until then,
+    /// although the restored DCS does not show its lock.
     package var formerLeaderLeaseEnd: Moment?
     /// The holder of the leader lock in the restored DCS.
     package var leaderInRestoredDCS: MemberName?
     package var syncVersionInRestoredDCS: KeyVersion?
-    /// If this member was the leader, the time until which it can take the lock back.
+    /// The deadline for this member to take the leader lock back. It is set only if this member was the leader before
+    /// the rollback.
     package var lockReclaimDeadline: Moment?
 
     private enum CodingKeys: String, CodingKey {
@@ -30,8 +32,8 @@ package struct DCSRollback: Sendable, Hashable, Codable {
 
     package init(syncBeforeRollback: SyncState) { self.syncBeforeRollback = syncBeforeRollback }
 
-    /// Whether this member, as the leader from before the restore, can take the leader lock back from `holder`. It
-    /// cannot take a lock that another member acquired after the restore.
+    /// Whether this member, the leader before the DCS restore, is allowed to take the leader lock back from `holder`.
+    /// The result is false if another member acquired the lock after the restore.
     package func allowsReclaimingLock(from holder: MemberName?, at now: Moment) -> Bool {
         lockReclaimDeadline.map { now < $0 } == true && (holder == nil || holder == leaderInRestoredDCS)
     }
@@ -43,8 +45,8 @@ package struct DCSRollbackDetector: Sendable, Hashable {
     package private(set) var rollback: DCSRollback?
     private var lastSeenSync = SyncState.none
     private var successorsKeyVersion: KeyVersion?
-    /// The last seen version of the `config` key. This key is tracked because only a leader re-creates it when it is
-    /// missing, whereas any member can re-create `initialize`.
+    /// The last seen version of the `config` key. A missing `config` key is evidence of a rollback until a leader
+    /// re-creates it. The `initialize` key is less reliable, because any member can re-create it.
     private var configurationVersion: KeyVersion?
     private var recordedTimeline: Timeline?
     private var newestTimeline: Timeline?
@@ -55,11 +57,11 @@ package struct DCSRollbackDetector: Sendable, Hashable {
 
     package init() {}
 
-    /// Whether `view` lacks a change that this member has already read or written. This proves a rollback only if
-    /// `view` comes from a quorum read of the DCS that started after this copy of the detector was made.
+    /// Whether the DCS state `view` is older than what this member has already read or written. A true result proves a
+    /// rollback only if `view` comes from a quorum read that started after this copy of the detector was made.
     package func hasSeenChangesMissing(from view: Cluster) -> Bool {
-        // A leader deletes `successors` when etcd is full, so only an older version of that key indicates a rollback,
-        // and a missing key does not.
+        // A missing `successors` key does not indicate a rollback, because a leader deletes that key when etcd is full.
+        // Only an older version of the key indicates a rollback.
         let successors = view.successors.version ?? successorsKeyVersion
         let configuration = view.configuration?.version
         return view.sync.version.precedes(lastSeenSync.version) || successors.precedes(successorsKeyVersion)
@@ -71,7 +73,8 @@ package struct DCSRollbackDetector: Sendable, Hashable {
     ///
     /// If this member is the leader, `reclaimDeadline` is the time until which it can accept writes.
     package mutating func recordRollback(to view: Cluster, at now: Moment, ttl: Duration, reclaimDeadline: Moment?) {
-        // After a second restore, the stale `/sync` from the first restore must not replace the last valid one.
+        // If the DCS is restored twice, keep the `/sync` value from before the first restore. The value seen between
+        // the two restores came from a backup.
         let isSyncStale = rollback.map { $0.syncVersionInRestoredDCS == lastSeenSync.version } ?? false
         var new = DCSRollback(
             syncBeforeRollback: isSyncStale ? rollback?.syncBeforeRollback ?? lastSeenSync : lastSeenSync)
@@ -112,14 +115,14 @@ package struct DCSRollbackDetector: Sendable, Hashable {
         let isAsBefore =
             leader == rollback.leaderBeforeRollback && view.sync.unversioned == rollback.syncBeforeRollback.unversioned
             && view.newestTimeline >= rollback.newestTimelineBeforeRollback ?? Timeline(1)
-        // A leader lock that is still held after twice the `ttl` is being renewed by a running leader, because a
-        // restored lock would have expired within one `ttl`.
+        // Treat a leader lock that has lasted twice the `ttl` as held by a running leader. A lock that came only from
+        // the backup would have expired within one `ttl`.
         let isRenewed = leaderSince.map { now - $0 > ttl * 2 } ?? false
         if isRewritten || isAsBefore || isRenewed { self.rollback = nil }
     }
 
-    /// Records the `/sync` state unless a newer version is already known. The response to a DCS read that was sent
-    /// before a write can arrive after that write.
+    /// Records the `/sync` state unless a newer version is already recorded. The check is needed because the response
+    /// to an earlier DCS read can arrive after a write.
     package mutating func recordWrite(_ state: SyncState) {
         if !state.version.precedes(lastSeenSync.version) { lastSeenSync = state }
     }
@@ -141,7 +144,7 @@ package struct DCSRollbackDetector: Sendable, Hashable {
 }
 
 extension KeyVersion? {
-    /// Whether this key version is absent or older than `later`, a version that the same key had before.
+    /// Whether this key version is missing or lower than the given, previously seen version of the same key.
     package func precedes(_ later: KeyVersion?) -> Bool {
         guard let later = later?.number else { return false }
         return self == nil || self?.number ?? later < later

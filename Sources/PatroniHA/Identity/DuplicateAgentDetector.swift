@@ -28,20 +28,20 @@ package struct DuplicateAgentDetector: Sendable, Hashable {
 
     package private(set) var ownInstance: AgentInstance
     package private(set) var conflict: NameConflict?
-    /// The most recent other agent that was proven to be running under this member's name.
+    /// The last agent that was confirmed to be running under the same member name as this agent.
     package private(set) var otherAgent: OtherAgent?
     /// Whether a postmaster was already running when this agent started, which shows that the previous agent process
     /// ran on this host. The value is nil until the first HA cycle.
     private var wasPostmasterRunningAtStart: Bool?
     private var hasSeenDCS = false
     private var hasEverWrittenMemberKey = false
-    /// Whether this agent has written the member key since it last counted an overwrite.
+    /// Whether this agent has written the member key since it last detected an overwrite by another agent.
     private var hasWrittenSinceOverwrite = false
     /// Whether the leader lock was free or held by another member at the previous DCS read.
     private var wasLockFreeOrHeldByOtherMember = false
     private var isLockHeldFromOtherHostOrBoot = false
-    /// The time until which this agent waits for another agent, which has just acquired the leader lock under the same
-    /// name, to publish its member key.
+    /// How long to wait for a same-named agent to publish its member key. The deadline is set when that agent appears
+    /// to have acquired the leader lock.
     private var otherAgentMemberKeyDeadline: Moment?
     private var memberKeyOverwriteCount = 0
     private var lastOverwritingAgent: OtherAgent?
@@ -54,9 +54,9 @@ package struct DuplicateAgentDetector: Sendable, Hashable {
         wasPostmasterRunningAtStart = wasPostmasterRunningAtStart ?? status.hasPostmaster
     }
 
-    /// Updates the detection of another agent with this member's name from a DCS read. `cluster` must include this
-    /// agent's last write of the member key. `claimsLock` is true if this process has a valid lease or has requested
-    /// the leader lock.
+    /// Checks a DCS read for signs of another agent with this member's name. `cluster` must include this agent's last
+    /// write of the member key. `claimsLock` is true if this process has a valid lease or has requested the leader
+    /// lock.
     package mutating func observe(_ cluster: Cluster, me: MemberName, claimsLock: Bool, at now: Moment, ttl: Duration) {
         guard conflict != .originalAgentIsRunning else { return }
         let key = cluster.member(me)
@@ -91,12 +91,13 @@ package struct DuplicateAgentDetector: Sendable, Hashable {
             return instance.hostBootAndDataDirectoryID != ownInstance.hostBootAndDataDirectoryID
         }
         if wasPostmasterRunningAtStart == true { return false }
-        // On Kubernetes, where locks have no session, a re-created pod has no member key and its predecessor is gone.
+        // On Kubernetes, a missing member key does not indicate another agent. Locks there have no session, a
+        // re-created pod starts without a member key, and the previous pod is gone.
         return key != nil || cluster.leader?.session != nil && !hasEverWrittenMemberKey
     }
 
-    /// Counts an overwrite, and returns true if the same agent has overwritten the key often enough to prove that it is
-    /// running.
+    /// Records that another agent overwrote the member key. Returns true if the same agent has done so often enough to
+    /// prove that it is running.
     private mutating func recordOverwriteAndCheckIfRunning(by instance: AgentInstance?, at now: Moment, ttl: Duration)
         -> Bool
     {
@@ -104,19 +105,20 @@ package struct DuplicateAgentDetector: Sendable, Hashable {
             lastOverwritingAgent.map { $0.instance?.id == instance?.id && now - $0.seenAt < ttl * 2 } ?? false
         memberKeyOverwriteCount = isRepeated ? memberKeyOverwriteCount + 1 : 1
         lastOverwritingAgent = OtherAgent(instance: instance, seenAt: now)
-        // Require more overwrites from an agent on this host, because several writes from the previous agent process
-        // can still be in flight on a slow network.
+        // Require four overwrites instead of two if the other agent is on this host. On a slow network, several delayed
+        // writes from the previous agent process can still arrive.
         return memberKeyOverwriteCount
             >= (instance?.hostBootAndDataDirectoryID == ownInstance.hostBootAndDataDirectoryID ? 4 : 2)
     }
 
-    /// Returns the value to write to the member key, or nil to leave the key unchanged. While another agent with this
-    /// name might hold the leader lock, its addresses stay in the key and this agent only adds itself as `contender` in
-    /// the JSON. The other agent then reports the conflict and removes that field.
+    /// Returns the value to write to the member key, or nil to leave the key unchanged. If a same-named agent might
+    /// hold the leader lock, the value keeps that agent's addresses and only adds this agent in the JSON field
+    /// `contender`. The other agent then reports the conflict and removes the field.
     package func memberToPublish(_ member: Member, replacing stored: Member?) -> Member? {
         if conflict == .originalAgentIsRunning { return nil }
         if isLockHeldFromOtherHostOrBoot { return stored?.withConflictingInstance(ownInstance) }
-        // During a conflict, do not overwrite the other agent's member key. The next DCS read must still show that key.
+        // During a name conflict, leave the member key unchanged, so that the next DCS read still shows the other
+        // agent's value.
         if conflict != nil { return nil }
         var member = member
         member.instance = ownInstance

@@ -93,8 +93,8 @@ enum RestoredDCSRules {
             "Enough members of the last /sync that this member saw must respond and not be ahead of it."
         ) { now, rollback in
             guard now.settings.isSynchronous, let cluster = now.cluster else { return nil }
-            // Check the current `/sync` as well, because it might have been written after the restore. It is skipped if
-            // the timeline in the DCS is out of date.
+            // Check the current `/sync` as well, because a leader might have written it after the restore. Skip that
+            // check if the DCS shows an older timeline than before the restore.
             let isStale = cluster.newestTimeline < rollback.newestTimelineBeforeRollback ?? Timeline(1)
             let lists = isStale ? [rollback.syncBeforeRollback] : [rollback.syncBeforeRollback, cluster.sync]
             guard let list = lists.first(where: { !hasAllCommits(acknowledgedUnder: $0, now) }) else { return nil }
@@ -123,9 +123,9 @@ enum RestoredDCSRules {
         return position > situation.ownLSN
     }
 
-    /// Whether this member is proven to have every commit that was acknowledged under `sync`. Each such commit is on
-    /// the leader of `sync`, and on at least one of any `quorum + 1` of its standbys. So this member must not be behind
-    /// that leader, or not behind that many standbys.
+    /// Whether this member is proven to have every commit that was acknowledged while `sync` was in effect. The leader
+    /// in `sync` has every such commit, and any `quorum + 1` of its standbys together have them too. This member must
+    /// therefore be at least as far as that leader, or as `quorum + 1` standbys.
     private static func hasAllCommits(acknowledgedUnder sync: SyncState, _ situation: Situation) -> Bool {
         guard let leader = sync.leader else { return true }
         let behind = (situation.facts.peers ?? []).filter {

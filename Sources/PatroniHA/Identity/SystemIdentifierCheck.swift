@@ -61,7 +61,7 @@ enum SystemIdentifierCheck {
 }
 
 extension Cluster {
-    /// Returns the last known leader, which distinguishes a cluster that has lost its keys from one that never had a
-    /// leader.
+    /// Returns the current leader, or otherwise the leader in `last`. A non-nil result shows that the cluster has lost
+    /// its DCS keys and is not a new cluster.
     fileprivate func lastKnownLeader(fallingBackTo last: Cluster?) -> MemberName? { leader?.name ?? last?.leader?.name }
 }

@@ -5,26 +5,25 @@ import PatroniSupport
 
 /// Failsafe mode cannot cause split-brain, for these reasons (HA-212 to HA-220, HA-382, HA-408):
 ///
-/// 1. A lease is the time until which no other member can have become leader. Initially it comes from the DCS and lasts
-///    `ttl` from before the last renewal was sent.
+/// 1. No other member can become the leader during the primary's lease. The initial lease lasts `ttl`, counted from
+///    just before the last lock renewal was sent to the DCS.
 ///
-/// 2. While the lease is valid, the primary contacts every member that the DCS might list in `failsafe`. A member that
-///    agrees promises not to acquire the leader lock for `ttl` *from when the request arrived*, which is after it was
-///    sent. If all members agree before the lease expires, it is extended to at most `ttl` from before the first
-///    request was sent. Until then, none of these members takes over.
+/// 2. While the lease is valid, the primary requests consent from every member that `failsafe` might list. A consenting
+///    member promises not to acquire the leader lock for `ttl` after the request *arrived*. If all members consent in
+///    time, the lease is extended to at most `ttl` after the first request was *sent*. The lease therefore expires
+///    before any promise does.
 ///
-/// 3. Any other member cannot take over either, because it reads the DCS first and finds that it is not in the map.
+/// 3. A member that `failsafe` does not list never takes over, because it checks that key first.
 ///
-/// 4. No member has taken over in between. Until the lease expired, the leader lock protected the primary, and each
-///    member is bound from the time of its promise. A member that has requested the lock or is being promoted does not
-///    agree. The responses must arrive before the lease expires, because otherwise a member could have taken over and
-///    stepped down unnoticed.
+/// 4. There is no gap between the lease and the promises. A member refuses consent if it has requested the lock or is
+///    being promoted. Responses count only if they arrive before the lease expires, because afterwards a member could
+///    have taken over and stepped down unnoticed.
 ///
-/// 5. A newly started agent might have lost a promise that its predecessor made. During its first `ttl` it therefore
-///    joins the leader race only if all other members in the map report that they are not primaries.
+/// 5. A restarted agent might have forgotten a promise. For its first `ttl`, it joins the leader race only if all other
+///    listed members report that they are not primaries.
 ///
-/// If the replicas can reach the DCS and the primary cannot, the leader lock expires, but no member acquires it as long
-/// as the primary keeps sending requests. If any member does not agree, the lease expires and the primary shuts down.
+/// If only the primary loses the DCS, the leader lock expires, but no replica acquires it while the primary keeps
+/// requesting consent. If any member refuses, the lease expires and the primary shuts down.
 enum FailsafeRules {
     static let table = RuleTable(
         "failsafe", "The store said nothing about our leader key, and failsafe mode is on.", when: applies,
@@ -79,9 +78,9 @@ enum FailsafeRules {
         return false
     }
 
-    /// The timeout for the other members' responses to a failsafe request. It is half of the remaining lease, which
-    /// leaves time to read the DCS again and retry. To allow for a slow network, it is at least two seconds if that
-    /// much of the lease remains.
+    /// The timeout for the other members' responses to a failsafe request. The timeout is half of the remaining lease,
+    /// which leaves time to read the DCS again and retry. For slow networks, the minimum is two seconds, capped at the
+    /// remaining lease.
     private static func responseTimeout(_ situation: Situation) -> Duration {
         let left = situation.remainingLease - situation.shutdownMarginBeforeLeaseExpiry
         return max(left / 2, min(.seconds(2), left))
@@ -91,8 +90,8 @@ enum FailsafeRules {
 /// One member's response to a failsafe request.
 package struct FailsafeReply: Sendable, Hashable, Codable {
     package enum Response: Sendable, Hashable, Codable {
-        /// The member agrees that the primary continues. It reports its LSN, and for how long it promises not to take
-        /// over. A nil duration means the responding member's `ttl`, which is assumed to equal the local `ttl`.
+        /// The member allows the primary to keep running. The values are the member's LSN and the duration of its
+        /// promise not to take over. A nil duration stands for the local `ttl`.
         case accepted(LSN?, for: Duration?)
         case refused(String)
         /// The member did not respond, or its response was malformed.
@@ -146,12 +145,12 @@ package struct FailsafeResponses: Sendable, Hashable, Codable {
         return found
     }
 
-    /// Returns the lease after these responses. The lease is extended only if all members agree and it is still valid,
-    /// and it is never shortened.
+    /// Returns the lease after these failsafe responses. The lease is extended only if it is still valid and all
+    /// members consent. It is never shortened.
     ///
-    /// A member promises not to take over for `ttl`. The lease is extended only by the time that another DCS read and
-    /// another round of requests need, including retries, so that the primary reacts to the loss of a member within
-    /// that time (HA-408).
+    /// The members' promises last `ttl`, but the extension covers only one more DCS read and one more round of
+    /// requests, including retries. The primary therefore reacts to the loss of a member within that shorter time
+    /// (HA-408).
     package func extendedLease(
         _ lease: Lease, sentAt sent: Moment, receivedAt now: Moment, _ settings: ClusterSettings
     ) -> Lease {

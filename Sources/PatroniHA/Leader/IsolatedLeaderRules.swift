@@ -1,4 +1,4 @@
-// Rules for a leader that can reach the DCS but that no replica can reach.
+// Rules for a leader that is isolated from all replicas but can still reach the DCS.
 
 import PatroniClusterModel
 
@@ -61,9 +61,8 @@ enum IsolatedLeaderRules {
             return name
         }
         guard situation.mayBeWritable else { return nil }
-        // If `/sync` names another leader, treat that member as the successor even if `synchronous_mode` is off now.
-        // The primary stays suspended while `/sync` names another leader, and cannot rewrite the key in that state, so
-        // it would otherwise stay suspended forever.
+        // If `/sync` names another leader, treat that member as the successor even if `synchronous_mode` is now off.
+        // Otherwise this primary would stay suspended forever, because a suspended primary cannot rewrite `/sync`.
         if situation.observation.sealing.isReplacedAsLeader,
             !situation.settings.isSynchronous || situation.runningServer == nil,
             let name = cluster.sync.leader, !name.matches(situation.me)

@@ -8,9 +8,9 @@ import PatroniSupport
 package struct ShutdownCheckpoint: Sendable, Hashable, Codable {
     /// The LSN of the shutdown checkpoint.
     package var location: LSN
-    /// The LSN that the leader writes to the DCS as its last position. If the record before the shutdown checkpoint is
-    /// a WAL segment switch, this is the LSN of that record, because a replica might never receive what follows a
-    /// switch. Otherwise it is the LSN of the checkpoint (HA-320, HA-385).
+    /// The LSN that the leader publishes in the DCS as its last position. This is normally the LSN of the shutdown
+    /// checkpoint. If a WAL segment switch directly precedes the checkpoint, the LSN of the switch record is used,
+    /// because a replica might never receive later WAL (HA-320, HA-385).
     package var lastLeaderLSN: LSN
 
     private enum CodingKeys: String, CodingKey { case location, lastLeaderLSN = "lastPosition" }
@@ -21,9 +21,8 @@ package struct ShutdownCheckpoint: Sendable, Hashable, Codable {
     }
 }
 
-/// Releases the leader lock at the earliest safe time: `pg_control` shows "shut down", so no more WAL is written, and
-/// an eligible member has received all WAL (HA-013, HA-141). It is used for a graceful demotion and when the agent
-/// exits.
+/// Decides when a stopping primary can release the leader lock, during a graceful demotion or an agent exit. The
+/// release is safe once `pg_control` shows "shut down" and an eligible member has received all WAL (HA-013, HA-141).
 package struct LeaderLockHandover: Sendable, Hashable {
     package var me: MemberName
     package var cluster: Cluster

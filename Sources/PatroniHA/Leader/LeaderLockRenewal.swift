@@ -100,7 +100,7 @@ enum LeaderLockRenewal {
         if case .unknown? = situation.facts.lockRenewal { .withoutDCS } else { .immediateWithoutLock }
     }
 
-    /// Whether a demotion is releasing the leader lock. A renewal must not take the lock back in that case.
+    /// Whether a running demotion is releasing the leader lock. The lock must not be renewed during that release.
     private static func isReleasingLock(_ situation: Situation) -> Bool {
         switch situation.job {
         case .demote(.graceful), .demote(.toStandbyCluster): situation.observation.job?.isIrreversible == true

@@ -1,4 +1,4 @@
-// Rules for a primary that the agent has suspended because another member might take over before the lease expires.
+// Rules for a primary that the agent has suspended to prevent split-brain during a possible sealed failover.
 
 import PatroniClusterModel
 

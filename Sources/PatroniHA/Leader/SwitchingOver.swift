@@ -88,8 +88,8 @@ enum SwitchingOver {
                 for: member.name, tags: member.tags, requestedCandidate: request.candidate)
             {
             case .otherCandidateRequested, .notSynchronous: return false
-            // Query the remaining members even if they cannot be promoted, so that the reason can be reported to the
-            // operator.
+            // Keep all other members as candidates, even ineligible ones, so that the operator can be shown why each
+            // one cannot be promoted.
             default: return true
             }
         }
@@ -106,8 +106,8 @@ enum SwitchingOver {
         return found
     }
 
-    /// Returns an obstacle if quorum commit requires an election and too few voters, including the candidate, are
-    /// reachable.
+    /// For a switchover with quorum commit, returns an obstacle if too few voters are reachable to win the election.
+    /// The candidate counts as a voter.
     private static func obstacleIfTooFewVoters(_ situation: Situation) -> PromotionObstacle? {
         guard situation.failoverRequest?.isSwitchover == true, RaceComparison.usesQuorum(situation),
             let sync = situation.cluster?.sync

@@ -1,10 +1,10 @@
-// Rules for a leader lock that has this member's name, although this agent had no valid lease when it found the lock.
+// Rules for a member that finds the leader lock in its own name but has no valid lease for it.
 
 import PatroniClusterModel
 
-/// Compares this member with the other members before it becomes a primary under a leader lock that it might not have
-/// won in an election. Such a lock can come from a restored DCS, from the previous agent process, or from a request
-/// whose response was lost.
+/// Checks that this member would win an election before it is promoted under an unverified leader lock. A lock is
+/// unverified if it might come from a restored DCS, from the previous agent process, or from a request whose response
+/// was lost.
 enum UnverifiedLeaderLockRules {
     static let table = RuleTable(
         "unverified-lock", "This agent found the leader lock in its name, and PostgreSQL is not a primary.",
@@ -46,8 +46,8 @@ enum UnverifiedLeaderLockRules {
         return nil
     }
 
-    /// Returns an obstacle if another member has a newer timeline, which shows that it has replaced this member as the
-    /// primary. Only timelines are compared, because the stopped local server has no LSN.
+    /// Returns an obstacle if another member has a newer timeline, which means that this member was replaced as the
+    /// primary. LSNs are not compared, because the local server is stopped and reports none.
     private static func obstacleIfPeerHasNewerTimeline(_ situation: Situation) -> PromotionObstacle? {
         guard let own = situation.controlData?.newestTimeline, let cluster = situation.cluster else { return nil }
         let newest = max(own, cluster.newestTimeline)
@@ -62,8 +62,9 @@ enum UnverifiedLeaderLockRules {
     }
 }
 
-/// Defers to a member that is ahead on a timeline that the DCS never recorded. This rule protects an agent that was
-/// started after a restore of the DCS, and so cannot detect the restore from its own earlier reads.
+/// Keeps this member out of the election if a peer is ahead on a timeline that the DCS does not record. The rule is
+/// needed for an agent that started after a DCS restore, because such an agent has no earlier reads that would reveal
+/// the restore.
 enum UnrecordedPeerTimelineCheck {
     static let rule = Rule(
         "unrecorded-timeline",

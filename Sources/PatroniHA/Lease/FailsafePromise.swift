@@ -28,8 +28,8 @@ package struct FailsafePromise: Sendable, Hashable, Codable {
 
     package func isValid(at now: Moment) -> Bool { now < until }
 
-    /// Returns `cluster` with the promised leader and its slot positions filled in, although the DCS no longer shows
-    /// that leader (HA-217).
+    /// Returns `cluster` with the recipient of this promise inserted as the leader, together with its slot positions.
+    /// The DCS itself no longer shows that leader (HA-217).
     package func insertingLeader(into cluster: Cluster) -> Cluster {
         var result = cluster
         result.leader = Leader(name: leader)
@@ -72,15 +72,15 @@ package enum FailsafeRefusal: Sendable, Hashable {
 
 /// This member's current failsafe state.
 package struct FailsafeView: Sendable, Hashable, Codable {
-    /// The members that must agree before this member continues as primary without the DCS. The value is nil if
-    /// `/failsafe` does not list this member, which therefore cannot continue.
+    /// The members whose consent this primary needs to keep running without the DCS. The value is nil if `/failsafe`
+    /// does not list this member, in which case failsafe mode is unavailable.
     package var peersThatMustConsent: [MemberName: String]?
     /// This member's promise not to take over from a primary that cannot reach the DCS.
     package var promise: FailsafePromise?
     /// The holder of the leader lock at the last DCS read, and the time of that read.
     package var lastLeader: ObservedLockHolder?
-    /// When this agent started. Any failsafe promises that the previous agent process made before this time are
-    /// unknown.
+    /// When this agent started. The previous agent process might have made failsafe promises before this time, and this
+    /// agent has no record of them.
     package var startedAt: Moment?
     /// The members that have notified this agent that they stepped down as primary. Earlier failsafe promises to these
     /// members no longer apply.
@@ -113,8 +113,8 @@ package struct FailsafeView: Sendable, Hashable, Codable {
         self.startedAt = startedAt
     }
 
-    /// Returns the DCS state as the rules see it. If the leader lock is free but this member has promised not to take
-    /// over from a primary, that primary is treated as the leader (HA-019).
+    /// Returns the DCS state for the rules. If the leader lock is free and this member has a valid failsafe promise,
+    /// the primary that received the promise is inserted as the leader (HA-019).
     func insertingPromiseRecipientAsLeader(into dcs: DCSView, me: MemberName, at now: Moment) -> DCSView {
         guard case .cluster(let cluster) = dcs, cluster.isLeaderLockFree, let promise, promise.isValid(at: now),
             promise.leader != me
@@ -124,21 +124,22 @@ package struct FailsafeView: Sendable, Hashable, Codable {
 }
 
 extension Situation {
-    /// The leader to which this member has promised not to take over.
+    /// The primary that holds this member's valid failsafe promise (a promise not to take over), or nil if there is
+    /// none.
     package var failsafePromiseRecipient: MemberName? {
         guard let promise = observation.failsafe.promise, promise.isValid(at: observation.now), promise.leader != me
         else { return nil }
         return promise.leader
     }
 
-    /// Returns why `requester` cannot continue without the DCS, or nil if it can (HA-216). `isAcquiringLock` is true
-    /// while this member's own request for the leader lock is pending.
+    /// Returns why this member refuses to let `requester` run as primary without the DCS, or nil if it consents
+    /// (HA-216). `isAcquiringLock` is true while this member's own request for the leader lock is pending.
     package func failsafeRefusal(to requester: MemberName, isAcquiringLock: Bool) -> FailsafeRefusal? {
         if requester == me || isAcquiringLock || mayBeWritable || isJobCreatingPrimary { return .selfIsLeader }
         if remainingLease > .zero || holdsLeaderLock { return .selfIsLeader }
         if let promised = failsafePromiseRecipient, promised != requester { return .otherLeader(promised) }
-        // Refuse if a member other than the requester held the leader lock within the last `ttl`. That member might
-        // have renewed the lock just before it was seen, so its lease might still be valid.
+        // Refuse if a member other than the requester held the leader lock within the last `ttl`, because that member's
+        // lease might still be valid.
         if let last = observation.failsafe.lastLeader, last.name != requester,
             hasElapsed(lessThan: settings.ttl, since: last.at)
         {

@@ -1,5 +1,5 @@
-// The lease on the leader lock. It alone determines how long this member can accept writes, and so prevents
-// split-brain.
+// Tracks the lease on the leader lock. The lease prevents split-brain by limiting how long this member can accept
+// writes.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -19,14 +19,14 @@ import PatroniSupport
 /// (HA-382).
 package struct LeaderLease: Sendable, Hashable {
     package private(set) var currentLease = Lease.none
-    /// The DCS state on which this member's last attempt to acquire the leader lock was based. It is kept until the
+    /// The DCS state at the time when this member last tried to acquire the leader lock. The value is cleared when the
     /// leader race is over.
     package private(set) var raceSnapshot: LeaderRaceSnapshot?
     /// This member's promise, in failsafe mode, not to acquire the leader lock while another primary continues without
     /// the DCS.
     package private(set) var failsafePromise: FailsafePromise?
-    /// The time at which the fencer terminates a writable PostgreSQL, or nil if this agent has not set it yet. While it
-    /// is nil, a primary left running by the previous agent process is fenced when the lease of that process expires.
+    /// When the fencer terminates a writable PostgreSQL. The value is nil until this agent sets a deadline. Until then,
+    /// the deadline set by the previous agent process stays in force.
     package private(set) var fencingDeadline: Deadline?
     package private(set) var watchdogDeadline = Deadline.unlimited
 
@@ -41,19 +41,19 @@ package struct LeaderLease: Sendable, Hashable {
 
     /// Whether maintenance mode is on. In maintenance mode no other member takes over, and no primary is stopped.
     package var isPaused = false { didSet { updateDeadlines() } }
-    /// Whether the cluster has ever had other members, or nil if that is not known yet. A sole member is not fenced,
-    /// because no member can replace it. The agent persists this flag next to the data, because other members can
-    /// return after a long absence.
+    /// Whether the cluster has ever had other members, or nil if that is not known yet. A single-member cluster needs
+    /// no fencing, because no failover is possible. The flag is saved on disk, because other members can return after a
+    /// long absence.
     package private(set) var hasHadOtherMembers: Bool?
-    /// Whether this agent has read the DCS. Until it has, a running replica might still have a promotion request from
-    /// the previous agent process.
+    /// Whether this agent has read the DCS at least once. Before the first read, a running replica must be assumed to
+    /// have a promotion request from the previous agent process.
     private var hasSeenDCS = false
     /// Whether PostgreSQL accepts writes, or is about to be promoted because this member holds the leader lock.
     private var mayPostgresAcceptWrites = true
     /// Whether PostgreSQL is running as a replica and no job is changing that.
     private var isStandby = false
-    /// Whether a stopped PostgreSQL is being started as a replica, which can take longer than the lease. PostgreSQL is
-    /// assumed not to accept writes until a connection shows its role or another job starts.
+    /// Whether PostgreSQL is being started as a replica. Such a start can outlast the lease, so the server is treated
+    /// as read-only until a connection shows its role or another job starts.
     private var isStartingAsReplica = false
     /// Whether PostgreSQL is shutting down and has written its last WAL record. Archiving can continue long after that.
     private var hasWrittenLastWALRecord = false
@@ -62,7 +62,7 @@ package struct LeaderLease: Sendable, Hashable {
     /// Whether PostgreSQL has received a promotion request that has not been cancelled. The promotion might not be
     /// complete yet.
     package private(set) var isPromotionRequested = false
-    /// The time until which all other members have agreed that this primary continues without the DCS.
+    /// When the other members' failsafe consent expires. Until then, this primary can run without the DCS.
     package private(set) var failsafeAgreedUntil: Moment?
 
     package init() {}
@@ -89,11 +89,11 @@ package struct LeaderLease: Sendable, Hashable {
         return if case .held(let end) = currentLease { .until(end) } else { .until(Moment(nanoseconds: 0)) }
     }
 
-    /// Returns the deadline to pass to the fencer after a change, or nil if there is nothing to update.
+    /// Returns the new deadline for the fencer, or nil if no update is needed.
     ///
-    /// A lease can expire while it is not enforced: in maintenance mode, on a replica, or on a sole member. If it is
-    /// enforced again later because the DCS is back, the expiry does not mean that the primary was replaced. The agent
-    /// therefore gets one HA cycle to renew the leader lock or stop PostgreSQL before the fencer terminates PostgreSQL.
+    /// Fencing is disabled in maintenance mode, on a replica and in a single-member cluster, and the lease can expire
+    /// during that time. Such an expiry does not mean that the primary was replaced. When fencing is enabled again, the
+    /// deadline is therefore extended by one HA cycle, so that the agent can renew the leader lock or stop PostgreSQL.
     package func fencingDeadlineUpdate(since old: LeaderLease, at now: Moment) -> Deadline? {
         guard case .until(let end)? = fencingDeadline, end <= now else { return fencingDeadline }
         if fencingDeadline == old.fencingDeadline { return nil }
@@ -109,9 +109,8 @@ package struct LeaderLease: Sendable, Hashable {
     private var isJobCreatingPrimary: Bool { job == .promote || job == .start(.primary) }
 
     package func isValid(at now: Moment) -> Bool { currentLease.isValid(at: now) }
-    /// Returns how often to renew the leader lock if the DCS grants a lease shorter than `ttl`. The more frequent
-    /// renewals tolerate the same response delay as with other DCS types. Returns nil if one renewal per HA cycle is
-    /// enough.
+    /// Returns the interval between lock renewals if the DCS grants a lease shorter than `ttl`, or nil if one renewal
+    /// per HA cycle is enough. Renewing more often lets the shorter lease survive the same DCS delays as a full one.
     package func renewalInterval(ttl: Duration) -> Duration? {
         guard case .held = currentLease, let grantedDuration, grantedDuration < ttl else { return nil }
         return grantedDuration / 3
@@ -120,7 +119,8 @@ package struct LeaderLease: Sendable, Hashable {
     /// Whether a request for the leader lock is pending, so that this member could become its holder at any time.
     package var hasPendingLockRequest: Bool { pendingLockRequestCount > 0 }
 
-    /// Returns the leader that this member allows to continue without the DCS.
+    /// Returns the primary that holds this member's valid failsafe promise (a promise not to take over), or nil if
+    /// there is none.
     package func failsafePromiseRecipient(at now: Moment, me: MemberName) -> MemberName? {
         guard let failsafePromise, failsafePromise.isValid(at: now), failsafePromise.leader != me, !isValid(at: now)
         else { return nil }
@@ -129,7 +129,7 @@ package struct LeaderLease: Sendable, Hashable {
 
     // MARK: Leader lock
 
-    /// The state of the lease when a request about the leader lock was sent.
+    /// A snapshot of the lease, taken when a leader lock request or failsafe request is sent.
     package struct StateAtRequest: Sendable, Hashable {
         package let sentAt: Moment
         /// Whether this member held a valid lease when it sent the request.
@@ -145,8 +145,8 @@ package struct LeaderLease: Sendable, Hashable {
         return captureStateForRequest(at: now)
     }
 
-    /// Begins a request for a free leader lock. `cluster` is the DCS state on which the rules decided to acquire the
-    /// lock. That state is recorded even if the DCS never responds.
+    /// Begins a request for a free leader lock. `cluster` is the DCS state on which the rules based that decision. It
+    /// is saved now, so that it is available even if the DCS never responds.
     package mutating func beginRace(basedOn cluster: Cluster?, at now: Moment, me: MemberName) -> StateAtRequest? {
         guard let request = beginLockRequest(at: now, me: me) else { return nil }
         raceSnapshot = LeaderRaceSnapshot(cluster)
@@ -177,7 +177,8 @@ package struct LeaderLease: Sendable, Hashable {
             currentLease = .none
             raceSnapshot = nil
         case .unknown:
-            // The request might still have reached the DCS, and would have shortened the lease if `ttl` was lowered.
+            // Shorten the lease if `ttl` has been lowered. The unanswered request might have reached the DCS and
+            // applied the lower value.
             let end = request.sentAt + min(grantedDuration ?? ttl, ttl)
             if case .held(let until) = currentLease { currentLease = .held(until: min(until, end)) }
         }
@@ -197,8 +198,8 @@ package struct LeaderLease: Sendable, Hashable {
         giveUp()
     }
 
-    /// Records that a release of the leader lock has finished, so the lock is gone or will expire. If the DCS did not
-    /// respond, the snapshot of the last leader race is kept.
+    /// Records that an attempt to release the leader lock has finished. The snapshot of the last leader race is
+    /// discarded unless the outcome of the release is unknown.
     package mutating func endRelease(_ outcome: WriteOutcome) {
         pendingLockReleaseCount -= 1
         if case .unknown = outcome { return }
@@ -248,8 +249,8 @@ package struct LeaderLease: Sendable, Hashable {
         raceSnapshot?.recordSealedTakeover(newSync: state, oldSync: old)
     }
 
-    /// Ends the leader race if the lease is valid. It is called when this member has won the race and PostgreSQL has
-    /// the role that the cluster requires of its leader.
+    /// Discards the snapshot of the leader race if the lease is valid. Call this after this member has won the race and
+    /// PostgreSQL is running as the primary or standby leader.
     package mutating func finishRace(at now: Moment) {
         if raceSnapshot?.canRaceEnd == true, isValid(at: now) { raceSnapshot = nil }
     }
@@ -268,8 +269,8 @@ package struct LeaderLease: Sendable, Hashable {
 
     package mutating func recordPromotionRequest() { isPromotionRequested = true }
 
-    /// Records that the rules cancelled the running job. A cancelled promotion is limited by the lease again, so the
-    /// job stops PostgreSQL even in maintenance mode.
+    /// Records that the rules cancelled the running job. The lease deadline then applies to a cancelled promotion
+    /// again, so the job stops PostgreSQL even in maintenance mode.
     package mutating func recordJobCancellation() { isPromotionRequested = false }
 
     /// Records that a job has ended. PostgreSQL is treated as a possible primary until the next observation.
@@ -283,8 +284,8 @@ package struct LeaderLease: Sendable, Hashable {
     /// Records the observed state of PostgreSQL. After the lease was given up, the fencing deadline stays in force
     /// until PostgreSQL can no longer accept writes. No job can make PostgreSQL writable again without a new lease.
     package mutating func observe(_ server: ServerStatus, mayWrite: Bool = true, isStopping: Bool = false) {
-        // Do not reset `hasWrittenLastWALRecord` during a shutdown, because a query that shows a running server might
-        // have been answered before the last WAL record was written.
+        // Keep `hasWrittenLastWALRecord` set during a shutdown. An observation of a running server might predate the
+        // last WAL record.
         if server == .stopped || server.running != nil && !isStopping { hasWrittenLastWALRecord = false }
         self.mayPostgresAcceptWrites = mayWrite
         isStandby = server.running.map { !$0.isPrimary } ?? false
@@ -292,8 +293,8 @@ package struct LeaderLease: Sendable, Hashable {
         if currentLease != .none { return updateDeadlines() }
         switch server {
         case .stopped: disarmFencerAndWatchdog()
-        // Remove the deadlines for a running replica, but not before the DCS has been read. The previous agent process
-        // might have requested this replica's promotion, so the deadline that it set must stay until then.
+        // A running replica needs no fencing, so disarm the fencer and the watchdog. Wait for the first DCS read,
+        // though, because the previous agent process might have requested a promotion.
         case .running(let running) where !running.isPrimary && (hasSeenDCS || fencingDeadline != nil):
             disarmFencerAndWatchdog()
         case .running, .starting, .unresponsive: break
@@ -316,7 +317,7 @@ package struct LeaderLease: Sendable, Hashable {
         watchdogDeadline =
             isPaused || hasWrittenLastWALRecord || isStartingAsReplica || !mayPostgresAcceptWrites
             ? .unlimited : .until(end)
-        // A replica or a standby leader can outlive its lease, because it accepts no writes.
+        // Do not fence a replica or a standby leader when the lease expires, because neither accepts writes.
         let isHarmless = isStartingAsReplica || isStandby && job != .promote
         fencingDeadline = isPaused || hasHadOtherMembers == false || isHarmless ? .unlimited : .until(end)
     }

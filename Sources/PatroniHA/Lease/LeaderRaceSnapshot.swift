@@ -1,4 +1,4 @@
-// The state on which a leader race was decided, for comparison with the DCS just before the promotion.
+// A snapshot of the DCS at the time of a leader race. It is used to detect another leader just before the promotion.
 
 import PatroniClusterModel
 
@@ -15,8 +15,8 @@ package struct LeaderRaceSnapshot: Sendable, Hashable {
         var position: LSN?
     }
 
-    /// The leader's timeline and LSN in the DCS at the time of the race. They are cleared once it is certain that no
-    /// other member has been the leader since.
+    /// The last leader's timeline and LSN, as the DCS showed them during the leader race. The value becomes nil once an
+    /// intervening leader is ruled out.
     private var leaderProgress: LeaderProgress?
     /// The contents of `/sync` at the time of the race, or nil after this member has written the key.
     package private(set) var syncAtRace: SyncState?
@@ -66,8 +66,8 @@ package struct LeaderRaceSnapshot: Sendable, Hashable {
         if cluster.leader?.name == me { hasDCSConfirmedLock = true }
     }
 
-    /// Whether the leader race can be treated as over, which requires a later DCS read that shows this member as the
-    /// leader. The HA cycle that won the race is too early, because it read the DCS before the win and the cluster
-    /// might now require a different role of its leader.
+    /// Whether the leader race can be treated as over. This requires a later DCS read that shows this member as the
+    /// leader. The read from before the win is not enough, because the cluster might have become, or stopped being, a
+    /// standby cluster since then.
     package var canRaceEnd: Bool { hasDCSConfirmedLock }
 }

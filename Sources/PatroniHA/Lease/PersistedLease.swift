@@ -1,5 +1,4 @@
-// The lease that an agent saves next to the data, so that it can still be used after an agent restart if the DCS is
-// unreachable.
+// Saves the lease on disk, so that a restarted agent can keep the primary running while the DCS is unreachable.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -31,8 +30,8 @@ package struct PersistedLease: Sendable, Hashable {
         return object.text()
     }
 
-    /// Returns nil if the text is malformed, is from an earlier boot, or belongs to another member whose data was
-    /// copied.
+    /// Parses a saved lease. Returns nil if the text is malformed or was written before the last reboot. Also returns
+    /// nil if the text names another member, as happens in a cloned data directory.
     package init?(_ text: String, of member: MemberName, boot: String) {
         guard let object = (try? JSON.parse(text))?.object, object["member"]?.string == member.text,
             object["boot"]?.string == boot, let until = object["until"]?.int

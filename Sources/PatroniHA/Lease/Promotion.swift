@@ -2,13 +2,13 @@
 
 import PatroniClusterModel
 
-/// A state machine for a promotion. Call ``nextStep()``, perform the step, and pass the result to ``saveEtcdMemberIdentity(using:)``, until the
-/// step is ``Step/finished(_:)``.
+/// A state machine for a promotion. Call ``nextStep()``, perform the step and record the resulting event. Repeat until
+/// the step is ``Step/finished(_:)``.
 ///
 /// The fencer and the watchdog are armed first, so that a primary never runs without them. Then the operator's
 /// `pre_promote` script runs. The DCS is checked again, because this host might have been frozen since the election.
-/// `/sync` is written before the promotion, so that no commit is acknowledged that the next election would lose
-/// (HA-189). Finally a timeline ID is reserved and PostgreSQL is promoted.
+/// `/sync` is written before the promotion, so that the next election cannot lose an acknowledged commit (HA-189).
+/// Finally a timeline ID is reserved and PostgreSQL is promoted.
 package struct Promotion: Sendable, Hashable {
     package enum Step: Sendable, Hashable, Codable {
         /// Arm the fencer and the watchdog, which stop a primary when its lease expires. They must be active before the
@@ -63,8 +63,8 @@ package struct Promotion: Sendable, Hashable {
         case noInterveningLeader(SynchronousReplicationInputs)
         case interveningLeader(String)
         case dcsUnreachable(DCSError)
-        /// The write to `/sync` has finished. `isOurs` is true if the write conflicted but the key already has the
-        /// intended value.
+        /// The write to `/sync` has finished. `isOurs` is true if the write reported a conflict although the key
+        /// already has the value that this member tried to write.
         case syncWritten(WriteOutcome, isOurs: Bool)
         case standbyNamesSet
         case standbyNamesNotSet(String)
@@ -144,7 +144,8 @@ package struct Promotion: Sendable, Hashable {
 
     package enum Outcome: Sendable, Hashable, Codable {
         case succeeded
-        /// The promotion did not take place, through no fault of this server, and the leader race starts again.
+        /// The promotion did not take place for a reason that does not disqualify this server, such as a DCS error. The
+        /// leader race starts again.
         case postponed(String)
         case failed(String)
 

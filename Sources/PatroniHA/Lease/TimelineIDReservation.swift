@@ -15,9 +15,9 @@ package struct TimelineIDReservation: Sendable, Hashable, Codable {
 
     private enum CodingKeys: String, CodingKey { case currentTimeline = "own", newTimeline = "new" }
 
-    /// Chooses the ID of the new timeline. `cluster` must be the most recent DCS read. The timelines that members
-    /// report are considered too, because members that run Patroni reserve no ID. If `wasStandbyCluster` is true, some
-    /// IDs are left free for the other site, which has its own DCS and might keep running.
+    /// Chooses the ID of the new timeline. `cluster` must be the most recent DCS read. The timelines in the member keys
+    /// are also considered, because members that run Patroni do not reserve IDs. If `wasStandbyCluster` is true, some
+    /// IDs are skipped for use by the former primary site, which has its own DCS and might keep running.
     package init(currentTimeline: Timeline, in cluster: Cluster?, wasStandbyCluster: Bool = false) {
         self.currentTimeline = currentTimeline
         let others =
@@ -25,8 +25,8 @@ package struct TimelineIDReservation: Sendable, Hashable, Codable {
             + [cluster?.newestReservedTimeline, cluster?.timeline]
             .compactMap { $0 }
         let newest = max(currentTimeline, others.max() ?? currentTimeline)
-        // Ignore a timeline ID that is more than a thousand ahead. Such a gap is not caused by promotions, and each
-        // skipped ID needs a history file.
+        // Ignore a timeline ID that is more than 1000 ahead of the current one. Real promotions do not produce such a
+        // gap, and each skipped ID would need a history file.
         let next =
             newest.rawValue - currentTimeline.rawValue > Self.maximumSkippedTimelineIDs
             ? currentTimeline.next : newest.next
@@ -34,8 +34,8 @@ package struct TimelineIDReservation: Sendable, Hashable, Codable {
     }
 
     private static let maximumSkippedTimelineIDs: UInt32 = 1000
-    /// The number of timeline IDs that a promoted standby cluster leaves free. The other site can have this many
-    /// failovers before one site replicates from the other again.
+    /// The number of timeline IDs that a standby cluster skips when it is promoted. The former primary site can fail
+    /// over this many times without creating a duplicate ID.
     private static let timelineIDsLeftForOtherSite: UInt32 = 10
 
     /// The timeline IDs between the current and the new timeline. They were assigned to other promotions, which this

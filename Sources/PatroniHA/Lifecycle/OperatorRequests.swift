@@ -9,10 +9,10 @@ package struct RestartRequest: Sendable, Hashable {
     package var role: MemberRole?
     /// Restart only if `server_version_num` is lower than this (HA-411).
     package var onlyIfVersionBelow: Int?
-    /// Restart only if a changed setting is pending a restart. `false` has the same effect as nil, but is kept because
-    /// the description of a scheduled restart includes it, as in Patroni.
+    /// If true, restart only if a setting change is pending a restart. `false` and nil have the same effect. They are
+    /// stored separately because the JSON of a scheduled restart shows the value, as in Patroni.
     package var onlyIfRestartPending: Bool?
-    /// The start fails if it takes longer than this. If nil, `primary_start_timeout` applies.
+    /// The timeout for starting PostgreSQL again. If nil, `primary_start_timeout` applies.
     package var startTimeout: Duration?
 
     package init(

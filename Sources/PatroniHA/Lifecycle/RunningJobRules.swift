@@ -1,5 +1,5 @@
-// Rules for when a job is running. Only one job runs at a time (HA-160), and the HA loop renews the leader lock and
-// waits (HA-024).
+// Rules that apply while a job is running. Only one job runs at a time (HA-160). The HA loop keeps renewing the leader
+// lock until the job ends (HA-024).
 
 import PatroniClusterModel
 import PatroniSupport
@@ -99,8 +99,8 @@ enum RunningJobRules {
     }
 
     private static func hasLostLeaderLock(_ situation: Situation) -> Bool {
-        // Another leader in the DCS does not count if this member has just taken over in a sealed failover, because the
-        // DCS was read before that takeover.
+        // If this member has just taken over in a sealed failover, ignore the leader that the DCS shows. The DCS was
+        // read before the takeover.
         if let leader = situation.leader {
             return leader != situation.me
                 && !(situation.hasPerformed(.takeOverInSealedFailover) && situation.facts.lockAcquisition == .held)

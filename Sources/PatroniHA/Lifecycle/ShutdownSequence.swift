@@ -3,12 +3,12 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// A state machine for the shutdown. Call ``nextStep()``, perform the step, and pass the result to ``saveEtcdMemberIdentity(using:)``, until
+/// A state machine for the shutdown. Call ``nextStep()``, perform the step and record the resulting event. Repeat until
 /// the step is ``Step/finished(_:)``.
 ///
 /// The running job is cancelled first. In maintenance mode nothing else changes. Otherwise PostgreSQL gets a fast
-/// shutdown, the leader lock is released as soon as another member has all WAL or PostgreSQL has exited, and the member
-/// is published as "stopped" (HA-012 to HA-015).
+/// shutdown. The leader lock is released as soon as another member has all WAL or PostgreSQL has exited. Finally the
+/// member is published as "stopped" (HA-012 to HA-015).
 package struct ShutdownSequence: Sendable, Hashable {
     package enum Step: Sendable, Hashable, Codable {
         /// Cancel the running job and everything that it started.
@@ -93,9 +93,9 @@ package struct ShutdownSequence: Sendable, Hashable {
     package enum Purpose: Sendable, Hashable, Codable {
         /// The agent is exiting, or an operator requested a switchover or failover.
         case agentExitOrSwitchover
-        /// The cluster is becoming a standby cluster (HA-144). The leader lock is kept unless another member has
-        /// received all WAL. With archiving it is always kept, because the last segment still has to be archived, and
-        /// the LSN in the DCS is not updated (HA-394).
+        /// The cluster is becoming a standby cluster (HA-144). Without archiving, the leader lock is released only if
+        /// another member has received all WAL. With archiving, the lock is kept so that the last segment can be
+        /// archived, and the LSN in the DCS is not updated (HA-394).
         case becomingStandbyCluster(isArchiving: Bool)
         /// The rules made the agent exit before this member became part of the cluster (HA-031).
         case neverJoinedCluster

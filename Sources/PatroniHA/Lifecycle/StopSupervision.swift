@@ -18,7 +18,8 @@ package struct StopSupervision: Sendable, Hashable {
         package var controlFileState: ControlState?
         package var clientCount: Int
         package var walSenders: [WALSenderProcess]
-        /// Some processes are stopped (SIGSTOP), and react to nothing but SIGKILL.
+        /// Whether any PostgreSQL process is suspended by SIGSTOP. A suspended process can be terminated only with
+        /// SIGKILL.
         package var isFrozen: Bool
         /// The WAL file that is being archived.
         package var archivingFile: String?
@@ -50,7 +51,7 @@ package struct StopSupervision: Sendable, Hashable {
 
     package enum Step: Sendable, Hashable {
         case wait
-        /// Terminate only these processes.
+        /// Terminate the WAL senders with these PIDs and leave all other processes running.
         case terminateWALSenders([Int32])
         /// Shut down without a checkpoint. The next start performs crash recovery.
         case stopImmediately(EscalationCause)
@@ -67,14 +68,15 @@ package struct StopSupervision: Sendable, Hashable {
         case immediateStopIgnored = "it did not obey an immediate stop"
     }
 
-    /// The timeout for a stalled WAL sender, an immediate shutdown and a frozen server.
+    /// How long the shutdown waits before escalating if a WAL sender is stalled, an immediate shutdown has not
+    /// finished, or the server is frozen.
     package static let stallTimeout: Duration = .seconds(5)
     /// The interval at which a stalled WAL sender is signalled again. One signal might not be enough, because after the
     /// first signal the sender tries to notify its replica.
     package static let resignalInterval: Duration = .seconds(1)
 
-    /// How long the shutdown waits for the archiving of one WAL file when nothing else is pending. If the timeout
-    /// expires, the file is archived again after the next start.
+    /// How long the shutdown waits for one WAL file to be archived once only the archiver remains. After a timeout,
+    /// PostgreSQL archives the file at its next start.
     package static let archiveTimeout: Duration = .seconds(60)
 
     /// When the shutdown was requested.
@@ -174,9 +176,9 @@ package struct StopSupervision: Sendable, Hashable {
         }
     }
 
-    /// Returns the WAL senders to terminate. Before the shutdown checkpoint, a single blocked sender delays the
-    /// shutdown, so lagging senders are terminated first, and all of them only if that does not help. After the
-    /// checkpoint, every stalled sender is terminated.
+    /// Returns the PIDs of the stalled WAL senders to terminate. Before the shutdown checkpoint, the lagging senders
+    /// are selected first, and the other stalled senders only if the shutdown stays blocked. After the checkpoint,
+    /// every stalled sender is selected.
     private func stalledWALSenderPIDs(in snapshot: ProcessSnapshot, at now: Moment) -> [Int32] {
         guard now - lastShutdownProgressAt >= Self.stallTimeout else { return [] }
         let still = walSenderProgress.filter { now - max($0.value.since, lastShutdownProgressAt) >= Self.stallTimeout }

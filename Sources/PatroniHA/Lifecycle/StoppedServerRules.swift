@@ -118,8 +118,8 @@ enum StoppedServerRules {
         else {
             return false
         }
-        // In a standby cluster, start as a primary only if the server crashed while it was still a primary. It then
-        // completes crash recovery and is shut down cleanly, because a standby cluster has no primary.
+        // In a standby cluster, start as a primary only if the server crashed before it could be demoted. The server
+        // completes crash recovery and is then shut down cleanly, because a standby cluster has no primary.
         return !situation.isStandbyCluster
             || situation.ruleState.crashedAt != nil && situation.ruleState.role == .primary
     }

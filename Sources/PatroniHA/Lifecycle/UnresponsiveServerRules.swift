@@ -34,8 +34,8 @@ enum UnresponsiveServerRules {
             },
         ])
 
-    /// Kills the primary unless a final check finds it alive. The check runs after the other members have been queried,
-    /// so that nothing slow happens between it and the kill.
+    /// Returns the decision to kill the unresponsive primary, unless one more liveness check finds it alive. That check
+    /// runs after the slow queries of the other members, so that its result is current when the primary is killed.
     private static func killUnlessAlive(_ situation: Situation) -> Decision? {
         if situation.facts.ownPrimaryLiveness == nil { return .fetch(.ownPrimaryLiveness) }
         return recentSignOfLife(situation) == nil

@@ -56,7 +56,8 @@ package enum DivergenceVerdict: Sendable, Hashable {
     /// Two members were promoted to timelines with the same ID. Neither pg_rewind nor a WAL sender detects the
     /// difference, so the member must be reinitialized.
     case conflictingTimeline(because: String)
-    /// The former primary has diverged unless its last record ends exactly at this LSN.
+    /// The result depends on where the former primary's shutdown checkpoint record ends. The WAL has diverged unless
+    /// that record ends exactly at `switchpoint`.
     case dependsOnCheckpointEnd(switchpoint: LSN)
     case unknown(String)
 }
@@ -77,7 +78,7 @@ package struct TimelineRange: Sendable, Hashable {
 /// The result of comparing the WAL bytes of two servers.
 package enum WALComparison: Sendable, Hashable {
     case equal
-    /// The two servers have different WAL in the part that starts at this LSN, although the timeline ID is the same.
+    /// The two servers have different WAL in the range that starts at this LSN, although the timeline ID is the same.
     case different(at: LSN)
     /// The WAL no longer exists or cannot be read.
     case unknown(String)
@@ -125,9 +126,9 @@ package enum DivergenceCheck {
         }
     }
 
-    /// Returns the last WAL range that both servers share according to their timeline IDs, or nil if there is none. The
-    /// caller compares the bytes of this range, because pg_rewind assumes that they are identical. The parameters are
-    /// those of ``refine(_:leaderTimeline:leaderHistory:ownHistory:leaderEnd:)``.
+    /// Returns the last WAL range that both servers should have in common according to their timeline histories, or nil
+    /// if there is none. The caller must verify that the bytes in this range match, because pg_rewind assumes so. The
+    /// parameters have the same meaning as in `evaluate`.
     package static func lastCommonRange(
         _ local: LocalWALEnd, leaderTimeline: Timeline, history: TimelineHistory?,
         ownHistory: TimelineHistory? = nil, leaderEnd: LSN? = nil
@@ -148,9 +149,9 @@ package enum DivergenceCheck {
         return common.flatMap { $0.begin < $0.end ? $0 : nil }
     }
 
-    /// Returns the WAL ranges to compare for timelines that a stopped server has received but not replayed. These
-    /// timelines are newer than the timeline in `pg_control`, and the server follows them as soon as it starts. Returns
-    /// nil if they are not part of the leader's history.
+    /// Returns the WAL ranges to compare for timelines that a stopped server has received but not yet replayed. These
+    /// timelines are newer than the one in `pg_control`, and the server switches to them when it starts. Returns nil if
+    /// the leader's history does not contain them.
     package static func unreplayedTimelineRanges(
         after local: LocalWALEnd, newestLocalTimeline: Timeline, ownHistory own: TimelineHistory,
         leaderTimeline: Timeline,
@@ -161,8 +162,8 @@ package enum DivergenceCheck {
         for mine in TimelineHistory?.some(own).walRanges(through: newestLocalTimeline, endingAt: LSN(.max))
         where mine.timeline > local.timeline {
             guard theirs.contains(where: { $0.timeline == mine.timeline && $0.begin == mine.begin }) else { return nil }
-            // Compare only the first record of the timeline. That record contains the timeline's creation time, and no
-            // commit fits before its end.
+            // Compare only the first WAL record of the timeline. That record contains the timeline's creation time, and
+            // the compared range is too short to include a commit.
             let end = LSN(mine.begin.rawValue + firstTimelineRecordLength)
             pieces.append(TimelineRange(timeline: mine.timeline, begin: mine.begin, end: end))
         }
@@ -198,8 +199,8 @@ package enum DivergenceCheck {
         }
         switch local {
         case .formerPrimary(_, let checkpoint):
-            // Every promotion creates a new timeline, so no other leader continues a former primary's timeline.
-            // Timeline 1 is the exception, because a copy of a stopped primary's files also belongs to it.
+            // A former primary and the leader cannot share a timeline, because every promotion creates a new one.
+            // Timeline 1 is the exception, because the leader might run on a copy of the stopped primary's files.
             if own > Timeline(1) { return "this server has written timeline \(own), and so has the leader" }
             return conflictMessage(ifLeaderEnd: leaderEnd, isBehind: checkpoint, on: own)
         case .standby(_, let replayed): return conflictMessage(ifLeaderEnd: leaderEnd, isBehind: replayed, on: own)
@@ -228,8 +229,9 @@ package enum DivergenceCheck {
             + "before theirs \(parts(theirs))"
     }
 
-    /// Resolves ``DivergenceVerdict/dependsOnCheckpointEnd(switchpoint:)``. An unreadable checkpoint end is treated as
-    /// diverged, because wrongly following the leader corrupts the replica, whereas an unnecessary rewind is cheap.
+    /// Decides whether a former primary has diverged by comparing the end of its shutdown checkpoint with the
+    /// switchpoint. An unknown checkpoint end counts as diverged. An unnecessary rewind is cheap, whereas a skipped
+    /// rewind corrupts the replica.
     package static func evaluate(checkpointEnd: LSN?, switchpoint: LSN) -> DivergenceVerdict {
         guard let checkpointEnd else { return .diverged(because: "the end of our last checkpoint can't be read") }
         return checkpointEnd == switchpoint

@@ -111,7 +111,7 @@ enum FollowerRules {
         }
     }
 
-    /// Whether the replica is restoring from the archive the WAL that its upstream has removed.
+    /// Whether the replica is fetching WAL from the archive because its upstream has already removed that WAL.
     static func isRestoringFromArchive(_ situation: Situation) -> Bool {
         guard case .walRemoved = situation.observation.streamingObstacle, let running = situation.runningServer,
             running.standby?.replicationState == "in archive recovery"
@@ -123,8 +123,8 @@ enum FollowerRules {
         Rule(rule.name, rule.explanation) { situation in situation.isPaused ? nil : rule.decide(situation) }
     }
 
-    /// Whether the replica was already pointed at its desired upstream within the last `loop_wait`. The rules then wait
-    /// before they retry, because PostgreSQL would be restarted in a loop if something overrides the setting.
+    /// Whether the replica was pointed at its desired upstream less than `loop_wait` ago. The rules do not repeat the
+    /// change during that time. This prevents a restart loop if another configuration source overrides the setting.
     static func wasUpstreamRecentlyChanged(_ situation: Situation) -> Bool {
         situation.ruleState.configuredUpstream == desiredUpstream(situation)
             && situation.hasElapsed(lessThan: situation.settings.loopWait, since: situation.ruleState.upstreamChangedAt)
@@ -151,9 +151,9 @@ enum FollowerRules {
         return own >= theirs
     }
 
-    /// Returns the upstream for a replica that starts while the cluster has no leader, which is normally the last known
-    /// leader. That server might still send acknowledged WAL although it has lost its leader lock or its agent. A
-    /// running replica keeps its upstream for the same reason.
+    /// Returns the upstream for a replica that starts while the cluster has no leader. This is normally the last known
+    /// leader, whose PostgreSQL might still be running and have acknowledged WAL to send. A running replica keeps its
+    /// upstream for the same reason.
     static func upstreamWhileLeaderless(_ situation: Situation) -> FollowTarget {
         guard let last = situation.observation.lastClusterWithLeader, let leader = last.leader?.name,
             leader != situation.me,

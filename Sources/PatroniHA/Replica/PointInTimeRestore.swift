@@ -14,8 +14,8 @@ extension Situation {
             timeline > cluster?.timeline ?? Timeline(1),
             observation.lastClusterWithLeader?.leader?.name ?? me == me
         else { return false }
-        // Match the reason in the timeline history file, which PostgreSQL never translates. A promotion without a
-        // recovery target has the reason "no recovery target specified".
+        // Detect a recovery target from the reason text in the timeline history file. PostgreSQL never translates that
+        // text. A regular promotion has the reason "no recovery target specified".
         return ["before ", "after ", "at restore point ", "reached consistency"].contains { row.reason.hasPrefix($0) }
     }
 }

@@ -1,5 +1,5 @@
-// Rules for rejoining a leader: the member either replicates directly, or first has to discard WAL that the leader
-// never had.
+// Rules for a member that rejoins a leader. If the member's WAL has diverged, the member is rewound or reinitialized
+// before it replicates.
 
 import PatroniClusterModel
 
@@ -172,7 +172,7 @@ enum RejoinLeaderRules {
         return leader.role == .primary && leader.connectionURL != nil
     }
 
-    /// Whether only a reinitialization can return this member to the leader's history.
+    /// Whether this member has diverged in a way that a rewind cannot repair, so that it must be reinitialized.
     private static func needsCloning(_ situation: Situation) -> Bool {
         if case .rewindFailed = situation.ruleState.divergence { return true }
         return situation.ruleState.divergence == .diverged && !canRewind(situation)

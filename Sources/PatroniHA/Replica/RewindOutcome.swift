@@ -6,8 +6,8 @@ package enum RewindOutcome: Sendable, Hashable {
     /// The rewind was not attempted, because the leader is currently unavailable or this server's settings are wrong.
     /// It can be retried later.
     case postponed(String)
-    /// The rewind failed. `isFinal` is true if the leader is healthy or the control data rules out another attempt
-    /// (HA-245, HA-246). Otherwise the leader became unreachable during the rewind, and a retry might succeed.
+    /// The rewind failed. If `isFinal` is false, the leader became unreachable during the rewind and a retry might
+    /// succeed. `isFinal` is true if the leader was healthy or `pg_control` rules out another attempt (HA-245, HA-246).
     case failed(String, isFinal: Bool)
     case cancelled
 }

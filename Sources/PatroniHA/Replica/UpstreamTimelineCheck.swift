@@ -72,9 +72,9 @@ enum UpstreamTimelineCheck {
         return creator == nil || creator == streamed.leader
     }
 
-    /// Returns the upstream for a server that is about to start. A former primary starts without an upstream until its
-    /// WAL is known not to have diverged. It has all the WAL that it needs to accept read-only connections, whereas a
-    /// replica or a new clone might need its upstream for that.
+    /// Returns the upstream for a server that is about to start. A former primary starts without an upstream until
+    /// divergence is ruled out. This is possible because a former primary can reach a consistent state from its own
+    /// WAL. A replica or a new clone might need WAL from its upstream to accept connections.
     static func upstreamAtStartup(desired target: FollowTarget, _ situation: Situation) -> FollowTarget {
         situation.ruleState.ownTimeline != nil && situation.ruleState.divergence != .none && !situation.isStandbyCluster
             ? .nobody : target

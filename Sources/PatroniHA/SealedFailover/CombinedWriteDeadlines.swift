@@ -1,12 +1,12 @@
-// Combines the write deadlines for the two DCS keys on which a sealed failover can be based, `/sync` and `successors`.
-// A primary accepts writes only until the earlier deadline.
+// Computes how long the primary can accept writes. A sealed failover can be based on either `/sync` or `successors`, so
+// each key yields a deadline and the earlier one applies.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// The write deadlines for both takeover lists, `/sync` and `successors`. The settings determine which list the
-/// heartbeats carry, but a standby might still use older settings. So any list that a heartbeat has carried limits
-/// writes until the DCS has stored a newer version of that list.
+/// Tracks when the primary must stop accepting writes, separately for the takeover lists in `/sync` and `successors`.
+/// Both lists matter, because a standby with outdated settings might still act on the list that is no longer
+/// configured. Once announced in a heartbeat, a list limits writes until the DCS stores a newer version of it.
 package struct CombinedWriteDeadlines: Sendable, Hashable {
     package private(set) var forSyncKey = PrimaryWriteDeadline(.sync)
     package private(set) var forSuccessorsKey = PrimaryWriteDeadline(.successors)
@@ -65,8 +65,8 @@ package struct CombinedWriteDeadlines: Sendable, Hashable {
         }
     }
 
-    /// Records that a member rejected a heartbeat. Returns true if that member's promise not to take over has not
-    /// expired yet by the local clock.
+    /// Records that a member rejected a heartbeat. Returns true if the local clock still shows that member's
+    /// no-takeover promise as valid, which suggests that the clock was stopped.
     package mutating func recordHeartbeatRefusal(by name: MemberName, heartbeatSentAt sent: Moment, at now: Moment)
         -> Bool
     {

@@ -3,29 +3,29 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// Detects a failed leader for sealed failover. The leader is considered unreachable only if both its agent and its
-/// PostgreSQL stop responding. A dead agent with a running PostgreSQL is not a reason for a failover, and such an agent
-/// could not suspend writes either.
+/// Detects a failed leader for sealed failover. The leader counts as unreachable only if both its agent and its
+/// PostgreSQL stop responding. If only the agent has died, no failover starts, because PostgreSQL is still serving
+/// clients and no agent could suspend its writes.
 package struct LeaderFailureDetector: Sendable, Hashable {
     private enum PostgresProbeResult: Sendable, Hashable {
         case notProbed
         case unreachable(at: Moment)
-        /// The leader's PostgreSQL responded. It is not probed again before the next heartbeat, unless the leader's
-        /// fencer is about to terminate it.
+        /// The leader's PostgreSQL responded. The associated value is the time of the next probe, which is set only if
+        /// the leader's fencer is about to terminate PostgreSQL. Otherwise probing stops until the next heartbeat.
         case alive(askAgain: Moment?)
     }
 
     package private(set) var leader: MemberName?
     private var lastHeartbeatAt = Moment(nanoseconds: 0)
-    /// The version of the takeover list (the standbys that can take over in a sealed failover) that the leader's last
-    /// heartbeat carried.
+    /// The takeover list version in the leader's last heartbeat. The takeover list names the standbys that can take
+    /// over in a sealed failover.
     private var lastHeartbeatTakeoverListVersion: KeyVersion?
     private var probeResult = PostgresProbeResult.notProbed
     private var heartbeatSilenceTimeout = Heartbeat.noTakeoverPromiseDuration
-    /// Whether the leader's fencer terminates its PostgreSQL when the standbys stop answering heartbeats. If so, that
-    /// PostgreSQL is down before a takeover even if only the leader's agent died.
+    /// Whether the leader's fencer terminates PostgreSQL when the standbys stop answering heartbeats. If true, the old
+    /// primary is down before a takeover, even if only its agent died.
     private var isLeaderFencedOnHeartbeatLoss = false
-    /// The time until which this member has promised, in its heartbeat responses, not to take over from this leader.
+    /// When this member's promise not to take over from the leader expires. Each heartbeat response renews the promise.
     /// Lowering `sealed_failover_silence` does not shorten an existing promise.
     private var promisedNoTakeoverUntil = Moment(nanoseconds: 0)
 
@@ -83,9 +83,9 @@ package struct LeaderFailureDetector: Sendable, Hashable {
         unreachableLeader(at: now) != nil && now - lastHeartbeatAt >= heartbeatSilenceTimeout + .milliseconds(200)
     }
 
-    /// Whether this member is allowed to seal (stop receiving WAL from the unreachable leader) on this version of the
-    /// takeover list. The leader's last heartbeat must have carried the same version. If the list has changed since,
-    /// the leader was alive until then and might no longer allow a sealed failover.
+    /// Whether this member is allowed to seal (stop receiving WAL from the unreachable leader). The version of `list`
+    /// must equal the version in the leader's last heartbeat. A newer version means that the leader was still alive
+    /// afterwards and might have disabled sealed failover.
     package func maySeal(on list: TakeoverList, at now: Moment) -> Bool {
         unreachableLeader(at: now) != nil && now - lastHeartbeatAt >= list.heartbeatSilenceTimeout
             && now >= promisedNoTakeoverUntil

@@ -1,5 +1,5 @@
-// Computes how long a primary can accept writes with sealed failover. The limit depends on how long its standbys have
-// promised, in their heartbeat responses, not to take over.
+// Computes how long a primary can accept writes when sealed failover is enabled. Each heartbeat response from a standby
+// promises not to take over for some time, and these promises determine the limit.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -17,8 +17,8 @@ import PatroniSupport
 /// This member measures each promise from just before it sent the heartbeat. The standby measures from the heartbeat's
 /// arrival, which is later.
 package struct PrimaryWriteDeadline: Sendable, Hashable {
-    /// Whether standbys might have received heartbeats that carried the current takeover list. If so, they can start a
-    /// sealed failover when the heartbeats stop.
+    /// Whether the standbys could start a sealed failover if the heartbeats stop. They can do so once a heartbeat has
+    /// announced the current takeover list.
     private enum TakeoverRisk: Sendable, Hashable {
         /// The agent has just started, and has not read the takeover list from the DCS yet.
         case unknown
@@ -34,13 +34,13 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
     /// When the response to this member's last write of the takeover list arrived. A DCS read that started earlier
     /// might not include that write.
     private var lastListWriteConfirmedAt = Moment(nanoseconds: 0)
-    /// When the takeover list was found missing from the DCS although this member did not remove it. Only a new leader
-    /// can have removed it.
+    /// When this member noticed that the takeover list had been deleted from the DCS by someone else. Only a new leader
+    /// can have deleted it.
     private var listMissingSince: Moment?
     /// For each standby, by normalized member name, the time until which it has promised not to take over.
     private var promiseExpiryByStandby: [String: Moment] = [:]
-    /// For each standby, the time at which its promise not to take over expires if the full promised duration is
-    /// counted. For `/sync`, that duration is the standby's `sealed_failover_silence`.
+    /// For each standby, when its promise not to take over expires, without the cap that `promiseExpiryByStandby`
+    /// applies. For `/sync`, the full promise lasts the standby's `sealed_failover_silence`.
     private var uncappedPromiseExpiryByStandby: [String: Moment] = [:]
     /// Responses to heartbeats that were sent before this moment are ignored.
     private var promisesRevokedBefore: Moment?
@@ -57,8 +57,8 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
         }
     }
 
-    /// Whether another member has become the leader in the takeover list after this member's heartbeats carried that
-    /// list.
+    /// Whether the takeover list now names another member as the leader, after this member had enabled sealed failover
+    /// through its heartbeats.
     package func isReplacedAsLeader(_ me: MemberName) -> Bool {
         isEarlyTakeoverPossible && takeoverList.leader != nil && !takeoverList.isLed(by: me)
     }
@@ -74,8 +74,8 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
         guard requestedAt >= lastListWriteConfirmedAt else { return }
         let isOurs = list.isLed(by: me)
         if takeoverRisk == .unknown { takeoverRisk = isOurs && mayInherit ? .possibleFromPreviousAgent : .none }
-        // There is nothing left to protect if the takeover list names another leader and this server is not a primary.
-        // The list version that the heartbeats carried has been replaced permanently.
+        // Clear the takeover risk if the list names another leader and this server is not a primary. This server
+        // accepts no writes, and the list version announced in its heartbeats can never return.
         if !isOurs, !isPrimary { takeoverRisk = .none }
         listMissingSince = list.leader == nil && isEarlyTakeoverPossible ? listMissingSince ?? receivedAt : nil
         self.takeoverList = list
@@ -83,29 +83,29 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
 
     /// Records that this member wrote the takeover list to the DCS, for any reason.
     package mutating func recordListWrite(_ new: TakeoverList, _ outcome: WriteOutcome, receivedAt now: Moment) {
-        // Ignore the write unless it is known to have changed the version. If the DCS did not respond, the version that
-        // the heartbeats carried might still exist. Kubernetes also keeps the version if the value is unchanged.
+        // Ignore the write unless it is confirmed to have changed the key's version. After an unanswered write, the old
+        // version might still be current. On Kubernetes, writing an unchanged value also keeps the old version.
         guard case .written(let version) = outcome, version == nil || version != takeoverList.version else { return }
         takeoverList = new.withVersion(version)
         (takeoverRisk, listMissingSince, lastListWriteConfirmedAt) = (.none, nil, now)
     }
 
-    /// Records that this member held the leader lock. If it held the lock after the takeover list disappeared, there
-    /// was no takeover, because a successor takes the lock before it can remove the list.
+    /// Records that this member held the leader lock at `requestedAt`. If the takeover list was already missing at that
+    /// time, no takeover has happened, because a successor takes the lock before it removes the list.
     package mutating func recordLockHeld(at requestedAt: Moment) {
         if let listMissingSince, requestedAt > listMissingSince { (takeoverRisk, self.listMissingSince) = (.none, nil) }
     }
 
     // MARK: Heartbeats
 
-    /// Starts the timeout for the first heartbeat response, so that the leader also detects the case in which no member
-    /// ever responds.
+    /// Starts the timeout for the first heartbeat response. Without this timeout, the leader could not detect that no
+    /// member has ever responded.
     mutating func startFirstResponseTimeout(at now: Moment) {
         firstHeartbeatResponseDeadline = firstHeartbeatResponseDeadline ?? now + Heartbeat.noTakeoverPromiseDuration
     }
 
-    /// Starts a round of heartbeats and returns the takeover list version that they carry. If the result is nil, the
-    /// heartbeats only collect promises and do not enable a sealed failover.
+    /// Starts a round of heartbeats and returns the takeover list version to send in them. If the result is nil, the
+    /// heartbeats do not enable a sealed failover and only collect the standbys' promises not to take over.
     package mutating func beginHeartbeatRound(at now: Moment, by me: MemberName) -> KeyVersion? {
         startFirstResponseTimeout(at: now)
         guard takeoverList.isLed(by: me), let stamp = takeoverList.versionQualifiedByKey else { return nil }
@@ -130,9 +130,9 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
         }
     }
 
-    /// Records that a member rejected a heartbeat. If that member's earlier promise not to take over is still valid by
-    /// the local clock, the local clock might have been stopped, as in a paused virtual machine. In that case this
-    /// method revokes all older promises and returns true.
+    /// Records that a member rejected a heartbeat. If the local clock still shows that member's no-takeover promise as
+    /// valid, the clock might have been stopped, as in a paused virtual machine. In that case, the method revokes all
+    /// older promises and returns true.
     package mutating func recordHeartbeatRefusal(by name: MemberName, heartbeatSentAt sent: Moment, at now: Moment)
         -> Bool
     {
@@ -151,14 +151,14 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
         return true
     }
 
-    /// Discards all promises that standbys made in their heartbeat responses, because this member is no longer the
-    /// leader and sends no heartbeats.
+    /// Discards the standbys' promises not to take over. Call this when this member stops sending heartbeats because it
+    /// is no longer the leader.
     package mutating func stopHeartbeats() {
         (promiseExpiryByStandby, uncappedPromiseExpiryByStandby, firstHeartbeatResponseDeadline) = ([:], [:], nil)
     }
 
-    /// The time until which at least one member, synchronous or not, is known to be in contact. It is nil if no
-    /// heartbeats are being sent.
+    /// The time until which at least one member counts as reachable, based on its last heartbeat response. Asynchronous
+    /// replicas count too. The value is nil if no heartbeats are being sent.
     package var inContactWithAnyMemberUntil: Moment? {
         firstHeartbeatResponseDeadline.map { max($0, promiseExpiryByStandby.values.max() ?? $0) }
     }
@@ -171,9 +171,9 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
 
     private var requiredPromiseCount: Int { takeoverList.standbys.count - takeoverList.quorum }
 
-    /// Returns the time until which the standby has promised not to take over on this takeover list. For the
-    /// `successors` list, 2% is subtracted for clock drift, because the fixed margin covers the drift only for the
-    /// two-second promises of `/sync`.
+    /// Returns when the standby's promise not to take over expires. For the `successors` list, the duration is reduced
+    /// by 2% to allow for clock drift. Promises for `/sync` last only two seconds, so the fixed safety margin covers
+    /// their drift.
     private func promiseExpiry(of name: MemberName) -> Moment? {
         guard let end = promiseExpiryByStandby[name.lowercasedApplicationName] else { return nil }
         return takeoverList.key == .sync
@@ -182,8 +182,8 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
                 .heartbeatSilenceTimeout / 50
     }
 
-    /// The time from which too few standbys are bound by a promise not to take over, or nil if there never were enough
-    /// promises.
+    /// The time at which too few standbys will still have a valid promise not to take over. The value is nil if there
+    /// have never been enough promises.
     private var tooFewPromisesAt: Moment? {
         lastMomentWithEnoughPromises(takeoverList.standbys.compactMap(promiseExpiry))
     }
@@ -193,7 +193,8 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
         return requiredPromiseCount > 0 && kept.count >= requiredPromiseCount ? kept[requiredPromiseCount - 1] : nil
     }
 
-    /// Returns when writes must stop, or nil if only the lease limits them because no member can take over earlier.
+    /// Returns when the primary must stop accepting writes. Returns nil if no member can take over before the lease
+    /// expires.
     package func writeDeadline(for me: MemberName) -> Moment? {
         guard isEarlyTakeoverPossible else { return nil }
         // Stop writes at once if this member has been or might have been replaced, because the standbys' promises then
@@ -203,8 +204,8 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
         }
         if requiredPromiseCount <= 0 { return nil }
         if let promisesRevokedBefore, promisesRevokedBefore >= began { return tooFewPromisesAt ?? began }
-        // Allow at least one promise duration from the first heartbeat, because no standby can take over sooner than
-        // that.
+        // The deadline is at least one promise duration after the first heartbeat, because no standby can take over
+        // sooner.
         return max(began + Heartbeat.noTakeoverPromiseDuration, tooFewPromisesAt ?? began)
     }
 
@@ -247,9 +248,9 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
     /// The time before the write deadline that is reserved for rewriting the takeover list in the DCS.
     private var timeReservedForListRewrite: Duration { takeoverList.heartbeatSilenceTimeout / 2 }
 
-    /// Returns the candidates whose promise not to take over lasts long enough for them to be in the takeover list. An
-    /// unlisted member needs a more recent promise than a listed member, so that a slow member does not enter and leave
-    /// the list with every heartbeat.
+    /// Returns the candidates that qualify for the takeover list, because their promise not to take over has enough
+    /// time left. Joining the list requires more remaining time than staying on it, so that a slow member is not added
+    /// and removed with every heartbeat.
     package func standbysEligibleForTakeoverList(among candidates: [MemberName], at now: Moment) -> [MemberName] {
         candidates.filter { name in
             promiseExpiry(of: name).map {

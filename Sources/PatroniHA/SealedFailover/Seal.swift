@@ -19,8 +19,8 @@ package struct Seal: Sendable, Hashable, Codable {
         self.takeoverListVersion = takeoverListVersion
     }
 
-    /// Whether the seal still applies. It ends when the takeover list has a newer version, because no member can take
-    /// over on the replaced version.
+    /// Whether the seal still applies. A newer version of the takeover list in the DCS cancels the seal, because a
+    /// takeover based on the old version can no longer succeed.
     package func applies(to cluster: Cluster) -> Bool {
         cluster.sync.version == takeoverListVersion || cluster.successors.versionQualifiedByKey == takeoverListVersion
     }
@@ -35,7 +35,8 @@ package struct Seal: Sendable, Hashable, Codable {
         return object.text()
     }
 
-    /// Returns nil if the text is malformed or belongs to another member whose data was copied.
+    /// Parses a saved seal. Returns nil if the text is malformed or names another member, as happens in a cloned data
+    /// directory.
     package init?(_ text: String, of member: MemberName) {
         guard let object = (try? JSON.parse(text))?.object, object["member"]?.string == member.text,
             let leader = object["leader"]?.string, let version = object["sync_version"]?.string
@@ -49,20 +50,20 @@ package struct Seal: Sendable, Hashable, Codable {
 package struct SealedFailoverView: Sendable, Hashable, Codable {
     /// The leader, if this member can no longer reach it.
     package var unreachableLeader: MemberName?
-    /// The leader has been unreachable long enough for all standbys that cannot reach it to have reported that.
+    /// Whether enough time has passed for every standby to detect and report that the leader is unreachable.
     package var haveAllStandbysHadTimeToDetectFailure = false
     /// Whether this member is allowed to seal, that is, to stop receiving WAL from the unreachable leader. The takeover
     /// list must not have changed since the leader's last heartbeat.
     package var maySeal = false
     package var seal: Seal?
-    /// This member no longer receives WAL, and its seal is persisted.
+    /// Whether this member has stopped receiving WAL from the leader and saved its seal on disk.
     package var isSealed = false
     /// On the leader, whether at least one member still receives its heartbeats.
     package var isReachableByAnyMember = true
     /// On a primary, whether the standbys sealed against it and another member has become the leader.
     package var isReplacedAsLeader = false
-    /// On a primary, the member that has replaced it as the leader in the `successors` key, after the primary's
-    /// heartbeats had carried that key's version.
+    /// On a primary, the member that has replaced it as the leader in the `successors` key. The value is set only if
+    /// the primary had enabled sealed failover through its heartbeats.
     package var replacementLeader: MemberName?
 
     private enum CodingKeys: String, CodingKey {

@@ -45,17 +45,18 @@ package enum SealedFailoverObstacle: Sendable, Hashable, CustomStringConvertible
 }
 
 extension Cluster {
-    /// Returns the member that has replaced `name` as the leader in the takeover list. `name` might still hold the
-    /// leader lock, because a DCS without transactions updates the lock after the list. The new leader in the list
-    /// counts only if it reports `name` as unreachable.
+    /// Returns the member that has replaced `name` as the leader in the takeover list, or nil. The replacement counts
+    /// only if the new leader reports `name` as unreachable. `name` might still hold the leader lock, because a DCS
+    /// without transactions updates the lock after the list.
     package func memberThatReplaced(leader name: MemberName, in list: TakeoverList) -> MemberName? {
         guard let leader = list.leader, !leader.matches(name) else { return nil }
         return members.contains { $0.name.matches(leader) && $0.sealedFailoverStatus?.unreachableLeader == name }
             ? leader : nil
     }
 
-    /// Returns why sealed failover is not possible, including failing heartbeats, for reports and forecasts. The rules
-    /// must not use this result, because an isolated leader has to step down precisely when its heartbeats fail.
+    /// Returns why sealed failover is not possible, for use in reports and forecasts only. Failing heartbeats count as
+    /// an obstacle here. The rules must not use this result, because an isolated leader has to step down when its
+    /// heartbeats fail.
     package func sealedFailoverObstacleForReports(_ settings: ClusterSettings) -> SealedFailoverObstacle? {
         if let obstacle = sealedFailoverObstacle(settings) { return obstacle }
         guard settings.isSynchronous, let unanswered = leaderMember?.sealedFailoverStatus?.unresponsiveMembers else {

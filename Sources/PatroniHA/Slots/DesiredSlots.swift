@@ -7,7 +7,8 @@ import PatroniSupport
 package struct DesiredPhysicalSlot: Sendable, Hashable {
     /// The consumer's last known LSN. An inactive slot is advanced to it.
     package var position: LSN?
-    /// Whether the consumer is expected to be connected to this server, or nil if either is acceptable.
+    /// Whether the slot's consumer should be connected to this server. Nil means that the slot can be active or
+    /// inactive.
     package var isExpectedActive: Bool?
 
     package init(position: LSN? = nil, isExpectedActive: Bool? = nil) {
@@ -36,8 +37,8 @@ package struct LogicalSlot: Sendable, Hashable {
 package struct DesiredSlots: Sendable, Hashable {
     package var physical: [String: DesiredPhysicalSlot] = [:]
     package var logical: [String: LogicalSlot] = [:]
-    /// Whether `hot_standby_feedback` must be on, because this member or a replica that streams from it has logical
-    /// slots to protect from vacuum (HA-276).
+    /// Whether `hot_standby_feedback` must be on to protect logical slots from vacuum. The slots can be on this member
+    /// or on a replica that cascades from it (HA-276).
     package var needsHotStandbyFeedback = false
     /// Configuration errors, for the agent's log.
     package var warnings: [String] = []
@@ -71,8 +72,8 @@ package struct DesiredSlots: Sendable, Hashable {
             let slot = member.name.slotName
             owners[slot, default: []].append(member.name)
             var position = context.cluster.status.slots?[slot]
-            // For a cascading replica, prefer the LSN in its member key if that is higher, because its slot on the
-            // leader does not advance (HA-417).
+            // For a cascading replica, use the LSN in its member key if that LSN is higher. The replica does not stream
+            // from the leader, so its slot there does not advance (HA-417).
             if member.tags.replicateFrom != nil, let own = member.position { position = max(own, position ?? .zero) }
             physical[slot] = DesiredPhysicalSlot(position: position, isExpectedActive: isOurs)
         }
@@ -143,8 +144,8 @@ private struct SlotContext {
         return isLeader && cluster.member(upstream) == nil
     }
 
-    /// Whether this member can have logical slots. It cannot in a standby cluster, or if it is a replica that gets its
-    /// WAL only from an archive (HA-226, HA-277, HA-409).
+    /// Whether this member can have logical slots. The result is false in a standby cluster, and for a replica that
+    /// gets its WAL only from an archive (HA-226, HA-277, HA-409).
     var canHaveLogicalSlots: Bool {
         if settings.isStandbyCluster { return false }
         var next = (tags: tags, name: me)
@@ -173,7 +174,7 @@ extension Cluster {
     package var hasPermanentSlots: Bool { !PermanentSlots.configured(self).isEmpty }
 }
 
-/// `slots` of the dynamic configuration (CFG-224, CFG-225).
+/// Parses the permanent replication slots in the `slots` section of the dynamic configuration (CFG-224, CFG-225).
 package enum PermanentSlots {
     package enum Kind: Sendable, Equatable {
         case physical(clusterType: String?)

@@ -16,13 +16,13 @@ package struct TransactionID: Sendable, Hashable {
     package func isNewer(than other: Self) -> Bool { Int32(bitPattern: rawValue &- other.rawValue) > 0 }
 }
 
-/// Tracks which logical slots that a replica has copied are safe to use. A copied slot needs old catalog rows. The
-/// primary protects those rows from vacuum only once this member's physical slot on the primary has a `catalog_xmin`.
-/// Rows that vacuum removed between the copy and that time are also removed on this replica by replay.
+/// Tracks which of a replica's copied logical slots are safe to use after a failover. A logical slot needs old catalog
+/// rows. The primary keeps those rows only after this replica's physical slot has a `catalog_xmin`. If vacuum removes
+/// rows before then, WAL replay removes them on the replica too.
 package struct LogicalSlotFailoverSafety: Sendable, Hashable {
     private var safeSlots: Set<String> = []
-    /// The `catalog_xmin` of each logical slot on the primary, at the time when this member's physical slot first had a
-    /// `catalog_xmin`.
+    /// The `catalog_xmin` of each logical slot on the primary. The values were sampled when this replica's physical
+    /// slot first got a `catalog_xmin`.
     private var initialCatalogXmins: [String: TransactionID] = [:]
 
     package init() {}
@@ -63,8 +63,8 @@ package struct LogicalSlotFailoverSafety: Sendable, Hashable {
 }
 
 extension Cluster {
-    /// Returns the member whose slot on the leader carries this member's hot standby feedback. That is the member
-    /// itself or, with cascading replication, the upstream replica that streams directly from the leader.
+    /// Returns the first replica in the replication chain from the leader to `name`. Without cascading, that is `name`
+    /// itself. That replica's slot on the leader receives the hot standby feedback of `name`.
     package func topmostReplicaInCascade(of name: MemberName, tags: Tags) -> MemberName {
         var next = (name: name, tags: tags)
         var seen: Set<MemberName> = []

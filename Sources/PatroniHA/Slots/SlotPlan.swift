@@ -68,9 +68,9 @@ package enum SlotAction: Sendable, Hashable {
 
 package enum SlotPlan {
     /// Returns the actions that turn the existing slots into the desired slots. `mayDropSlotsHoldingBackVacuum` allows
-    /// dropping unused slots that hold back vacuum. It is true if the cluster has a leader, except while this member is
-    /// the leader and has not been promoted yet (HA-280). `spared` lists unmanaged slots that ``UnmanagedSlots`` does
-    /// not allow to be dropped yet.
+    /// dropping unused slots that hold back vacuum. The caller sets it if the cluster has a leader, unless this member
+    /// is the leader and still awaits promotion (HA-280). `spared` lists the unmanaged slots that must not be dropped
+    /// yet (see ``UnmanagedSlots``).
     package static func actions(
         desired: DesiredSlots, existing: [ExistingSlot], ignored: IgnoredSlots, isPaused: Bool,
         mayDropSlotsHoldingBackVacuum: Bool,

@@ -1,20 +1,19 @@
-// Decides when a replication slot that belongs to no member and to no setting is dropped.
+// Decides when to drop a replication slot that is neither a member's slot nor listed in the configuration.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// Decides when to drop a replication slot that a user created. Such a slot is dropped only if it stays unused after a
-/// start of PostgreSQL, a start of the agent, or the end of maintenance mode. Patroni detects such a slot only at those
-/// times (HA-289), and consumers rely on that. A warning is logged in an earlier round of slot management before every
-/// drop.
+/// Decides when to drop a replication slot that a user created. The slot is dropped only if it stays unused after
+/// PostgreSQL starts, the agent starts or maintenance mode ends. Patroni drops such slots only at those times (HA-289),
+/// and consumers rely on that. A warning is always logged at least one round before the drop.
 package struct UnmanagedSlots: Sendable, Hashable {
     /// The state of the server during one round of slot management.
     package struct Server: Sendable, Hashable {
         package var postmasterPID: Int32
         /// The version in the format of `server_version_num`.
         package var version: Int
-        /// Whether another member is the leader. If so, the consumers of slots from this server's time as primary do
-        /// not reconnect to it.
+        /// Whether another member is the leader. If so, consumers will not reconnect to the slots left on this server
+        /// from its time as primary.
         package var isFollower: Bool
 
         package init(postmasterPID: Int32, version: Int, isFollower: Bool) {
@@ -32,8 +31,8 @@ package struct UnmanagedSlots: Sendable, Hashable {
 
     private enum State: Sendable, Hashable {
         case kept
-        /// The slot has been unused since PostgreSQL or the agent started, or since maintenance mode ended. A change of
-        /// `position` also counts as use, because polling consumers are rarely seen as active.
+        /// The slot has been unused since PostgreSQL or the agent started, or since maintenance mode ended. `position`
+        /// is stored to detect polling consumers, which advance the slot but are rarely seen as active.
         case idle(since: Moment, position: LSN?)
         /// The agent managed the slot until its member or its setting was removed.
         case noLongerManaged
@@ -97,9 +96,9 @@ package struct UnmanagedSlots: Sendable, Hashable {
 }
 
 extension ExistingSlot {
-    /// Whether PostgreSQL itself needs the slot. A table synchronization slot (`pg_SUBSCRIPTION_sync_TABLE_SYSTEMID`)
-    /// is inactive while the table is being copied, and only the subscriber can determine when that is over. Before
-    /// version 16, a replica cannot serve such a slot.
+    /// Whether PostgreSQL itself needs the slot, as with a table synchronization slot
+    /// (`pg_SUBSCRIPTION_sync_TABLE_SYSTEMID`). Such a slot is inactive during the table copy, and only the subscriber
+    /// can determine when the copy is done. Before PostgreSQL 16, such a slot is unusable on a replica.
     fileprivate func isNeededByPostgres(on server: UnmanagedSlots.Server) -> Bool {
         if name == "pg_conflict_detection" { return true }
         let parts = name.split(separator: "_")

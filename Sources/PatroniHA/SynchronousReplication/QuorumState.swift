@@ -19,12 +19,11 @@ package struct QuorumState: Sendable, Hashable {
     package var requiredConfirmations: Int
     /// The standbys listed in `synchronous_standby_names`.
     package var synchronousStandbyNames: Set<String>
-    /// The standbys in `synchronous_standby_names` that have all WAL from before the current value of that setting took
-    /// effect.
+    /// The standbys in `synchronous_standby_names` that have caught up to the LSN at which that setting last changed.
     package var caughtUpStandbys: Set<String>
     /// The standbys that should be synchronous.
     package var desiredStandbys: Set<String>
-    /// The desired number of standbys that have each commit.
+    /// The desired number of standbys that must confirm each commit.
     package var desiredCount: Int
 
     package init(
@@ -44,7 +43,8 @@ package struct QuorumState: Sendable, Hashable {
     package enum Transition: Sendable, Hashable {
         /// Write `/sync`.
         case writeSyncKey(voters: Set<String>, quorum: Int)
-        /// Reduce `/sync` to what is certain, because it currently claims more than PostgreSQL guarantees (HA-200).
+        /// Rewrite `/sync` to match what PostgreSQL actually guarantees. The current value could let a standby that
+        /// lacks commits win an election (HA-200).
         case resetUnsafeSyncKey(voters: Set<String>, quorum: Int)
         /// Make commits wait for `count` of these standbys.
         case setSynchronousStandbyNames(count: Int, of: Set<String>)
@@ -53,8 +53,9 @@ package struct QuorumState: Sendable, Hashable {
         case done
     }
 
-    /// Whether the winner of any leader race has every acknowledged commit. If more votes are needed than there are
-    /// voters, no standby can win. The leader itself needs no votes.
+    /// Whether every possible winner of a leader race has all acknowledged commits. This is trivially true if the
+    /// quorum needs more votes than there are voters. In that case only the current leader, which needs no votes, can
+    /// win.
     package static func isSafe(voters: Set<String>, quorum: Int, count: Int, names: Set<String>) -> Bool {
         quorum >= voters.count || voters.union(names).count <= quorum + count
     }
@@ -69,13 +70,14 @@ package struct QuorumState: Sendable, Hashable {
     package var hasDesiredNames: Bool {
         synchronousStandbyNames == desiredStandbys && requiredConfirmations == achievableConfirmations
     }
-    /// How many of the standbys in `synchronous_standby_names` are certain to have any given acknowledged commit, old
-    /// or new.
+    /// The minimum number of standbys in `synchronous_standby_names` that have each acknowledged commit, including
+    /// commits from before the setting last changed.
     private var guaranteedCopiesOfEachCommit: Int {
         min(requiredConfirmations, caughtUpStandbys.intersection(synchronousStandbyNames).count)
     }
 
-    /// Returns the next step. The state remains safe whether or not the step is carried out (HA-202 to HA-208).
+    /// Returns the next change to make. No commit can be lost, whether that change succeeds or fails (HA-202 to
+    /// HA-208).
     package func nextTransition() -> Transition {
         guard isSafe else {
             return .resetUnsafeSyncKey(
@@ -86,16 +88,16 @@ package struct QuorumState: Sendable, Hashable {
         guard hasDesiredNames else { return transitionTowardsDesiredNames() }
         if voters == desiredStandbys, quorum == desiredStandbys.count - achievableConfirmations { return .done }
         let least = desiredStandbys.count - guaranteedCopiesOfEachCommit
-        // Publish an intermediate state if only some standbys have caught up. It requires more votes in an election,
-        // but that is better than a state in which no member can be promoted.
+        // If only some standbys have caught up, publish an intermediate `/sync` with a higher quorum. An election then
+        // needs more votes, but a failover is at least possible.
         let helps = guaranteedCopiesOfEachCommit > 0 && (voters.isEmpty || voters == desiredStandbys && least < quorum)
         return guaranteedCopiesOfEachCommit == achievableConfirmations || helps
             ? .writeSyncKey(normalizedSyncValue(voters: desiredStandbys, quorum: least)) : .waitForStandbysToCatchUp
     }
 
-    /// Returns the next step towards a different `synchronous_standby_names`. The setting is changed right away if that
-    /// is safe with the current `/sync`. Otherwise all old and new standbys first become voters in `/sync`, with a
-    /// quorum that covers the current setting, the new setting and the commits acknowledged earlier.
+    /// Returns the next step in changing `synchronous_standby_names`. If the change is safe with the current `/sync`,
+    /// it is made immediately. Otherwise `/sync` is first updated to list all old and new standbys as voters. Its
+    /// quorum must be safe for the old setting, the new setting and all earlier commits.
     private func transitionTowardsDesiredNames() -> Transition {
         if Self.isSafe(voters: voters, quorum: quorum, count: achievableConfirmations, names: desiredStandbys) {
             return .setSynchronousStandbyNames(count: achievableConfirmations, of: desiredStandbys)

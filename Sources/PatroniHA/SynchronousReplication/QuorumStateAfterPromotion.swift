@@ -2,9 +2,9 @@
 
 import PatroniClusterModel
 
-/// The `/sync` value and the synchronous standbys that a new primary sets for quorum commit. They ensure that the
-/// winner of the next leader race also has every acknowledged commit. This must hold from this primary's first commit,
-/// and also if this primary fails before that commit (HA-190, HA-201).
+/// The `/sync` value and the synchronous standbys that a new primary sets for quorum commit. These values ensure that
+/// the next failover loses no acknowledged commit, even if the new primary fails before or right after its first commit
+/// (HA-190, HA-201).
 package struct QuorumStateAfterPromotion: Sendable, Hashable {
     /// The value to write to `/sync` before the promotion. The write must be conditional on the old version, because
     /// the old leader might have changed it since the election.
@@ -13,12 +13,12 @@ package struct QuorumStateAfterPromotion: Sendable, Hashable {
     package var requiredConfirmations: Int
     package var standbyNames: [MemberName]
 
-    /// Derives the state after the promotion from the old `/sync`. The old quorum is kept, which is enough because the
-    /// voters lose at most one copy of each commit, the copy on the promoted member.
+    /// Derives the state after the promotion from the old `/sync`. The old quorum is still sufficient, because removing
+    /// the promoted member from the voters removes at most one copy of each commit.
     ///
-    /// The old leader is not a voter, and commits do not wait for it. It might never return, and its unacknowledged WAL
-    /// might be on a timeline with the same ID, which would make it look further ahead than it is. It becomes a voter
-    /// again once it streams from the new primary.
+    /// The old leader is neither a voter nor a synchronous standby until it streams from the new primary. It might
+    /// never return. It might also have unacknowledged WAL on a timeline with the same ID, and so wrongly appear to be
+    /// ahead.
     package init(_ old: SyncState, me: MemberName) {
         let voters = old.standbys.filter { !$0.matches(me) }
         let isElectable = old.quorum < voters.count
@@ -31,9 +31,9 @@ package struct QuorumStateAfterPromotion: Sendable, Hashable {
 }
 
 extension SyncState {
-    /// Returns the `/sync` value that a new primary can safely publish. `isFirstCommitSynchronous` is true if the
-    /// primary's very first commit waits for standbys. If it is false, the quorum is raised above the available votes,
-    /// so that no other member can be elected yet.
+    /// Returns the `/sync` value that a new primary can safely publish. `isFirstCommitSynchronous` is true if even the
+    /// primary's first commit waits for standbys. Otherwise the quorum is set too high for any other member to win an
+    /// election.
     package func safeToPublish(isFirstCommitSynchronous: Bool) -> SyncState {
         var state = self
         if !isFirstCommitSynchronous { state.quorum = max(quorum, standbys.count) }

@@ -3,12 +3,12 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// Detects a standby that has unconfirmed WAL and makes no progress for half of ``ClusterSettings/ttl``. Such a standby
-/// is not synchronous until it has caught up.
+/// Detects a standby that has confirmed none of its pending WAL for half of ``ClusterSettings/ttl``. Such a standby is
+/// removed from the synchronous standbys until it has caught up.
 ///
-/// If packets are lost only from a standby to the primary, the standby's state remains `streaming`, and every commit
-/// that waits for it hangs until TCP or `wal_sender_timeout` times out. The check runs every second, so the standby is
-/// removed within `ttl`, and a lost standby never blocks writes for longer than a lost primary would.
+/// If packets are lost only from a standby to the primary, the standby's state remains `streaming`. Commits then hang
+/// until TCP or `wal_sender_timeout` times out. This check runs every second and removes the standby within `ttl`, so a
+/// lost standby never blocks writes for longer than a lost primary would.
 package struct StalledStandbyDetector: Sendable, Hashable {
     private struct StandbyRecord: Sendable, Hashable {
         /// The normalized member name.

@@ -64,16 +64,15 @@ package struct SynchronousNames: Sendable, Hashable, Codable {
                 || Set(names.map(\.lowercasedApplicationName)) == Set(other.names.map(\.lowercasedApplicationName)))
     }
 
-    /// Requires one more confirmation for each impostor, so that the same number of members must confirm. An impostor
-    /// is another client that streams under a member's name. PostgreSQL identifies standbys only by name, so its
-    /// confirmations count like the member's.
+    /// Returns this value with one more required confirmation for each impostor (a non-member client that streams under
+    /// a member's name). PostgreSQL counts an impostor's confirmation as the member's, so the extra one keeps the
+    /// number of real confirmations unchanged.
     func addingConfirmations(forImpostors: [MemberName]) -> SynchronousNames {
         adjustingRequiredConfirmations(forImpostors: forImpostors, by: 1)
     }
 
-    /// Returns this value with only the confirmations that are guaranteed to come from real members. One confirmation
-    /// is subtracted for each impostor, which is another client that streams under a member's name and can also confirm
-    /// commits.
+    /// Returns this value with one less required confirmation for each impostor (a non-member client that streams under
+    /// a member's name). The result counts only the confirmations that must come from real members.
     func subtractingConfirmations(forImpostors: [MemberName]) -> SynchronousNames {
         adjustingRequiredConfirmations(forImpostors: forImpostors, by: -1)
     }

@@ -3,8 +3,8 @@
 import PatroniClusterModel
 
 extension SynchronousReplication {
-    /// Returns the next step towards `goal`. ``QuorumState`` determines the order in which changes are published,
-    /// applied and confirmed.
+    /// Returns the next change to `/sync` or `synchronous_standby_names` that moves quorum commit towards `goal`.
+    /// ``QuorumState`` determines the safe order of the changes.
     mutating func quorumStep(_ view: StepInput, _ goal: QuorumGoal) -> Step {
         let inForce = updateConfirmedVoters(view)
         guard view.sync.leader?.matches(view.me) == true else {
@@ -21,8 +21,8 @@ extension SynchronousReplication {
             desiredStandbys: Set(goal.members.map(\.lowercasedApplicationName)),
             desiredCount: goal.requiredConfirmations)
         if !state.isSafe {
-            // Clear the standbys in `/sync` if the last `synchronous_standby_names` that was set is not in effect yet.
-            // That value might guarantee even less than the current value.
+            // If a change of `synchronous_standby_names` might still be pending, remove all standbys from `/sync`. The
+            // pending value might give even weaker guarantees than the current one.
             guard let requestedStandbyNames, requestedStandbyNames.isEquivalent(to: inForce) else {
                 return stepToWriteSyncKey(standbys: [], view, because: .syncKeyDiffersFromPostgres)
             }
@@ -64,9 +64,9 @@ extension SynchronousReplication {
         }
     }
 
-    /// Records which standbys have all WAL from before the current `synchronous_standby_names` took effect (HA-183).
-    /// After each change of the setting, every standby must catch up again, because commits might have been
-    /// acknowledged without it.
+    /// Records which standbys have caught up to the LSN at which `synchronous_standby_names` last changed (HA-183), and
+    /// returns the effective setting. Every standby must catch up again after each change, because commits might have
+    /// been acknowledged without that standby.
     private mutating func updateConfirmedVoters(_ view: StepInput) -> SynchronousNames {
         let inForce = namesCache.parse(view.status.standbyNames).subtractingConfirmations(
             forImpostors: namesUsedByOtherClients)

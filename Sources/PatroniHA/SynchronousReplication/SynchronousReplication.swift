@@ -3,10 +3,10 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// Maintains the invariant that every member listed in `/sync` has every acknowledged commit and can be promoted
-/// without data loss. It holds even after a failure between two steps, because the list shrinks before PostgreSQL waits
-/// for fewer standbys, and grows only by standbys that PostgreSQL already waits for and that have caught up (HA-185).
-/// This describes priority mode. ``QuorumState`` defines the steps for quorum commit.
+/// Ensures that every member listed in `/sync` has every acknowledged commit and can be promoted without data loss. In
+/// priority mode, a standby is removed from `/sync` before PostgreSQL stops waiting for it. A standby is added only
+/// after PostgreSQL waits for it and it has caught up. A failure between two steps is therefore harmless (HA-185).
+/// ``QuorumState`` defines the steps for quorum commit.
 package struct SynchronousReplication: Sendable, Hashable {
     /// The state of the DCS and the primary from which the next synchronous replication step is computed.
     package struct StepInput: Sendable, Hashable {
@@ -74,14 +74,15 @@ package struct SynchronousReplication: Sendable, Hashable {
     /// The value of `synchronous_standby_names` that this agent last set. While it is nil, a value set by the previous
     /// agent process might still take effect.
     private var lastSetStandbyNames: SynchronousNames?
-    /// The last value of `synchronous_standby_names` that was set, without the extra confirmations for other clients
-    /// that stream under a member's name.
+    /// The `synchronous_standby_names` value that this agent last set, minus the confirmations that were added for
+    /// impostors (non-member clients that stream under a member's name).
     var requestedStandbyNames: SynchronousNames? {
         lastSetStandbyNames?.subtractingConfirmations(forImpostors: namesUsedByOtherClients)
     }
-    /// The member names that other replication clients are also using on this server.
+    /// The member names under which non-member clients are also streaming from this server.
     package private(set) var namesUsedByOtherClients: [MemberName] = []
-    /// The WAL end when `observedStandbyNames` last changed. A standby that has reached this LSN has all earlier commits.
+    /// The primary's end of WAL at the time when `observedStandbyNames` last changed. A standby that has reached this
+    /// LSN has all earlier commits.
     var catchUpTarget = LSN.zero
     /// The standbys that have reached `catchUpTarget`. A standby stays in this set for as long as commits wait for it
     /// (HA-184).
@@ -93,8 +94,8 @@ package struct SynchronousReplication: Sendable, Hashable {
     private var wasQuorumMode = false
     /// Tracks whether the standbys keep confirming WAL.
     package private(set) var stallDetector = StalledStandbyDetector()
-    /// The version of this agent's last write to `/sync`. DCS reads with an older version are ignored. After a DCS
-    /// restore, the agent resets the whole `SynchronousReplication` state.
+    /// The key version from this agent's last write to `/sync`. DCS reads with an older version are ignored. A DCS
+    /// restore does not block progress, because the agent then resets the whole `SynchronousReplication` state.
     package private(set) var lastWrittenSyncKeyVersion: KeyVersion?
     /// Whether this agent has attempted to write `/sync`.
     package private(set) var hasAttemptedSyncKeyWrite = false
@@ -179,14 +180,14 @@ package struct SynchronousReplication: Sendable, Hashable {
         return ready.count == picked.count ? .noChangeNeeded : .waitForStandbys
     }
 
-    /// Records that a new `synchronous_standby_names` took effect. Earlier commits might not be on any standby, so a
-    /// standby that `/sync` does not list must first catch up to this point.
+    /// Records that a new `synchronous_standby_names` took effect. Standbys that `/sync` does not list yet must catch
+    /// up to the current LSN first, because they might lack earlier commits.
     package mutating func recordStandbyNamesApplied(_ names: SynchronousNames) {
         (observedStandbyNames, lastSetStandbyNames, caughtUpStandbys) = (nil, names, [])
     }
 
-    /// Records that PostgreSQL might already show the new `synchronous_standby_names`, although it is unknown whether
-    /// commits wait for those standbys yet.
+    /// Records that a change of `synchronous_standby_names` could not be confirmed. PostgreSQL might already show the
+    /// new value although commits do not wait for those standbys yet.
     package mutating func recordStandbyNamesUnconfirmed() {
         (lastSetStandbyNames, isPreparedForPromotion) = (nil, false)
     }

@@ -13,8 +13,8 @@ package struct StandbyStream: Sendable, Hashable {
     package var written: LSN?
     package var flushed: LSN?
     package var replayed: LSN?
-    /// Whether the connection has a member's name but does not use that member's existing slot, which means that it
-    /// belongs to another client.
+    /// Whether the connection belongs to a non-member client that uses a member's name. Such a client is recognized by
+    /// not using that member's existing replication slot.
     package var isOtherClientUsingMemberName: Bool
 
     package init(
@@ -75,8 +75,8 @@ extension SynchronousReplication {
         var position: LSN
     }
 
-    /// Returns the configured number of synchronous standbys, best first (HA-178 to HA-181). With quorum commit it
-    /// returns all eligible ones, because each additional voter can replace another.
+    /// Returns the configured number of synchronous standbys, best first (HA-178 to HA-181). With quorum commit, all
+    /// eligible standbys are returned, because any of them can confirm a commit.
     package static func selectStandbys(_ view: StepInput, stalled: Set<String> = []) -> [MemberName] {
         let candidates = candidates(view)
         // Measure the lag against the most advanced candidate or, if there is only one candidate, against the primary
@@ -88,7 +88,8 @@ extension SynchronousReplication {
             return candidate.position.lag(behind: front) <= most
         }
         let confirming = able.filter { !stalled.contains($0.name.lowercasedApplicationName) }
-        // In strict mode commits wait in any case, so a stalled standby is better than none.
+        // In strict mode, keep the stalled standbys if there are no others, because commits would block without a
+        // standby anyway.
         let chosen = confirming.isEmpty && view.settings.isSynchronousModeStrict ? able : confirming
         let (leading, others) = (
             chosen.filter(\.isEligibleForPromotion).map(\.name),
@@ -96,8 +97,8 @@ extension SynchronousReplication {
         )
         let desired = view.settings.synchronousNodeCount
         guard view.settings.synchronousMode == .quorum else { return Array((leading + others).prefix(desired)) }
-        // Standbys that cannot be promoted are used only to fill the required count, because they might be ahead of all
-        // standbys that can be promoted (HA-211).
+        // Add standbys that are ineligible for promotion only if they are needed to reach the required count. Such a
+        // standby could be the only one that has an acknowledged commit (HA-211).
         let voters = leading + reconnectingStandbys(view, except: leading + others)
         return voters + others.prefix(max(0, desired - voters.count))
     }
@@ -144,8 +145,8 @@ extension SynchronousReplication {
         return left.name < right.name
     }
 
-    /// Whether the member is about to cascade from another replica that is already streaming, so that commits should
-    /// not wait for it.
+    /// Whether the member is configured to cascade from a replica that is already streaming. Such a member is about to
+    /// leave the primary, so commits should not wait for it.
     private static func isCascading(_ member: Member, _ members: [Member], _ streams: [StandbyStream]) -> Bool {
         if member.tags.replicateFrom == nil { return false }
         var current = member

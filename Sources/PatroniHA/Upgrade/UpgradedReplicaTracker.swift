@@ -2,8 +2,9 @@
 
 import PatroniClusterModel
 
-/// Members publish their LSNs at different times, so under load a replica might never appear level with the leader. A
-/// replica is considered up to date once it has replayed an LSN that the leader published earlier.
+/// Finds the replicas that have caught up after a major upgrade. A replica has caught up once it has replayed an LSN
+/// that the leader published earlier. The leader's current LSN is not used, because members publish their LSNs at
+/// different times and a replica under load might never match it.
 package struct UpgradedReplicaTracker: Sendable {
     private var catchUpTarget: (cluster: SystemIdentifier?, position: LSN)?
 
@@ -11,8 +12,8 @@ package struct UpgradedReplicaTracker: Sendable {
 
     /// The replicas that stream the new cluster and have caught up.
     package mutating func caughtUpReplicas(in cluster: Cluster) -> [Member] {
-        // Require a leader whose timeline is newer than the timeline before the upgrade, to exclude a member key that
-        // was written before the upgrade.
+        // Require the leader's timeline to be newer than the pre-upgrade timeline. This rejects a stale member key from
+        // before the upgrade.
         guard let plan = cluster.upgrade, plan.hasReplacedOldDatabase, let leader = cluster.leaderMember,
             leader.isRunning,
             leader.role == .primary, let timeline = leader.timeline, plan.oldTimeline.map({ timeline > $0 }) ?? true,

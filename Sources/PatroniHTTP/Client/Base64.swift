@@ -3,7 +3,7 @@
 import FoundationEssentials
 import PatroniSupport
 
-/// Converts with Foundation's coder, in the standard alphabet of RFC 4648.
+/// Encodes and decodes Base64 with the standard alphabet of RFC 4648, using Foundation.
 package enum Base64 {
     /// Encodes the UTF-8 bytes of `text`, with padding.
     package static func encode(_ text: String) -> String { Data(text.utf8).base64EncodedString() }

@@ -6,7 +6,7 @@ import NIOSSL
 /// The DNS names and IP addresses for which a certificate was issued. This type replaces NIOSSL's host name check,
 /// which accepts any certificate that contains the peer's IP address and rejects host names with underscores.
 package struct CertificateNames: Sendable {
-    /// Part of the error message if a certificate does not match.
+    /// The code that appears in the error message if a certificate does not match the host name.
     package static let mismatchErrorCode = "failedToValidateHostname"
 
     private var dnsNames: [String] = []
@@ -26,7 +26,8 @@ package struct CertificateNames: Sendable {
         }
     }
 
-    /// An IP address matches only an IP address entry, and a host name only a DNS entry.
+    /// Returns whether the certificate is valid for `host`. An IP address is compared only with the certificate's IP
+    /// addresses, and a host name only with its DNS names.
     func covers(_ host: String) -> Bool {
         if let address = IPAddress(host) { return addresses.contains(address.bytes) }
         let labels = Self.dnsLabels(of: host)
@@ -45,7 +46,7 @@ package struct CertificateNames: Sendable {
             && label.suffix(parts[1].count) == parts[1]
     }
 
-    /// The labels in ASCII lower case, without the root label.
+    /// Splits a host name at its dots and lowercases the parts. A trailing dot is ignored.
     private static func dnsLabels(of name: String) -> [[UInt8]] {
         var bytes = name.utf8.map { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) ? $0 | 0x20 : $0 }
         if bytes.last == UInt8(ascii: ".") { bytes.removeLast() }
@@ -54,8 +55,8 @@ package struct CertificateNames: Sendable {
 }
 
 extension NIOSSLClientHandler {
-    /// A handler that sends no application data unless the certificate covers one of `acceptedNames`. If that list is
-    /// empty, names are not checked.
+    /// Creates a TLS handler that sends application data only if the server certificate is valid for one of
+    /// `acceptedNames`. If that list is empty, host names are not checked.
     static func verifying(
         _ acceptedNames: [String], host: String, target: String, context: NIOSSLContext
     ) throws -> NIOSSLClientHandler {

@@ -8,9 +8,9 @@ extension ClientTLSSettings {
     var files: [FilePath] { [caFile, identity?.certificateFile, identity?.keyFile].compactMap(\.self) }
 }
 
-/// Holds the connection pool whose certificates are known to work, and optionally a pool with renewed certificates that
-/// has not completed a request yet. The old pool is kept as a fallback, so that the leader does not lose its lock if
-/// the DCS rejects a renewed certificate.
+/// Switches from a connection pool with the old client certificates to a pool with renewed ones. The old pool remains
+/// as a fallback until a request through the new pool succeeds, so that the leader does not lose its lock if the DCS
+/// rejects a renewed certificate.
 struct CertificatePoolRotation: Sendable {
     private(set) var knownWorkingPool: HTTPConnectionPool
     private(set) var untestedRenewedPool: HTTPConnectionPool?
@@ -22,15 +22,16 @@ struct CertificatePoolRotation: Sendable {
 
     mutating func setRenewedPool(_ newer: HTTPConnectionPool) { untestedRenewedPool = newer }
 
-    /// Records that a request through this pool received a response. If the pool has the renewed certificates, it
-    /// replaces the old pool, which closes when its last request ends.
+    /// Records that a request through the given pool received a response. If that pool uses the renewed certificates,
+    /// it replaces the old pool. The old pool closes after its last request.
     mutating func recordSuccess(_ connections: HTTPConnectionPool) {
         guard connections === untestedRenewedPool else { return }
         knownWorkingPool = connections
         untestedRenewedPool = nil
     }
 
-    /// Records that a pool received no response. Returns the pool to try instead, if any.
+    /// Records that a request through the given pool failed. Returns the known working pool as a fallback, or nil if
+    /// that is the pool that failed.
     mutating func recordFailure(_ connections: HTTPConnectionPool) -> HTTPConnectionPool? {
         if connections === untestedRenewedPool { untestedRenewedPool = nil }
         return connections === knownWorkingPool ? nil : knownWorkingPool

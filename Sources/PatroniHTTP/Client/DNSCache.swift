@@ -5,9 +5,9 @@ import NIOPosix
 import PatroniPlatform
 import Synchronization
 
-/// Resolves host names and caches the results. At most one lookup runs per host, each on its own thread. NIO's resolver
-/// is not used, because it has one serial queue, on which a slow name would delay every other connection, including
-/// connections to the DCS.
+/// Resolves host names and caches the results. Each host has at most one running lookup, on its own thread. SwiftNIO's
+/// resolver is not used because it resolves names one at a time, so one slow lookup would delay all connections,
+/// including those to the DCS.
 package final class DNSCache: Sendable {
     /// A lookup that is running or has just finished.
     struct Lookup: Sendable {

@@ -23,8 +23,8 @@ struct ConnectionOptions: Sendable {
     var hostCache: DNSCache
 }
 
-/// Pooled connections that share their TLS settings. Each user holds a reference, and releasing the last one closes the
-/// connections.
+/// A pool of HTTP connections that have the same TLS settings. The connections are closed when the last reference to
+/// the pool is released.
 final class HTTPConnectionPool: Sendable {
     private struct State {
         /// All open connections, so that they can be closed with the pool.
@@ -36,7 +36,7 @@ final class HTTPConnectionPool: Sendable {
 
     let options: ConnectionOptions
     let tls: ClientTLSSettings
-    /// The state of the certificate files when they were read.
+    /// The metadata of the certificate files when they were loaded, used to detect renewed files.
     let certificateFileStamps: [FileStamp?]
     private let settings: TLSConfiguration
     /// The TLS context. It is created on the first TLS request, because loading the system CAs takes time and memory.
@@ -51,8 +51,8 @@ final class HTTPConnectionPool: Sendable {
         certificateFileStamps = FileStamp.all(tls.files)
         settings = try TLSConfiguration(tls)
         if tls.identity != nil {
-            // Create the TLS context now to check that the certificate and key match. They can differ while the files
-            // are being replaced.
+            // Create the TLS context now to verify that the certificate and key match. They can be mismatched briefly
+            // during a renewal.
             do { _ = try makeContext() } catch {
                 throw .tlsFailed(
                     "client certificate \(tls.identity?.certificateFile ?? "") and its key can't be used: \(error)")
@@ -80,7 +80,8 @@ final class HTTPConnectionPool: Sendable {
 
     // MARK: Requests
 
-    /// Sends a request and waits for the complete response, or only for its head if `maximumBodySize` is nil.
+    /// Sends a request and waits for the complete response. If `maximumBody` is nil, it returns once the headers have
+    /// arrived, and the body is streamed.
     func perform(
         _ request: HTTPRequest, by deadline: NIODeadline, maximumBody: Int?
     ) async throws(HTTPFailure) -> HTTPExchange.Response {
@@ -184,7 +185,8 @@ final class HTTPConnectionPool: Sendable {
         }
     }
 
-    /// Closes all idle connections to a server. If one of them is broken, the older ones probably are too.
+    /// Closes all idle connections to a server. Call this after one connection was found broken, because the older
+    /// connections are probably broken too.
     private func closeIdle(_ origin: Origin) {
         let idle = state.withLock { $0.idleConnections.removeValue(forKey: origin) } ?? []
         for connection in idle { connection.channel.close(promise: nil) }

@@ -15,7 +15,7 @@ struct HTTPExchange: Sendable {
 
     let head: HTTPRequestHead
     let body: [UInt8]?
-    /// The request target, for use in messages.
+    /// The request URL without secrets, for use in error messages.
     let targetDescription: String
     /// The deadline for the complete response, or for its head if the body is streamed.
     let deadline: NIODeadline
@@ -26,8 +26,8 @@ struct HTTPExchange: Sendable {
     let returnConnectionToPool: @Sendable (any Channel) -> Void
 }
 
-/// Stores an error that occurs on a new connection before its first request is written, such as a failed TLS handshake.
-/// Without it, the request would report only that the connection was closed.
+/// Stores an error that occurs before the first request is written to a new connection, such as a failed TLS handshake.
+/// The request then fails with this error instead of a generic "connection closed".
 final class ConnectionSetupError: Sendable {
     let error = Mutex<(any Error)?>(nil)
 }
@@ -82,7 +82,8 @@ final class ExchangeHandler: ChannelDuplexHandler {
     }
 
     private func handleResponseHead(_ head: HTTPResponseHead, _ context: ChannelHandlerContext) {
-        // Close the connection on an unsolicited response, because it cannot be trusted with the next request.
+        // Close the connection if a response arrives while no request is pending, because the connection is no longer
+        // safe to reuse.
         guard var current = activeExchange else { return context.close(promise: nil) }
         current.head = head
         current.response = HTTPClientResponse(
@@ -109,7 +110,8 @@ final class ExchangeHandler: ChannelDuplexHandler {
         guard let done = activeExchange else { return }
         activeExchange = nil
         done.timer?.cancel()
-        // Release the connection first, so that the next request can reuse it.
+        // Return the connection to the pool before delivering the response, so that the caller's next request can reuse
+        // it.
         if done.head?.isKeepAlive == true {
             done.exchange.returnConnectionToPool(context.channel)
         } else {
@@ -122,7 +124,8 @@ final class ExchangeHandler: ChannelDuplexHandler {
         }
     }
 
-    /// Applies backpressure, so that a slow reader stalls the server instead of growing this process's memory.
+    /// Stops reading from the socket while the buffer of a streaming body is full, so that a slow consumer cannot cause
+    /// unbounded memory growth.
     func read(context: ChannelHandlerContext) {
         if activeExchange?.streamingBody?.isFull != true { context.read() }
     }

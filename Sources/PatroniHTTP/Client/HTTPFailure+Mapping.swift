@@ -12,7 +12,8 @@ extension HTTPFailure {
         case let error as NIOConnectionError: self = .cannotConnect("\(target): \(Self.reason(error))")
         case let error as IOError:
             let text = Self.text(errno: error.errnoCode)
-            // Only an error while connecting proves that nothing was sent.
+            // Report `cannotConnect` only for errors that occur while connecting, because callers rely on it to mean
+            // that the request was not sent.
             self =
                 error.errnoCode == ECONNREFUSED || error.errnoCode == EHOSTUNREACH || error.errnoCode == ENETUNREACH
                 ? .cannotConnect("\(target): \(text)") : .connectionBroken("\(target): \(text)")

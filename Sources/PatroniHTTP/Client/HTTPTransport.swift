@@ -18,9 +18,11 @@ package final class HTTPTransport: Sendable {
     private let nextCertificateFileCheck: Mutex<Moment>
     private let certificateFileCheckInterval: Duration
 
-    /// Throws if a certificate or key in `tls` is unusable. Host names in `addresses` are not resolved. The connection
-    /// goes to the given address, and the certificate must still match the name. If `acceptsCertificateForOverrideAddress` is
-    /// true, a certificate for that address is also accepted.
+    /// Creates an HTTP client. Throws if a certificate or key in `tls` is unusable.
+    ///
+    /// `addressOverrides` maps host names to fixed addresses, which are used instead of a DNS lookup. The server
+    /// certificate must match the host name. If `acceptsAddressCertificates` is true, it can match the fixed address
+    /// instead.
     package init(
         tls: ClientTLSSettings = ClientTLSSettings(), addressOverrides: [String: String] = [:],
         acceptsAddressCertificates: Bool = false, hosts: DNSCache = .shared,
@@ -164,8 +166,8 @@ package struct HTTPStream: Sendable {
     /// Closes the connection, which ends ``forEach(_:)``.
     package func close() { body?.close() }
 
-    /// Passes body chunks to the closure as they arrive, until the body ends, the task is cancelled or the closure
-    /// returns false. Call it only once. The connection is closed if it returns before the end of the body.
+    /// Calls the closure with each body chunk until the body ends, the task is cancelled or the closure returns false.
+    /// If the iteration stops early, the connection is closed. Call this method only once.
     package func forEach(_ handle: ([UInt8]) async -> Bool) async throws(HTTPFailure) {
         guard let body else { return }
         defer { body.close() }

@@ -8,7 +8,8 @@ import PatroniPlatform
 import PatroniSupport
 import Synchronization
 
-/// Opens message connections. Renewed certificate files are used from the next connection on.
+/// Opens TCP connections that carry length-prefixed messages. Each new connection uses the current contents of the
+/// certificate files.
 package final class MessageConnector: Sendable {
     private struct Certificates {
         var stamps: [FileStamp?]
@@ -24,8 +25,8 @@ package final class MessageConnector: Sendable {
         _ = try context()
     }
 
-    /// Opens a connection. The closure receives every message in order, and finally the reason why the connection
-    /// ended.
+    /// Opens a connection. The closure is called with each incoming message in order. When the connection closes, the
+    /// closure is called with a failure that gives the reason.
     package func open(
         to endpoint: Endpoint, by deadline: Moment, time: any TimeSource,
         _ take: @escaping @Sendable (Result<[UInt8], HTTPFailure>) -> Void

@@ -18,7 +18,7 @@ final class StreamingBody: Sendable {
         (chunks, continuation) = AsyncThrowingStream.makeStream()
     }
 
-    /// Closes the connection, because a released body has no reader.
+    /// Closes the connection on deallocation, because nothing can read the rest of the body.
     deinit { close() }
 
     var isFull: Bool { bufferedByteCount.load(ordering: .relaxed) > Self.maximumBufferedBytes }
@@ -39,7 +39,8 @@ final class StreamingBody: Sendable {
         if before > Self.maximumBufferedBytes, before - count <= Self.maximumBufferedBytes { channel.read() }
     }
 
-    /// Closes the connection, unless the body is complete and the connection might be serving other requests.
+    /// Closes the connection if the body is incomplete. After a complete body, the connection stays open because
+    /// another request might be reusing it.
     func close() {
         if !hasEnded.exchange(true, ordering: .relaxed) { channel.close(promise: nil) }
     }

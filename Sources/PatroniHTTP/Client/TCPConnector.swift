@@ -1,4 +1,5 @@
-// Opens outgoing TCP connections without letting slow DNS make a reachable server look unreachable.
+// Opens outgoing TCP connections. If DNS is slow, cached addresses are tried, so that a reachable server is not
+// reported as unreachable.
 
 import NIOCore
 import NIOPosix
@@ -10,7 +11,7 @@ struct TCPConnector: Sendable {
 
     var hostCache = DNSCache.shared
     let port: Int
-    /// Prefix of error messages.
+    /// The URL or address of the server, used as the prefix of error messages.
     let targetDescription: String
     let initializeChannel: @Sendable (any Channel) throws -> Void
 
@@ -43,7 +44,8 @@ struct TCPConnector: Sendable {
 
     private func open(_ addresses: [String], by deadline: NIODeadline) async throws -> any Channel {
         let loop = PatroniEventLoop.shared.next()
-        // Only getaddrinfo parses an IPv6 zone. It does not block for a numeric address.
+        // Use getaddrinfo for an IPv6 address with a zone such as `%eth0`, because only getaddrinfo can parse the zone.
+        // It does not block for a numeric address.
         let sockets = addresses.compactMap { address in
             address.contains("%")
                 ? try? SocketAddress.makeAddressResolvingHost(address, port: port)

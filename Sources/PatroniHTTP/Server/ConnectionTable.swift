@@ -1,11 +1,11 @@
-// Tracks the open connections, and enforces the connection limit and the timeout of each state.
+// Tracks the HTTP server's open connections, and enforces the connection limit and the connection timeouts.
 
 import NIOCore
 import PatroniPlatform
 import PatroniSupport
 import Synchronization
 
-/// The event that a connection receives when it has exceeded the timeout of its state.
+/// The event that is sent to a connection's handler when the connection times out.
 struct ConnectionTimeoutEvent: Sendable {}
 
 /// Tracks all open connections of the HTTP server and checks their timeouts with a single timer. With a timer per
@@ -13,7 +13,8 @@ struct ConnectionTimeoutEvent: Sendable {}
 final class ConnectionTable: Sendable {
     private struct Entry {
         let channel: any Channel
-        /// The sequence number at which the connection became idle, or nil while a request is being served.
+        /// Orders idle connections for eviction: a lower number has been idle longer. Nil while a request is being
+        /// served.
         var idleSinceSequenceNumber: UInt64?
         var deadline: Moment
     }
@@ -32,8 +33,8 @@ final class ConnectionTable: Sendable {
         table.withLock { $0.entries.values.filter { $0.idleSinceSequenceNumber != nil }.map(\.channel) }
     }
 
-    /// Admits a new connection. At the limit, the connections that have been idle longest are closed, several at a time
-    /// because finding them is expensive. Returns false if all connections are busy.
+    /// Registers a new connection. If the limit is reached, it first closes a batch of the longest-idle connections,
+    /// because finding them one by one is expensive. Returns false if the limit is reached and no connection is idle.
     func admit(_ channel: any Channel, limit: Int, until deadline: Moment) -> Bool {
         let (isAdmitted, evicted) = table.withLock { table -> (Bool, [any Channel]) in
             var evicted: [any Channel] = []
@@ -59,13 +60,13 @@ final class ConnectionTable: Sendable {
         table.withLock { _ = $0.entries.removeValue(forKey: ObjectIdentifier(channel)) }
     }
 
-    /// Records that the connection entered another state, in which it can stay until `deadline`.
+    /// Records whether the connection is idle and sets the time at which it times out.
     func update(_ channel: any Channel, isIdle: Bool, until deadline: Moment) {
         table.withLock { table in
             guard let place = table.entries.index(forKey: ObjectIdentifier(channel)) else { return }
             table.sequenceNumber += 1
-            // An idle connection keeps its position in the eviction order until a complete request has arrived. Partial
-            // data does not count.
+            // Keep the original idle time while the connection stays idle, so that a client cannot avoid eviction by
+            // sending a partial request.
             let since = isIdle ? table.entries.values[place].idleSinceSequenceNumber ?? table.sequenceNumber : nil
             table.entries.values[place].idleSinceSequenceNumber = since
             table.entries.values[place].deadline = deadline
@@ -76,7 +77,8 @@ final class ConnectionTable: Sendable {
 
     private static let timeoutCheckInterval: Duration = .milliseconds(200)
 
-    /// Starts checking all connections for timeouts several times per second, for as long as there are any.
+    /// Starts the timer that checks all connections for timeouts several times per second. The timer stops when no
+    /// connections are left.
     func startTimer(on loop: any EventLoop, _ time: any TimeSource) {
         let isFirst = table.withLock { table in
             defer { table.isTimerRunning = true }

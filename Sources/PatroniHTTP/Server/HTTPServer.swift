@@ -12,8 +12,8 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 
-/// An HTTP/1.1 server with persistent connections. Patroni's server uses HTTP/1.0, but clients notice only a difference
-/// in speed. Callers must wait for one method call to finish before they make the next.
+/// An HTTP/1.1 server with persistent connections. Patroni's server uses HTTP/1.0, but the only difference for clients
+/// is speed. Do not call its methods concurrently.
 package actor HTTPServer {
     private let state: HTTPServerState
     private let log: Logger
@@ -79,8 +79,8 @@ package actor HTTPServer {
     private func reloadCertificates(ifChangedFrom seen: [FileStamp?]) async -> [FileStamp?] {
         guard let before = options else { return seen }
         let current = await Self.certificateFileStamps(before)
-        // Read the settings again, because they might have changed during the await above. They cannot change after
-        // this point, because the rest of the method does not suspend.
+        // Read the settings again, because they might have changed during the `await` above. The rest of the method has
+        // no `await`, so they cannot change again.
         guard current != seen, !Task.isCancelled, let tls = options?.tls, var settings = state.settings else {
             return current
         }
@@ -119,7 +119,8 @@ package actor HTTPServer {
             listener = try await bind(new)
             try? await old?.close()
         } catch {
-            // The old and the new address might overlap (127.0.0.1:8008 and *:8008), so release the old one first.
+            // The bind might have failed because the new address overlaps the old one, as with 127.0.0.1:8008 and
+            // *:8008. Close the old listener and try again.
             guard let old, let before = options, port == new.listen.port else { throw error }
             try? await old.close()
             listener = nil
@@ -205,7 +206,7 @@ package actor HTTPServer {
         try pipeline.addHandler(
             ByteToMessageHandler(HTTPRequestDecoder(leftOverBytesStrategy: .dropBytes, limitConfiguration: limits)))
         var client = channel.remoteAddress?.ipAddress ?? "unknown"
-        // Unwrap the address of an IPv4 client of a server that listens on `::`.
+        // If the server listens on `::`, an IPv4 client appears as `::ffff:a.b.c.d`. Remove that prefix.
         if client.hasPrefix("::ffff:"), client.utf8.contains(UInt8(ascii: ".")) { client.removeFirst(7) }
         try pipeline.addHandler(ServerConnection(server: state, settings: settings, clientAddress: client))
     }

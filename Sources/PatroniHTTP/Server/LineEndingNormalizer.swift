@@ -2,8 +2,8 @@
 
 import NIOCore
 
-/// Adds the carriage returns that the parser requires to the first request head of a connection. If the first line
-/// already ends with CRLF, all data passes through unchanged.
+/// Converts LF line endings to CRLF in the request line and headers of a connection's first request, because the HTTP
+/// parser requires CRLF. If the first line already ends with CRLF, all data passes through unchanged.
 final class LineEndingNormalizer: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer

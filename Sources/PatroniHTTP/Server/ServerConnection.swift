@@ -8,8 +8,8 @@ import NIOSSL
 import PatroniPlatform
 import PatroniSupport
 
-/// The channel handler for one client connection. It runs on the event loop. Pipelined requests wait in `pendingInput`,
-/// which holds at most one read buffer of input because reading is paused while a response is being produced.
+/// Handles one client connection on the event loop. Pipelined requests wait in `pendingInput`. That queue holds at most
+/// one read buffer of input, because reading is paused while a response is being produced.
 final class ServerConnection: ChannelDuplexHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias InboundOut = Never
@@ -216,15 +216,15 @@ final class ServerConnection: ChannelDuplexHandler {
             """)
     }
 
-    /// Sets TCP_CORK, so that the end of the response and the close are sent in one packet, which saves CPU time. Do
-    /// not use this with TLS: the TLS shutdown waits for the client, and the client would still be waiting for the
-    /// corked response.
+    /// Sets TCP_CORK, so that the end of the response and the TCP FIN share one packet, which saves CPU time. Do not
+    /// use this with TLS. The TLS shutdown waits for the client, while the client waits for the response that TCP_CORK
+    /// is delaying.
     private func corkUntilClosed(_ context: ChannelHandlerContext) {
         try? context.channel.syncOptions?.setOption(.tcpOption(NIOBSDSocket.Option(rawValue: TCP_CORK)), value: 1)
     }
 
-    /// Sends the stream chunk by chunk until it or the connection ends. The connection counts as idle, so it is among
-    /// the first to be closed at the connection limit or when the server stops.
+    /// Sends a streaming response chunk by chunk until the stream ends or the connection closes. The connection counts
+    /// as idle, so the server can close it at the connection limit or at shutdown.
     private func send(
         _ stream: AsyncStream<[UInt8]>, after head: [UInt8], waitsForClient: Bool, _ context: ChannelHandlerContext
     ) {

@@ -5,8 +5,8 @@ import PatroniConfiguration
 
 /// Handles requests. Both methods can be called for any HTTP method and path.
 package protocol RequestHandler: Sendable {
-    /// Returns a response from memory, or nil to have ``respond(_:)`` called. It runs on the event loop and must not
-    /// block.
+    /// Returns a response if one is available without I/O. If the result is nil, the server calls ``respond(_:)``
+    /// instead. This method runs on the event loop and must not block.
     func immediateResponse(to request: ServerRequest) -> ServerResponse?
     /// Produces a response asynchronously. It keeps running if the client disconnects.
     func respond(_ request: ServerRequest) async -> ServerResponse
@@ -30,7 +30,7 @@ package struct ServerOptions: Sendable {
     }
 }
 
-/// Limits for clients.
+/// The size limits, timeouts and connection limit that the HTTP server imposes on clients.
 package struct ServerLimits: Sendable {
     /// The maximum body size, 1 MiB by default. Larger bodies are rejected with 413.
     package var maximumBodySize = 1 << 20

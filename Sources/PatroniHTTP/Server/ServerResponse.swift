@@ -8,10 +8,11 @@ package struct ServerResponse: Sendable {
     package enum Shape: Sendable {
         /// Headers and a body.
         case headersAndBody
-        /// Only a status line, after which the connection is closed (API-193). On a persistent connection, a zero
-        /// content length is sent instead of closing.
+        /// A status line without headers or body, after which the connection is closed (API-193). A persistent
+        /// connection instead stays open and gets `Content-Length: 0`.
         case bareStatus
-        /// A small HTML page for a protocol error, without the extra headers (API-007, API-211).
+        /// A small HTML page for a protocol error. The configured extra HTTP headers are not added to it (API-007,
+        /// API-211).
         case errorPage
     }
 
@@ -115,7 +116,7 @@ enum ReasonPhrase {
         case 411: "Client must specify Content-Length"
         case 413: "Entity is too large"
         case 431: "The server is unwilling to process the request because its header fields are too large"
-        // Clients match this sentence (API-013).
+        // Do not reword this sentence, because clients match its exact text (API-013).
         case 501: "Server does not support this operation"
         case 502: "Invalid responses from another server/proxy"
         case 503: "The server cannot process the request due to a high load"

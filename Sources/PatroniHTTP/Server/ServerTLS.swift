@@ -3,7 +3,8 @@
 import NIOSSL
 import PatroniConfiguration
 
-/// A TLS context. Each connection keeps the one it started with, so a reload does not disturb it (API-033).
+/// The server's TLS context. An open connection keeps its original context, so reloading certificates affects only new
+/// connections (API-033).
 struct ServerTLS: Sendable {
     let context: NIOSSLContext
 

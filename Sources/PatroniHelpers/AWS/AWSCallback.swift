@@ -9,8 +9,8 @@ import PatroniPostgres
 enum AWSCallback {
     private static let supportedCallbackActions: Set = ["on_start", "on_stop", "on_role_change"]
 
-    /// Returns the exit status. A failure to write tags is logged and still returns 0, whereas an unknown action is an
-    /// error (TOOL-079).
+    /// Runs the callback and returns the exit status. Invalid arguments return 1. A failure to write the tags is only
+    /// logged and returns 0 (TOOL-079).
     static func run(arguments: [String]) async -> Int32 {
         guard arguments.count == 3, supportedCallbackActions.contains(arguments[0]) else {
             Output.printError(

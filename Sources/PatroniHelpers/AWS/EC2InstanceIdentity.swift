@@ -16,8 +16,8 @@ struct EC2InstanceIdentity: Equatable {
         }
     }
 
-    /// Queries the EC2 instance metadata service. Its default address is the same in all AWS regions. The AWS tools use
-    /// the same environment variable to override that address.
+    /// Fetches the instance ID and region from the EC2 instance metadata service. The default address is valid in all
+    /// AWS regions. As with the AWS tools, `AWS_EC2_METADATA_SERVICE_ENDPOINT` overrides it.
     static func fetch(
         _ address: String = ProcessEnvironment.read()["AWS_EC2_METADATA_SERVICE_ENDPOINT"] ?? "http://169.254.169.254"
     ) async throws(LookupError) -> Self {
@@ -26,8 +26,8 @@ struct EC2InstanceIdentity: Equatable {
         let timeout = Duration.seconds(2.1)
         do throws(HTTPFailure) {
             let http = try HTTPTransport()
-            // Continue without a token if this request fails, because the older version of the metadata service needs
-            // none.
+            // Request an IMDSv2 session token. If that fails, continue without a token, because IMDSv1 does not require
+            // one.
             let token = try? await http.send(
                 HTTPRequest(
                     .put, base + "/latest/api/token", headers: [("X-aws-ec2-metadata-token-ttl-seconds", "60")],

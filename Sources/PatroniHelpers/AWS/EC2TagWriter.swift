@@ -9,7 +9,7 @@ struct EC2TagWriter: Sendable {
     let role: String
     let cluster: String
     let logger: Logger
-    /// The executable, which is looked up in PATH.
+    /// The name of the AWS CLI executable, which is looked up in PATH.
     var awsCLIExecutable = "aws"
 
     func write() async {

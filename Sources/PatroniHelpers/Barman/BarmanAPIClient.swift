@@ -5,7 +5,7 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 
-/// Barman's HTTP interface.
+/// A client for pg-backup-api, Barman's HTTP API.
 struct BarmanAPIClient: Sendable {
     enum Readiness { case ready, notReady(String), unreachable(String) }
     enum Outcome { case done, failed, noValidResponse }
@@ -66,8 +66,8 @@ struct BarmanAPIClient: Sendable {
         case inProgress = "IN_PROGRESS"
     }
 
-    /// Repeats the request until `read` extracts a value from the response. A request that might have started an
-    /// operation is not repeated, because two restores into one directory would corrupt it.
+    /// Retries the request until `read` can extract a value from the response. A POST that was sent but got no response
+    /// is not retried, because it might have started a restore, and two restores would corrupt the data directory.
     private func sendWithRetries<Value>(
         _ request: HTTPRequest, _ read: (JSON) -> Value?
     ) async throws(NoValidResponse) -> Value {

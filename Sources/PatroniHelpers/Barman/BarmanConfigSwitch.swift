@@ -47,8 +47,8 @@ struct BarmanConfigSwitch: HelperCommand {
     @Flag(name: .customLong("reset"), help: "Apply none: the server's own configuration counts again")
     var reset = false
 
-    /// The role changes that trigger the switch. This option is optional here, whereas Patroni requires it although its
-    /// help text gives a default (TOOL-082).
+    /// The role changes that trigger the Barman configuration switch. The default is `promoted`. Patroni documents a
+    /// default but requires the option (TOOL-082).
     @Option(name: .customLong("switch-when"), help: "Which new roles are meant")
     var switchWhen = SwitchCondition.promoted
 

@@ -5,7 +5,7 @@ import PatroniClusterModel
 /// The backup that `wal-e backup-list --detail LATEST` shows.
 struct WALEBackup: Equatable {
     var expandedSizeInBytes: Int64
-    /// The LSN from which the restored server needs WAL.
+    /// The LSN at which WAL replay starts after this backup is restored.
     var startLSN: LSN
 
     /// Why there is no usable backup.
@@ -50,7 +50,8 @@ struct WALEBackup: Equatable {
         return LSN(high << 32 | number << 24 | offset)
     }
 
-    /// Returns whether replaying `wal` bytes of WAL is cheaper than a base backup of the leader.
+    /// Returns whether restoring this backup is cheaper than a base backup of the leader. That is the case if the WAL
+    /// to replay is below both thresholds.
     func isWorthRestoring(walBytesToReplay wal: Int64, thresholdMegabytes: Int, thresholdPercentage: Int) -> Bool {
         Double(wal) < Double(thresholdMegabytes) * 1_048_576
             && Double(wal) < (Double(expandedSizeInBytes) * Double(thresholdPercentage) / 100).rounded(.down)

@@ -59,8 +59,8 @@ struct WALERestore {
         return await fetchLatestBackup()
     }
 
-    /// Returns the number of WAL bytes written since `start`. It is zero if there is no leader address (TOOL-027), and
-    /// nil if the leader is required but unreachable (TOOL-028).
+    /// Returns the number of WAL bytes that the leader has written since `start`. Returns zero if there is no leader
+    /// address (TOOL-027). If the leader is unreachable, returns nil, or zero with `--no_leader` (TOOL-028).
     private func walBytesWritten(since start: LSN) async -> Int64? {
         if options.connstring.isEmpty { return 0 }
         for attempt in 0...options.retries {
@@ -109,8 +109,8 @@ struct WALERestore {
         return 0
     }
 
-    /// Replaces a `pg_wal` symlink whose target does not exist, because the backup might come from a host with a
-    /// separate WAL disk.
+    /// Replaces a dangling `pg_wal` symlink with an empty directory. Such a symlink remains if the backup came from a
+    /// host with a separate WAL disk.
     private func replaceDanglingWALSymlink() throws(FileError) {
         let path = FilePath(options.datadir).appending("pg_wal")
         if try FileReading.kind(path) != nil { return }

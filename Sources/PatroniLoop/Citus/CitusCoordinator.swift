@@ -39,8 +39,8 @@ final class CitusCoordinator {
     private var me: MemberName { config.memberName }
     private var now: Moment { time.now }
 
-    /// Compares `pg_dist_node` with the workers' leaders in the DCS, in the background. Notifications alone are not
-    /// enough, because a failed worker cannot send one.
+    /// Updates `pg_dist_node` in the background to match the workers' leaders in the DCS. Notifications from the
+    /// workers are not enough, because a failed worker cannot send one.
     func reconcileNodes(isolation: isolated any Actor = #isolation) {
         guard let citus, let nodes = citus.nodeTable else { return }
         let isPrimary = lease.isValid && postgres.status.isPrimary && jobs.isIdle
@@ -63,7 +63,8 @@ final class CitusCoordinator {
         }
     }
 
-    /// Handles `POST /citus`. A notification can arrive late, so it is ignored unless its sender holds its group's leader lock.
+    /// Handles a worker's notification (`POST /citus`). Notifications can arrive late, so the sender must still be the
+    /// leader of its worker group. Otherwise the notification is ignored.
     func handle(_ notice: CitusWorkerNotification) async {
         guard isCoordinatorPrimary, let citus, let nodes = citus.nodeTable else { return }
         let worker = try? await citus.groupReader.readGroups(by: lease.dcsRequestDeadline())[notice.group]

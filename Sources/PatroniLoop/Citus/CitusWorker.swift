@@ -61,7 +61,8 @@ final class CitusWorker {
         return lastNotification
     }
 
-    /// Makes the coordinator pause client statements before this primary stops. The wait ends before the lease expires.
+    /// Makes the Citus coordinator pause client statements before this primary stops. Waits for the coordinator's
+    /// response, but gives up when the lease is about to expire.
     func pauseClients() async {
         guard let notification = notifyCoordinator(.beforeDemote) else { return }
         while !lease.isAboutToExpire {

@@ -36,7 +36,7 @@ final class ActiveConfiguration {
         }
     }
 
-    /// Reads the configuration file again and adopts it if it is valid. Returns the cluster settings that it has replaced.
+    /// Reloads the configuration file, unless the file is invalid. Returns the cluster settings from before the reload.
     func reloadFile() async -> ClusterSettings {
         let wasOpen = layered.unprotectedAPIWarning != nil
         var previous: ClusterSettings?
@@ -55,7 +55,7 @@ final class ActiveConfiguration {
         return previous ?? settings
     }
 
-    /// Returns whether ``reloadFile()`` would change the section `postgresql`.
+    /// Returns whether the `postgresql` section of the configuration file has changed since the file was last loaded.
     func hasUnloadedPostgresChanges() async throws(ConfigurationError) -> Bool {
         let loaded = try await host.load(layered.loader)
         var reloaded = layered

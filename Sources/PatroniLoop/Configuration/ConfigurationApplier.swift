@@ -71,8 +71,8 @@ final class ConfigurationApplier {
         host.notifyServiceManager(of: .running)
     }
 
-    /// Reverts a change to the dynamic configuration that no operator has confirmed in time. Returns the delay until the next
-    /// check, or nil if no change is pending.
+    /// Reverts a change to the dynamic configuration if the operator has missed the deadline to confirm it. Returns the
+    /// delay until the next check, or nil if no change awaits confirmation.
     func revertUnconfirmedChange() async -> Duration? {
         guard let stored = cluster.current?.configuration else { return nil }
         let step = UnconfirmedConfigurationChange.nextStep(

@@ -8,7 +8,8 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// Maintains the copy of the dynamic configuration, and the marker that records that the cluster has had other members.
+/// Maintains two files in the data directory: a copy of the dynamic configuration, and a marker file that records that
+/// the cluster has had other members.
 final class StateFiles {
     private var isOtherMembersMarkerSaved = false
 
@@ -46,8 +47,8 @@ final class StateFiles {
         return true
     }
 
-    /// Writes the files that are out of date. Nothing is written before the database exists, because initdb requires an empty
-    /// directory (CFG-288).
+    /// Writes each state file that has unsaved changes. Nothing is written before the database exists, because initdb
+    /// requires an empty directory (CFG-288).
     func save() async {
         guard case .initialized = postgres.latest.directory, memory.role != .uninitialized,
             !jobs.isRewritingDataDirectory

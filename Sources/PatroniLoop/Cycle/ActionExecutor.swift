@@ -131,9 +131,9 @@ final class ActionExecutor {
         return .leaderLockOutcome(action, result.outcome, result.claim)
     }
 
-    /// Repairs the keys of a DCS that has lost changes. It restores the reserved timeline ID and empties the standby
-    /// list in `/sync`, to which standbys are then added as after a promotion. The leader's other keys need no repair,
-    /// because they are compared and rewritten in every cycle.
+    /// Repairs the DCS after it has lost changes. Restores the reserved timeline ID and empties the standby list in
+    /// `/sync`. Standbys are added back later, as after a promotion. The leader's other keys need no repair, because
+    /// every cycle checks and rewrites them.
     private func repairKeysAfterDCSRollback(isolation: isolated any Actor = #isolation) async -> WriteOutcome {
         guard let rollback = cluster.rollbackDetector.rollback, let state = cluster.current else { return .conflict }
         if let timeline = rollback.newestTimelineBeforeRollback, timeline > state.newestReservedTimeline ?? Timeline(1)

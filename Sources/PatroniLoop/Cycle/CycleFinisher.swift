@@ -74,7 +74,8 @@ final class CycleFinisher {
         board.publishSnapshot()
         let isAwaitingStandby = syncReplication.isAwaitingFirstStandby
         if !isAwaitingStandby { checkpointer.checkpointIfPromoted() }
-        // If the DCS has not responded in this cycle, there is no time to wait for it again (HA-043).
+        // Publish only if the DCS has responded in this cycle. There is no time to wait for a second DCS timeout
+        // (HA-043).
         if cluster.current != nil, cycle.facts.failsafeResponses == nil { await publisher.publishToDCS() }
         slotMaintenance.reconcile()
         upgradeCleanup.startDueCleanupInBackground()

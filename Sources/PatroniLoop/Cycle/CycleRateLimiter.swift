@@ -2,9 +2,9 @@
 
 import PatroniSupport
 
-/// Counts the cycles that were started by an event and changed nothing.
+/// Counts consecutive event-triggered HA cycles that changed nothing, and throttles the loop if there are too many.
 final class CycleRateLimiter {
-    /// How many cycles that change nothing are tolerated within ``countingWindow`` before the loop is throttled.
+    /// The loop is throttled if more than this many cycles within ``countingWindow`` change nothing.
     static let maximumIdleCycles = 60
     static let countingWindow: Duration = .seconds(60)
     /// The minimum interval between the starts of two cycles while the loop is throttled.
@@ -14,7 +14,7 @@ final class CycleRateLimiter {
     /// The event that started the current cycle, or nil if the timer started it.
     private(set) var wakeUpCause: WakeUpSignal.Cause?
 
-    /// The cycles that events have started since the last cycle that changed something.
+    /// Counts of consecutive event-triggered cycles that changed nothing.
     private struct IdleCycles {
         var countingSince: Moment?
         var countsByCause: [WakeUpSignal.Cause: Int] = [:]
@@ -29,11 +29,11 @@ final class CycleRateLimiter {
 
     func recordCycleStart(at now: Moment) { lastCycleStart = now }
     func recordWakeUp(_ cause: WakeUpSignal.Cause?) { wakeUpCause = cause }
-    /// Records that the rules requested the next cycle immediately, unless an event is already recorded as the cause of
-    /// that cycle.
+    /// Records the rules as the cause of the next cycle, unless an event is already recorded as the cause.
     func recordImmediateRerun() { wakeUpCause = wakeUpCause ?? .requestedByRules }
 
-    /// Counts a finished cycle. Returns a warning for the log at most once per ``countingWindow``.
+    /// Counts a finished cycle. Returns a warning to log when throttling begins, which happens at most once per
+    /// ``countingWindow``.
     func recordCycle(startedAt start: Moment, hasChanges: Bool) -> String? {
         if hasChanges || idleCycles.countingSince.map({ start - $0 > Self.countingWindow }) ?? true {
             idleCycles = IdleCycles(countingSince: start)

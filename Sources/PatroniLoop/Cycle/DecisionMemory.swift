@@ -19,8 +19,8 @@ final class DecisionMemory {
         current.recordJobEnd(job, outcome, at: now, settings: settings)
     }
 
-    /// If the first read of the DCS shows this member as the leader, the lock belongs to the previous agent process. Later reads
-    /// have no effect.
+    /// Checks whether the first DCS read after the agent's start shows this member as the leader. If so, records that
+    /// the previous agent process held the leader lock. Later calls have no effect.
     func recordRead(of cluster: Cluster, me: MemberName) {
         guard !hasReadDCS else { return }
         hasReadDCS = true
@@ -29,9 +29,9 @@ final class DecisionMemory {
 
     func recordPreviousAgentWasLeader() { current.recordPreviousAgentHeldLock() }
 
-    /// Keeps a suspended PostgreSQL from being treated as hung. If the cycle's status query overlapped a suspension,
-    /// the start of the server's unresponsiveness is set to `ttl` after `cycleStart`. That is after the end of the
-    /// cycle, however long the DCS delays the cycle. The first status query after the suspension clears that time.
+    /// Prevents the rules from treating a suspended PostgreSQL as hung. If PostgreSQL was suspended during the cycle's
+    /// status query, the hang timer is postponed to `cycleStart + ttl`. Even a cycle that the DCS delays ends before
+    /// that time. The first status query after the suspension clears the timer.
     func adjustHangTimer(cycleStart: Moment, wasSuspended: Bool, ttl: Duration) {
         if wasSuspended {
             current.unresponsiveSince = cycleStart + ttl

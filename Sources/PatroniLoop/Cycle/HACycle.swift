@@ -10,8 +10,7 @@ import PatroniSupport
 
 final class HACycle {
     enum Result: Sendable {
-        /// The rules have no more actions. `rerunAfter` is the delay until the next cycle, or nil if `loop_wait`
-        /// suffices.
+        /// The cycle ended normally. `rerunAfter` is the delay until the next cycle, or nil to wait for `loop_wait`.
         case completed(rerunAfter: Duration?)
         /// The agent must exit, because continuing could cause damage.
         case halt(Reason, ShutdownSequence.Purpose)
@@ -84,8 +83,8 @@ final class HACycle {
             case .fetch(let request): stepResult = await facts.fetch(request)
             case .act(.startJob(let job), _)
             where !jobs.isIdle && jobs.current?.job != job && cycle.observation.job == nil:
-                // This case is unreachable, because jobs start only here and between cycles. It is handled anyway,
-                // because the rules must never be told that a job has started when it has not.
+                // This case should be unreachable, because jobs start only here and between cycles. End the cycle as a
+                // precaution, so that the rules do not assume that the job has started.
                 log.error("\(job.name) can't begin beside another task")
                 memory.saveRuleState(from: cycle)
                 return .completed(rerunAfter: .zero)

@@ -65,14 +65,16 @@ final class Startup {
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
-    /// Verifies that no other agent is running under this member's name (HA-369, DCS-058, DCS-059). An unreachable DCS does not
-    /// prevent the start, because read-only clients, health checks and a primary in failsafe mode depend on this member. Returns
-    /// false if a shutdown has been requested.
+    /// Verifies that no other agent is running under this member's name (HA-369, DCS-058, DCS-059). Returns false if a
+    /// shutdown has been requested.
+    ///
+    /// The agent starts even if the DCS is unreachable, because read-only clients, health checks and a primary in
+    /// failsafe mode depend on this member.
     func connectAndVerifyName(isolation: isolated any Actor = #isolation) async throws(StartFailure) -> Bool {
         await dcs.apply(DCSTimings(settings))
         let savedLease = await leaseFile.load()
-        // If the previous agent process saved a lease, the DCS read gets a shorter timeout, which leaves time for a
-        // failsafe check before that lease expires.
+        // Use a shorter DCS timeout if the previous agent process saved a lease. This leaves time for a failsafe check
+        // before the lease expires.
         let timeout = savedLease.map { min(settings.retryTimeout, max(.seconds(1), ($0.until - now) / 3)) }
         do throws(DCSError) {
             let state = try await dcs.readCluster(by: now + (timeout ?? settings.retryTimeout))

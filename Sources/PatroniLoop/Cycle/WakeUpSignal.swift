@@ -25,7 +25,7 @@ final class WakeUpSignal: Sendable {
     }
 
     private struct State {
-        /// The first event that no wait has returned yet.
+        /// The earliest event that occurred while no task was waiting. The next wait returns it immediately.
         var pending: Cause?
         /// The continuation of the waiting task. It is resumed with the cause of the wake-up, or with nil at the
         /// deadline.
@@ -45,7 +45,8 @@ final class WakeUpSignal: Sendable {
         waiter?.resume(returning: cause)
     }
 
-    /// Returns the cause of the pending or next ``wake(_:)``, or nil at `deadline`.
+    /// Waits for a call to ``wake(_:)`` and returns its cause, or returns nil at `deadline`. If a wake-up is already
+    /// pending, returns immediately.
     @discardableResult func wait(until deadline: Moment, time: any TimeSource) async -> Cause? {
         var alarm: Alarm?
         defer { alarm?.cancel() }

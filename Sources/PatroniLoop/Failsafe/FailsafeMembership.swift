@@ -14,7 +14,7 @@ final class FailsafeMembership {
     private var lastLeader: FailsafeView.ObservedLockHolder?
     /// The leaders that have notified this agent that they stepped down.
     private var steppedDownLeaders: [MemberName] = []
-    /// The members' WAL positions from the last unanimous failsafe check.
+    /// Each member's LSN, as reported in the last failsafe check that all members accepted.
     private var memberLSNs: [MemberName: LSN] = [:]
     private let agentStartedAt: Moment
 
@@ -48,8 +48,8 @@ final class FailsafeMembership {
         return view
     }
 
-    /// The cluster state that slots are reconciled with. During a DCS outage, it is the last state that was read, updated with
-    /// the positions from failsafe checks (HA-040, HA-042, HA-217).
+    /// The cluster state to use for maintaining replication slots. During a DCS outage, this is the last known state,
+    /// updated with the LSNs from failsafe checks (HA-040, HA-042, HA-217).
     var clusterForSlots: Cluster? {
         let promise = lease.current.failsafePromise.flatMap { $0.isValid(at: now) && $0.leader != me ? $0 : nil }
         if let state = cluster.current {
@@ -70,7 +70,7 @@ final class FailsafeMembership {
         lastLeader = state.isLeaderLockFree ? nil : state.leader.map { .init(name: $0.name, at: now) }
     }
 
-    /// Restores the required members that the previous agent process has saved.
+    /// Restores the list of members whose consent failsafe mode requires, as saved by the previous agent process.
     func restore(_ members: [MemberName: String]) {
         map = FailsafeMap(confirmedMembers: members.merging([me: config.local.restAPI.apiURL]) { $1 })
     }
@@ -83,9 +83,8 @@ final class FailsafeMembership {
         if !steppedDownLeaders.contains(leader) { steppedDownLeaders.append(leader) }
     }
 
-    /// Returns the members that the leader must write to the `failsafe` key, or nil if the key is up to date. From this
-    /// call on, failsafe checks require the consent of the returned members, because the write might take effect even
-    /// if its response is lost.
+    /// Returns the members to write to the `failsafe` key, or nil if the key is up to date. Failsafe checks require the
+    /// consent of these members from now on, because a write can succeed even if its response is lost.
     func beginKeyUpdate() -> [MemberName: String]? {
         guard settings.isFailsafeModeEnabled, lease.isValid, let state = cluster.current else { return nil }
         let members = map.mapToPublish(

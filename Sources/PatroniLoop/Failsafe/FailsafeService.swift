@@ -83,8 +83,8 @@ final class FailsafeService {
         return .accepted(postgres.status.running?.position, for: settings.ttl)
     }
 
-    /// Records that `leader` has stepped down. It therefore no longer relies on any failsafe promise that this member
-    /// made before the agent restarted.
+    /// Records that `leader` has stepped down. This releases the member from any failsafe promise that it made to
+    /// `leader` before the agent restarted.
     func handleStepDown(of leader: MemberName) {
         failsafe.recordStepDown(of: leader)
         if cluster.current?.isLeaderLockFree == true { wakeUp.wake(.apiRequest) }

@@ -13,8 +13,8 @@ final class HeartbeatFailures {
     /// The members whose heartbeats have failed for long enough to be reported, or nil if there are none.
     var persistentlyFailingMembers: [MemberName]? { reportedAsFailing.isEmpty ? nil : reportedAsFailing.sorted() }
 
-    /// Records a failed heartbeat. Returns true if the member has now failed for long enough to be reported, and was
-    /// not reported before.
+    /// Records a failed heartbeat. Returns true once per outage, when the failures have lasted long enough to be
+    /// reported.
     func recordFailure(of name: MemberName, at now: Moment) -> Bool {
         let since = failingSince[name] ?? now
         failingSince[name] = since

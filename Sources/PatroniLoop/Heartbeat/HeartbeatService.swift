@@ -7,8 +7,9 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// On the leader, sends heartbeats, collects the standbys' promises not to take over, and suspends PostgreSQL before
-/// those promises expire. On a standby, responds to heartbeats and monitors the leader.
+/// Sends heartbeats on the leader, and responds to them on a standby. With each response, a standby promises not to
+/// take over for a limited time. The leader suspends PostgreSQL before those promises expire. A standby also uses the
+/// heartbeats to monitor the leader.
 ///
 /// The service also maintains the DCS key `successors`, which lists the standbys that can take over. The heartbeat
 /// responses determine the content of that key, and each new version of the key requires a new round of heartbeats.
@@ -69,9 +70,9 @@ final class HeartbeatService {
 
     private var allowances: CombinedWriteDeadlines { takeoverLists.allowances }
 
-    /// Whether heartbeats must be sent or monitored. Even if the settings have turned sealed failover off, a leader
-    /// continues to send them until the DCS has accepted a takeover list that lets no standby take over. A standby
-    /// might still have the older settings, or might have taken over already.
+    /// Whether heartbeats must be sent or monitored. After sealed failover is disabled, the leader keeps sending
+    /// heartbeats until the takeover list in the DCS allows no standby to take over. This is needed because a standby
+    /// might still use the old settings, or might have taken over already.
     private var areHeartbeatsNeeded: Bool {
         if lease.allowsWrites {
             return takeoverLists.allowsSealing || allowances.isEarlyTakeoverPossible
@@ -93,7 +94,8 @@ final class HeartbeatService {
             fencing.clearFencerSuspensionDeadline()
             takeoverLists.recordHeartbeatsStopped()
             heartbeatFailures.removeAll()
-            // A leader that has deliberately stopped its heartbeats must not count as unresponsive when it resumes them.
+            // Reset the failure detector. Otherwise a leader that stopped its heartbeats on purpose would count as
+            // unresponsive when heartbeats resume.
             leaderMonitor.reset()
             isRunning = false
         }
@@ -119,12 +121,12 @@ final class HeartbeatService {
     private func sendHeartbeats(isolation: isolated any Actor = #isolation) async {
         nextHeartbeatAt = now + Heartbeat.period
         let version = takeoverLists.beginHeartbeatRound()
-        // The fencer must have its deadline before a standby can rely on this heartbeat.
+        // Set the fencer's deadline first, because a standby can rely on the heartbeat as soon as it is sent.
         await suspendOrResumeAsPromisesRequire()
         let (members, sent) = (cluster.lastKnown?.members ?? [], now)
         heartbeatFailures.removeMembers(notIn: members)
         for member in members where member.name != me {
-            // A slow member must not delay the promises of the others.
+            // Send each heartbeat in its own task, so that a slow member does not delay the responses of the others.
             Task { await sendHeartbeat(to: member, version: version, at: sent, isolation: isolation) }
         }
     }
@@ -149,9 +151,9 @@ final class HeartbeatService {
         if suspension.requiredSince != nil { await suspendOrResumeAsPromisesRequire() }
     }
 
-    /// Handles a member's refusal of a heartbeat by checking whether another member has taken over. The clock of a
-    /// paused virtual machine does not advance, so a refusal can be the first sign that the standbys' promises have
-    /// expired.
+    /// Checks whether another member has taken over, after a member has refused a heartbeat. A refusal can be the first
+    /// sign of a takeover if this virtual machine was paused, because its clock stops and the standbys' promises still
+    /// appear valid.
     private func handleRefusal(by name: MemberName, sentAt sent: Moment, isolation: isolated any Actor = #isolation)
         async
     {
@@ -179,9 +181,9 @@ final class HeartbeatService {
         )
     }
 
-    /// Lets PostgreSQL accept writes only while no standby can have taken over. If the standbys' promises not to take
-    /// over are about to expire, `/sync` or `successors` is rewritten, which makes a takeover based on the key's old
-    /// version fail.
+    /// Suspends PostgreSQL if a standby might take over, and resumes it otherwise. When the standbys' promises are
+    /// about to expire, the method also rewrites `/sync` or `successors`. The new key version blocks any takeover that
+    /// is based on the old version.
     private func suspendOrResumeAsPromisesRequire(isolation: isolated any Actor = #isolation) async {
         guard lease.allowsWrites else { return }
         let allowances = allowances
@@ -203,8 +205,9 @@ final class HeartbeatService {
 
     // MARK: The takeover lists
 
-    /// Must be called after every attempt to write `/sync` or `successors`. The standbys cannot take over from a failed leader
-    /// until a heartbeat has carried the new version.
+    /// Records an attempt to write `/sync` or `successors`, and sends heartbeats if the write succeeded. Call it after
+    /// every attempt, because the standbys cannot take over from a failed leader until they receive the new key version
+    /// in a heartbeat.
     func handleTakeoverListWrite(
         _ list: TakeoverList, outcome: WriteOutcome, isolation: isolated any Actor = #isolation
     ) async {
@@ -214,14 +217,15 @@ final class HeartbeatService {
         if outcome.isWritten, isRunning, lease.allowsWrites, takeoverLists.allowsSealing { await sendHeartbeats() }
     }
 
-    /// Writes the key `successors` in the background if it is out of date. With `force`, an unchanged list is written too. Its new
-    /// version releases the standbys that have sealed, and makes a takeover on the old version fail.
+    /// Writes the `successors` key in the background if the list has changed or `force` is true. The new key version
+    /// cancels the standbys' seals and blocks any takeover that is based on the old version.
     func updateSuccessors(force: Bool = false, isolation: isolated any Actor = #isolation) {
         let allowance = allowances.forSuccessorsKey
         let list = allowance.takeoverList
         guard list.leader != nil || settings.takeoverListKey == .successors, lease.allowsWrites else { return }
         fencing.refreshDeadlines(isSuspended: suspension.isPostgresSuspended)
-        // If the list has changed its owner or was deleted since a heartbeat carried it, a successor might have taken over.
+        // Do not claim the list if a successor might have taken over. That is possible if the list was deleted or
+        // rewritten by another member after its version was sent in a heartbeat.
         let isUnclaimed =
             lease.isValid && !allowance.isEarlyTakeoverPossible
             && cluster.lastKnown?.memberThatReplaced(leader: me, in: list) == nil
@@ -239,8 +243,8 @@ final class HeartbeatService {
         }
     }
 
-    /// Writes `/sync` unchanged in the background. Its new version releases the standbys that have sealed, and makes a takeover on
-    /// the old version fail.
+    /// Rewrites `/sync` with the same content, in the background. The new key version cancels the standbys' seals and
+    /// blocks any takeover that is based on the old version.
     private func rewriteSyncKey(isolation: isolated any Actor = #isolation) {
         let list = allowances.forSyncKey.takeoverList
         let sync = SyncState(leader: list.leader, quorum: list.quorum, standbys: list.standbys, version: list.version)
@@ -268,7 +272,8 @@ final class HeartbeatService {
     /// The leader whose heartbeats this member is receiving. On the leader, it is this member.
     var responsiveLeader: MemberName? { lease.isValid ? me : leaderMonitor.responsiveLeader }
 
-    /// Responds to a heartbeat. A promise is recorded before it is returned.
+    /// Responds to a heartbeat from `leader`. If the response is a promise not to take over, the promise is recorded
+    /// first.
     func handleHeartbeat(from leader: MemberName, version: KeyVersion?, isolation: isolated any Actor = #isolation)
         -> HeartbeatResponse
     {
@@ -284,8 +289,8 @@ final class HeartbeatService {
     }
 
     private func heartbeatRejection(for leader: MemberName, in state: Cluster) -> HeartbeatResponse? {
-        // In failsafe mode, the leader continues after its lock has expired, so the leader accepted in failsafe mode
-        // counts too.
+        // If the leader lock has expired, compare with the leader that this member accepted in failsafe mode. Such a
+        // leader keeps running without the lock.
         guard (state.leader?.name ?? lease.failsafeLeader) == leader else { return .refusedBecauseOfOtherLeader }
         // If the takeover list and the leader lock name different leaders, the takeover list takes precedence.
         if let other = state.takeoverList(settings).leader, !other.matches(leader) {
@@ -295,10 +300,11 @@ final class HeartbeatService {
         return nil
     }
 
-    /// Returns the rejection of a heartbeat, or nil to accept it, for an agent that started during a DCS outage. The
-    /// agent accepts heartbeats only from the leader that it has accepted in failsafe mode, and only if no seal saved
-    /// on disk might still apply. The replica role is required because it is assigned only after the saved seal has
-    /// been read.
+    /// Returns the rejection of a heartbeat, or nil to accept it. This variant is for an agent that started during a
+    /// DCS outage.
+    ///
+    /// The sender must be the leader that this member accepted in failsafe mode, and no saved seal can apply. The
+    /// member must also have the replica role, which shows that the saved seal has been loaded.
     private func heartbeatRejectionWithoutDCS(for leader: MemberName, version: KeyVersion?) -> HeartbeatResponse? {
         let unknown = HeartbeatResponse.failed("the member has not read the DCS yet")
         guard memory.role == .replica, lease.failsafeLeader == leader else { return unknown }

@@ -9,8 +9,7 @@ import PatroniSupport
 /// Tracks the leader's heartbeats, and starts an HA cycle when the leader becomes unresponsive or recovers.
 final class LeaderMonitor {
     private var detector = LeaderFailureDetector()
-    /// The unresponsive leader that last caused this monitor to start an HA cycle, or nil if the leader was responding
-    /// at the last check.
+    /// The leader that was unresponsive at the last check, or nil. A change of this value starts an HA cycle.
     private var lastReportedUnresponsiveLeader: MemberName?
     private var isProbingLeaderPostgres = false
 
@@ -41,8 +40,8 @@ final class LeaderMonitor {
     /// Whether the leader has been unresponsive for so long that the other standbys must have detected it too.
     var isLeaderUnresponsiveForAllStandbys: Bool { detector.haveAllStandbysHadTimeToDetectFailure(at: now) }
 
-    /// Returns whether this standby is allowed to seal (stop receiving WAL from the leader) based on `list`, given the
-    /// promises that it made in its heartbeat responses.
+    /// Returns whether this standby's promises to the leader allow it to seal (stop receiving WAL) for the takeover
+    /// list `list`.
     func allowsSeal(on list: TakeoverList) -> Bool { detector.maySeal(on: list, at: now) }
 
     func recordHeartbeat(from leader: MemberName, version: KeyVersion?) {

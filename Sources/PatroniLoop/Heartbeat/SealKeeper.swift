@@ -12,7 +12,7 @@ final class SealKeeper {
     /// This standby's most recent seal, which is its commitment to accept no more WAL from the leader. While the seal
     /// applies, the standby responds to that leader's heartbeats with `sealed` instead of promising not to take over.
     private(set) var current: Seal?
-    /// When the seal became complete, which requires that it is on disk and that the WAL receiver has exited.
+    /// When sealing finished: the seal was saved to disk and the WAL receiver had exited.
     private var completedAt: Moment?
 
     private let config: ActiveConfiguration
@@ -45,8 +45,8 @@ final class SealKeeper {
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
-    /// Whether the seal is complete and the last observed LSN is final. The LSN is final only if the status query began
-    /// after the WAL receiver had exited.
+    /// Whether sealing has finished and PostgreSQL has been queried since. Only a query that began after the WAL
+    /// receiver exited returns the final LSN.
     private var isSealed: Bool { completedAt.map { $0 <= postgres.observedAt } ?? false }
 
     /// The input for the rules of sealed failover.
@@ -65,9 +65,9 @@ final class SealKeeper {
         return view
     }
 
-    /// The sealing status to publish in the member key. It is published in synchronous mode even without sealed
-    /// failover, because standbys also disconnect from an unresponsive leader before their votes are counted in an
-    /// election. It is nil before PostgreSQL 13, which would need a restart to disconnect.
+    /// The sealing status to publish in the member key. In synchronous mode it is published even without sealed
+    /// failover, because a standby must also disconnect from an unresponsive leader before its vote counts in an
+    /// election. The status is nil before PostgreSQL 13, where disconnecting requires a restart.
     var publishedState: SealedFailoverStatus? {
         guard settings.isSynchronous || settings.takeoverListKey != nil,
             postgres.status.running?.version ?? 130_000 >= 130_000
@@ -77,14 +77,14 @@ final class SealKeeper {
             unreachableLeader: leaderMonitor.unresponsiveLeader, sealedTakeoverListVersion: seal?.takeoverListVersion)
     }
 
-    /// Loads the seal of a previous agent process, which still binds this member.
+    /// Loads the seal that a previous agent process saved. A seal remains in force across agent restarts.
     func load() async {
         guard let seal = await host.loadSeal(of: me, in: config.local.postgres.dataDirectory) else { return }
         (current, completedAt) = (seal, nil)
     }
 
-    /// Seals this standby against the leader. It stops promising not to take over, writes the seal to disk, and stops
-    /// the WAL receiver, in that order.
+    /// Seals this standby against the leader in three steps: stop accepting the leader's heartbeats, save the seal to
+    /// disk, and stop the WAL receiver.
     func seal(_ seal: Seal) async {
         // Check the conditions again, because a heartbeat might have arrived since the rules decided to seal.
         guard let list = cluster.current?.takeoverList(settings),

@@ -51,7 +51,7 @@ final class SuspensionController {
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
-    /// Since when PostgreSQL must be suspended, or nil if it is allowed to run.
+    /// The time at which suspending PostgreSQL became necessary, or nil if PostgreSQL is allowed to run.
     var requiredSince: Moment? { state.requiredSince }
     /// Whether PostgreSQL must be suspended or has not been resumed yet.
     var isSuspensionRequiredOrInEffect: Bool { state.isRequiredOrInEffect }
@@ -67,7 +67,8 @@ final class SuspensionController {
         if isStopped { state.markPostmasterExited() }
     }
 
-    /// Clears the suspension of a former primary. It was stopped and restarts as a standby, which is not suspended.
+    /// Clears the suspension state after a demotion, because PostgreSQL has been stopped and restarts as an unsuspended
+    /// standby.
     func clearAfterDemotion() {
         if memory.role != .primary, state.isRequiredOrInEffect, !jobs.isDemoting { state.markPostmasterExited() }
     }
@@ -104,7 +105,8 @@ final class SuspensionController {
         flightRecord.record(.primaryResumed(after: duration))
     }
 
-    /// Suspends PostgreSQL again if one of its processes is running. Any program of the same user can send SIGCONT.
+    /// Suspends PostgreSQL again if one of its processes has been resumed. Any program that runs as the same OS user
+    /// can resume a process with SIGCONT.
     func suspendAgainIfRunning() async {
         let start = state.requiredSince
         guard state.beginVerificationIfDue(at: now), await postmaster.hasRunningProcesses(),
@@ -143,8 +145,9 @@ final class SuspensionController {
         }
     }
 
-    /// Stops a server that is being promoted when another member might take over. A promotion cannot be revoked once it
-    /// is signalled. The server has no clients yet, so it is stopped instead of suspended.
+    /// Aborts a promotion by stopping PostgreSQL, because another member might take over. A promotion cannot be
+    /// cancelled after PostgreSQL has been signalled. The server has no clients yet, so it is stopped instead of
+    /// suspended.
     private func abortPromotion() async {
         guard !isAbortingPromotion else { return }
         isAbortingPromotion = true

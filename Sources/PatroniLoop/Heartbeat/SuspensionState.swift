@@ -6,15 +6,15 @@ import PatroniSupport
 struct SuspensionState {
     enum Signal { case suspend, resume }
 
-    /// Since when PostgreSQL must be suspended, or nil if it is allowed to run.
+    /// The time at which suspending PostgreSQL became necessary, or nil if PostgreSQL is allowed to run.
     private(set) var requiredSince: Moment?
     /// The last signal to the running postmaster. Nil means unknown, because a previous agent process might have suspended it.
     private var lastSignal: Signal?
     /// Whether a previous agent process suspended PostgreSQL. The reason for that suspension is unknown, so PostgreSQL
     /// is resumed only while the lease is valid.
     private(set) var wasSuspendedByPreviousAgent = false
-    /// Whether a suspended PostgreSQL can still be attributed to a previous agent process. It is false once this agent
-    /// has sent a signal or has observed the postmaster's exit.
+    /// Whether a suspension that the agent observes must have come from the previous agent process. This becomes false
+    /// when the agent sends its first signal or sees the postmaster exit.
     private var canAdoptPreviousSuspension = true
     private var resumedAt: Moment?
     private var verifiedAt: Moment?
@@ -41,7 +41,7 @@ struct SuspensionState {
         return requiredSince.take()
     }
 
-    /// Adopts the suspension that a previous agent process has left behind.
+    /// Records that the previous agent process left PostgreSQL suspended.
     mutating func adoptPreviousAgentSuspension(at now: Moment) {
         guard canAdoptPreviousSuspension else { return }
         if requiredSince == nil { begin(at: now) }
@@ -63,7 +63,8 @@ struct SuspensionState {
         return true
     }
 
-    /// Records that the last signal had no lasting effect, because there was no postmaster yet or another program has resumed it.
+    /// Forgets the last signal, so that it is sent again. Use this if there was no postmaster to receive the signal, or
+    /// if another program has resumed PostgreSQL.
     mutating func markSignalLost() { lastSignal = nil }
 
     /// Resets the state, because the next postmaster starts unsuspended.

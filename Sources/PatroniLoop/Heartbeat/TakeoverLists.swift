@@ -7,7 +7,7 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// Determines until when no standby can have taken over from this leader.
+/// Computes how long this leader can accept writes before a standby might take over.
 final class TakeoverLists {
     private(set) var allowances = CombinedWriteDeadlines()
 
@@ -44,8 +44,8 @@ final class TakeoverLists {
     /// Whether this member currently takes part in sealed failover, as the leader or as a standby.
     var isSealedFailoverActive: Bool { settings.takeoverListKey != nil && !settings.isPaused && !requests.isClosed }
 
-    /// Whether this leader's heartbeats include the version of the takeover list. A standby can seal and take over only
-    /// on the basis of a version that it has received in a heartbeat.
+    /// Whether this leader lets standbys seal and take over. If true, its heartbeats include the version of the
+    /// takeover list, without which a standby cannot do either.
     var allowsSealing: Bool {
         guard isSealedFailoverActive, settings.takeoverListKey == .sync || leaseGuard.hasFencer else { return false }
         return cluster.lastKnown?.sealedFailoverObstacle(settings)?.isEmptyTakeoverList ?? true
@@ -54,9 +54,9 @@ final class TakeoverLists {
     /// Whether PostgreSQL must be suspended, because a standby might take over.
     var requiresSuspension: Bool { allowances.mustSuspendWrites(at: now, me: me) }
 
-    /// The content that the key `successors` should have: the members that are eligible for promotion and respond to
-    /// heartbeats. An unresponsive standby is removed before its promise not to take over expires, so that writes
-    /// continue.
+    /// The desired content of the `successors` key: the members that are eligible for promotion and respond to
+    /// heartbeats. An unresponsive standby is removed while its last promise is still valid, so that the leader does
+    /// not have to suspend writes.
     var desiredSuccessors: TakeoverList {
         guard settings.takeoverListKey == .successors, allowsSealing else { return .noSuccessors }
         let others = cluster.lastKnown?.members.filter { $0.name != me && $0.isEligibleForPromotion } ?? []
@@ -74,9 +74,8 @@ final class TakeoverLists {
             state, requestedAt: start, receivedAt: now, by: me, isPrimary: memory.role == .primary, settings)
     }
 
-    /// Adopts the older takeover lists of a DCS that has lost changes. This is safe because no standby can take over on
-    /// a list version that has been lost, and because an older list cannot have been written by this leader's
-    /// successor.
+    /// Reverts to the older takeover lists in a DCS that has lost changes. This is safe for two reasons. No standby can
+    /// take over using a lost version of a list, and a successor of this leader cannot have written an older list.
     func revert(to restored: Cluster, requestedAt start: Moment) {
         let lists = [
             (TakeoverList(restored.sync), allowances.forSyncKey), (restored.successors, allowances.forSuccessorsKey),
@@ -113,9 +112,9 @@ final class TakeoverLists {
 
     // MARK: Heartbeats
 
-    /// Returns the version of the takeover list to send in the next heartbeats, or nil if sealing is not allowed. From
-    /// this call on, a standby might take over on that version, so writes depend on the standbys' promises not to do
-    /// so.
+    /// Returns the takeover list version to send in the next heartbeats, or nil if sealing is not allowed. A standby
+    /// can use that version to take over. From now on, the leader therefore accepts writes only while the standbys
+    /// promise not to take over.
     func beginHeartbeatRound() -> KeyVersion? {
         guard allowsSealing, let key = settings.takeoverListKey else { return nil }
         return allowances.beginHeartbeatRound(key, at: now, by: me)
@@ -126,8 +125,8 @@ final class TakeoverLists {
             by: name, for: min(duration, settings.heartbeatPromiseDuration), heartbeatSentAt: sent)
     }
 
-    /// Records that a member refused a heartbeat. Returns true if that member's earlier promise not to take over has
-    /// not expired yet.
+    /// Records that a member refused a heartbeat. Returns true if an earlier promise from that member still appears
+    /// valid.
     func recordRefusal(by name: MemberName, sentAt sent: Moment) -> Bool {
         allowances.recordHeartbeatRefusal(by: name, heartbeatSentAt: sent, at: now)
     }

@@ -60,9 +60,9 @@ final class DCSRollbackHandler {
         if deadline != nil { takeoverLists.revert(to: restored, requestedAt: start) }
     }
 
-    /// Changes a renewal's result from `lostTo` to `unknown` if the DCS has lost changes. A renewal can be the first
-    /// request to reach a restored DCS. With `unknown`, the lease remains valid and the next cycle reclaims the leader
-    /// lock.
+    /// Changes the result of a lock renewal from `lostTo` to `unknown` if the DCS has lost changes. The lease then
+    /// remains valid, and the next cycle reclaims the leader lock. This is needed because a renewal can be the first
+    /// request that reaches a restored DCS.
     func correctRenewalResultForRollback(_ response: LeaderLockResponse) async -> LeaderLockResponse {
         guard case .lostTo = response, leaderLockReclaimDeadline != nil else { return response }
         let known = newestKnownVersions
@@ -74,8 +74,8 @@ final class DCSRollbackHandler {
         return .unknown(DCSError(.unavailable, "the DCS has lost recent changes"))
     }
 
-    /// Until when this member can take the leader lock back after the DCS has lost changes. Nil unless this member is
-    /// the leader. In maintenance mode a primary remains the leader without a lease.
+    /// The deadline for reclaiming the leader lock after the DCS has lost changes, or nil if this member is not the
+    /// leader. In maintenance mode, a primary counts as the leader even without a lease.
     private var leaderLockReclaimDeadline: Moment? {
         guard !takeoverLists.allowances.isReplacedAsLeader(me) else { return nil }
         if let expiry = lease.expiry, now < expiry {

@@ -8,7 +8,7 @@ import PatroniPorts
 import PatroniSupport
 
 final class MemberKeyGuard {
-    /// How long `GET /why` reports another agent after it was last seen.
+    /// How long `GET /why` keeps warning about a duplicate agent after that agent was last seen.
     private static let warningLifetime: Duration = .seconds(3600)
 
     private var detector: DuplicateAgentDetector

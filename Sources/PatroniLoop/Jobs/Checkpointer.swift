@@ -35,9 +35,9 @@ final class Checkpointer {
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
-    /// Runs a checkpoint in the background if none has followed the promotion. pg_rewind on other members reads this
-    /// server's timeline from the checkpoint (HA-130). The need for it is derived from the server's state, because a
-    /// previous agent process might have promoted the server.
+    /// Runs a checkpoint in the background if there has been none since the promotion. Other members need it for
+    /// pg_rewind, which reads this server's timeline from the last checkpoint (HA-130). The check uses the server's
+    /// state, so it also detects a promotion by a previous agent process.
     func checkpointIfPromoted(isolation: isolated any Actor = #isolation) {
         guard postgres.latest.needsCheckpointAfterPromotion, lease.isValid, !isCheckpointing else { return }
         isCheckpointing = true
@@ -57,8 +57,8 @@ final class Checkpointer {
         }
     }
 
-    /// Runs a checkpoint so that the following shutdown is short. Clients can still write, so the wait ends before the lease
-    /// expires.
+    /// Runs a checkpoint to shorten the shutdown that follows. Stops waiting for the checkpoint when the lease is about
+    /// to expire, because clients can still write.
     func checkpointBeforeStop() async {
         let deadline = now + settings.ttl
         let checkpoint = Task { [postmaster] () -> JobFailure? in

@@ -83,7 +83,8 @@ final class DataProvisioner {
         try await bootstrapper.cloneByBaseBackup(of: leader)
     }
 
-    /// Deletes the data only if the clone can succeed. A server that does not stop in time is killed (HA-412).
+    /// Stops PostgreSQL and deletes the data directory, after verifying that the clone source is available. A server
+    /// that does not stop in time is killed (HA-412).
     private func deleteData(beforeCloningFrom source: CloneSource) async throws(JobFailure) {
         _ = try await upgradeActivator.findUpgradedBinaries()
         await publisher.beginSyncStandbyOptOut()

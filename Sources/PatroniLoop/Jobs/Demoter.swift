@@ -73,8 +73,9 @@ final class Demoter {
         }
     }
 
-    /// Stops the primary so that this cluster can become a standby cluster. The other site continues from this
-    /// primary's last WAL record, so it must receive that record by streaming or from the archive (HA-144, HA-407).
+    /// Stops the primary so that this cluster can become a standby cluster. The new primary cluster must receive this
+    /// server's last WAL record, by streaming or from the archive, because it continues from that record (HA-144,
+    /// HA-407).
     private func demoteToStandbyCluster(isolation: isolated any Actor = #isolation) async throws(JobFailure) {
         let isArchiving = await archiver.isArchiving(by: now + .seconds(5))
         try await shutdown.stopForDemotion(.becomingStandbyCluster(isArchiving: isArchiving))

@@ -48,7 +48,8 @@ final class DivergenceResolver {
             leader.name != me
         else { return }
         switch await rewinder.divergence(from: leader) {
-        // If the result is unknown, for example for a clone that has never started, a divergence shows when streaming begins.
+        // Proceed even if the comparison failed, as it does for a clone that has never started. Any divergence is then
+        // detected when streaming begins.
         case .none, .comparisonFailed: return
         case .unchecked, .diverged, .rewindFailed, .needsReinit:
             throw JobFailure(

@@ -18,9 +18,9 @@ final class JobStatus {
     var isPromoting: Bool { current?.job == .promote }
     var isDemoting: Bool { current?.job.isDemotion == true }
 
-    /// Whether the current job fills or rewrites the data directory, so that the agent's state files there would
-    /// obstruct the job or be deleted by it. During all other jobs the state files must stay up to date, because any
-    /// job can run for a long time.
+    /// Whether the current job fills or rewrites the data directory. The agent writes no state files during such a job,
+    /// because they would obstruct the job or be deleted. Other jobs can also run for a long time, so state files are
+    /// still written during those.
     var isRewritingDataDirectory: Bool {
         switch current?.job {
         case .bootstrap, .bootstrapStandbyLeader, .clone, .reinitialize, .reinitializeFromLeader, .rewind,
@@ -33,14 +33,15 @@ final class JobStatus {
     /// Records that the job has passed its point of no return.
     func markIrreversible() { current?.isIrreversible = true }
 
-    /// Sets until when the job is allowed to start, promote or keep a primary. Nil removes the limit.
+    /// Sets the time until which the job is allowed to run PostgreSQL as a primary. Nil removes the limit.
     func allowPrimaryRole(until end: Moment?) { cancellationToken.allowRunningAsPrimary(until: end) }
 }
 
 /// Starts and cancels jobs, and delivers their outcomes. No two jobs ever operate on PostgreSQL at the same time (HA-386).
 final class JobRunner {
     private struct ActiveJob {
-        /// Distinguishes the job from later ones, so that an abandoned job cannot end its successor.
+        /// Identifies the job, so that a late result from an abandoned job is not mistaken for the result of the next
+        /// job.
         let id: Int
         let job: Job
         let task: Task<Void, Never>
@@ -102,15 +103,16 @@ final class JobRunner {
                 _ = isolation
                 return await body()
             }
-            // A failure after the cancellation does not indicate a problem with the server.
+            // Report a cancelled job as `cancelled` even if it failed, because that failure does not indicate a problem
+            // with the server.
             finish(id, with: token.isCancelled && result != .succeeded ? .cancelled : result, isolation: isolation)
         }
         running = ActiveJob(id: id, job: job, task: task, outcome: outcome)
         return outcome
     }
 
-    /// Cancels the running job, which then has no further effect, and waits for it to end. The wait is limited, because the
-    /// primary might have to be stopped next. Returns the job's outcome, even if the job had already finished.
+    /// Cancels the running job and returns its outcome, even if the job had already finished. A cancelled job makes no
+    /// further changes. The wait for the job to exit has a timeout, because the primary might have to be stopped next.
     @discardableResult
     func cancel(isolation: isolated any Actor = #isolation) async -> JobOutcome {
         if let running {

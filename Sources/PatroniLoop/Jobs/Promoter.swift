@@ -123,9 +123,9 @@ final class Promoter {
         }
     }
 
-    /// Verifies that no other member has been the leader since the race began. This host might have been frozen between reading
-    /// the DCS and acquiring the lock, for long enough that another member was promoted and failed. The result remains valid while
-    /// this member holds the lock.
+    /// Verifies that no other member has been the leader since the leader race began. If this host was frozen between
+    /// reading the DCS and acquiring the lock, another member might have been promoted and then failed in the meantime.
+    /// The result remains valid while this member holds the lock.
     private func verifyNoInterveningLeader(isolation: isolated any Actor = #isolation) async -> Promotion.Event {
         var state = cluster.lastKnown
         if let race = lease.current.raceSnapshot, race.needsCheckForInterveningLeader {
@@ -151,8 +151,8 @@ final class Promoter {
         )
     }
 
-    /// Replaces the former leader's successor list, because a standby that has sealed on it could still take the leader lock.
-    /// Returns nil on success.
+    /// Replaces the former leader's `successors` list. Otherwise a sealed standby could still use that list to take the
+    /// leader lock. Returns nil on success.
     private func revokeFormerSuccessors(in initial: Cluster?, isolation: isolated any Actor = #isolation) async
         -> Promotion.Event?
     {
@@ -188,7 +188,8 @@ final class Promoter {
             return .syncWritten(.written(nil), isOurs: true)
         }
         let outcome = await syncReplication.writeSyncKey(state, ifVersion: version)
-        // If the key already names this member, the conflict is with its own earlier write, whose response was lost.
+        // A conflict counts as success if `/sync` already names this member as the leader. In that case an earlier
+        // write by this member succeeded, but its response was lost.
         let isOwnWrite =
             outcome == .conflict && cluster.current?.sync.leader == me && cluster.current?.sync.version != version
         if outcome.isWritten || isOwnWrite { leaseKeeper.record(.syncKeyNamesThisLeader) }
@@ -201,16 +202,16 @@ final class Promoter {
                 ? .standbyNamesSet : .standbyNamesNotSet("they stay as they were")
         }
         do throws(JobFailure) { try await syncReplication.applyForPromotion(names) } catch {
-            // If the standby was already running when the agent started, its configuration cannot be written until its
-            // upstream has been set once.
+            // Set the upstream so that a retry can succeed. If the standby was already running when the agent started,
+            // the agent cannot write its configuration until an upstream has been set.
             if settings.isSynchronousModeStrict { try? await replication.follow(.nobody, restart: false) }
             return .standbyNamesNotSet(error.explanation)
         }
         return .standbyNamesSet
     }
 
-    /// Reserves the next timeline ID in the DCS. The DCS rejects a reservation that is based on a stale read, in which
-    /// case the reservation is retried.
+    /// Reserves the next timeline ID in the DCS. If the DCS rejects the reservation because it is based on a stale
+    /// read, the method reads the DCS again and retries.
     private func reserveNextTimelineID() async -> Promotion.Event {
         if let obstacle = await upgradePlan.takeOverPendingUpgrade() { return .timelineIDNotReserved(obstacle) }
         var state = cluster.current

@@ -160,8 +160,8 @@ final class ShutdownCoordinator {
         }
     }
 
-    /// Waits for the shutdown checkpoint, the postmaster's exit or the timeout. If a leader has not written its shutdown checkpoint
-    /// when the lease is about to expire, it is stopped in immediate mode.
+    /// Waits for the shutdown checkpoint, the postmaster's exit or the timeout. If the leader's lease is about to
+    /// expire before the checkpoint is written, PostgreSQL is stopped in immediate mode.
     private func waitForShutdownCheckpointOrExit(
         _ stopResult: StopResult, timeout: Duration?, hasCheckpoint: Bool, wasLeader: Bool,
         isolation: isolated any Actor = #isolation

@@ -51,8 +51,8 @@ final class FencingController {
 
     /// Passes the fencer the time at which the agent will suspend PostgreSQL unless the promises are renewed.
     func setFencerSuspensionDeadline() {
-        // The deadline is never in the past, because the fencer would take that as a sign that the host was frozen
-        // until after the deadline.
+        // Never pass a deadline in the past. The fencer would conclude that the host had been frozen and had missed the
+        // deadline.
         let takeover = takeoverLists.allowances.earliestTakeoverTime(from: me)
         leaseGuard.setSuspensionDeadline(takeover.map { max(now, $0 - Heartbeat.suspensionMargin) })
     }
@@ -69,10 +69,9 @@ final class FencingController {
         flightRecord.record(.fenced(processes: fencing.terminatedProcessCount, ago: age))
     }
 
-    /// Sets until when the running job and the fencer allow writes. Until PostgreSQL is suspended, the deadline is the
-    /// earlier of the lease's end and the end of the successors' promises not to take over. Otherwise, with
-    /// asynchronous replication, a primary whose agent has died would acknowledge writes after its successor's
-    /// promotion.
+    /// Sets the write deadline for the running job and the fencer. Unless PostgreSQL is suspended, writes must stop
+    /// when the lease expires or when a successor could take over, whichever is earlier. Without the second limit, an
+    /// asynchronous primary whose agent has died would acknowledge writes after its successor's promotion.
     private func updateWriteDeadlines(previousLease: LeaderLease, isSuspended: Bool) {
         // The successors' promises do not limit a promotion, because a promotion first rewrites the successor list.
         let promised = jobs.isPromoting ? nil : takeoverLists.allowances.forSuccessorsKey.writeDeadline(for: me)

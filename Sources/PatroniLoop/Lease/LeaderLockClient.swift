@@ -89,8 +89,8 @@ final class LeaderLockClient {
         return (response, takeover)
     }
 
-    /// Records in the cached cluster state that this member holds the leader lock. The cache predates the lock request,
-    /// and a shutdown or switchover that follows must find the lock there in order to release it.
+    /// Updates the cached cluster state to show this member as the lock holder. Otherwise a shutdown or switchover
+    /// before the next DCS read would not release the lock.
     func recordSuccess(
         of attempt: LeaderLease.StateAtRequest, takeover: Takeover?, isolation: isolated any Actor = #isolation
     ) {
@@ -117,14 +117,15 @@ final class LeaderLockClient {
         // Wait for a pending lock request first. A renewal that reached the DCS after the release would acquire the
         // lock again.
         _ = await pendingRequest?.value
-        // The separate task keeps a job's cancellation from abandoning a request that might still reach the DCS.
+        // Send the request in a separate task, so that cancelling the job does not abandon a request that is in flight.
         return await Task { [dcs, deadline = now + settings.retryTimeout] in
             await dcs.releaseLeader(position: lastLSN, by: deadline)
         }.value
     }
 
-    /// In failsafe mode, notifies the other members that this leader has stepped down. Otherwise a member that has just started
-    /// would have to wait for `ttl`, because its previous agent process might have accepted this leader.
+    /// In failsafe mode, notifies the other members that this leader has stepped down. Without the notification, a
+    /// freshly started agent waits for `ttl` before taking over, because its previous process might have made a
+    /// failsafe promise to this leader.
     func notifyPeersOfRelease() async {
         guard settings.isFailsafeModeEnabled, let others = cluster.current?.members.filter({ $0.name != me }) else {
             return
@@ -134,8 +135,9 @@ final class LeaderLockClient {
 }
 
 extension DCSClient {
-    /// Takes the leader lock from the member that holds it in the restored DCS. The request depends on a version of the key
-    /// `successors` that names this member, so it fails if it is delayed beyond the next promotion, which rewrites that key.
+    /// Takes the leader lock back from its holder in a restored DCS. The method writes the `successors` key first, and
+    /// makes the lock request conditional on that key's version. Every promotion rewrites the key, so a delayed request
+    /// cannot take the lock from a later leader.
     fileprivate func reclaimLeaderLock(in restored: Cluster?, as me: MemberName, by deadline: Moment) async
         -> LeaderLockResponse
     {

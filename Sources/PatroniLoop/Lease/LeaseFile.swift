@@ -10,8 +10,8 @@ import PatroniSupport
 final class LeaseFile {
     /// The content of the file.
     private var saved: PersistedLease?
-    /// A lease that must not be saved. It might expire early, because `ttl` has been lowered and the next renewal
-    /// shortens it.
+    /// The lease that was current when `ttl` was lowered. It must not be saved, because the next renewal can shorten
+    /// it.
     private var leaseExcludedFromFile = Lease.none
     private var isSaving = false
 
@@ -60,7 +60,8 @@ final class LeaseFile {
         }
     }
 
-    /// Updates the file. Returns false if the file remains out of date and might overstate the lease.
+    /// Writes the lease file. Returns false if the file could be neither written nor removed, in which case it might
+    /// show a longer lease than this member has.
     @discardableResult
     func save() async -> Bool {
         while isSaving { await time.sleep(until: now + .milliseconds(5)) }

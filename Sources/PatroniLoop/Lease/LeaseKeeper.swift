@@ -58,8 +58,8 @@ final class LeaseStatus {
     }
 }
 
-/// Acquires, renews and releases the leader lock. Every change to the lease reaches the running job, the fencer and the
-/// watchdog before the next `await`. `LeaderLease` computes the deadlines.
+/// Acquires, renews and releases the leader lock. Every change to the lease is passed synchronously to the running job,
+/// the fencer and the watchdog. `LeaderLease` computes the deadlines.
 final class LeaseKeeper {
     /// The result of a request for the leader lock.
     typealias LockResult = (outcome: LeaderLockOutcome, claim: Lease)
@@ -105,8 +105,8 @@ final class LeaseKeeper {
 
     // MARK: The leader lock
 
-    /// Sends one request for the leader lock. The lease is counted from before the request is sent, so it expires before the
-    /// lock does in the DCS.
+    /// Sends one request for the leader lock. The lease is measured from just before the request is sent, so the lease
+    /// always expires before the lock expires in the DCS.
     @discardableResult
     func request(_ kind: LockRequest, isolation: isolated any Actor = #isolation) async -> LockResult {
         let started = update { [now, me, state = cluster.current] in
@@ -118,7 +118,7 @@ final class LeaseKeeper {
         }
         let ttl = settings.ttl
         let (response, takeover) = await lockClient.send(kind, wasHeld: attempt.wasLeaseValid)
-        // The response is void if the lease was abandoned while the request was in flight.
+        // Ignore the response if this member gave up the lease while the request was in flight.
         guard let outcome = update({ $0.record(response, for: attempt, ttl: ttl) }) else {
             return (.lostTo(nil), .none)
         }
@@ -168,7 +168,7 @@ final class LeaseKeeper {
         if case .unknown(let failure) = outcome {
             log.error("the leader key could not be released, it will expire: \(failure)")
         }
-        // The agent might exit right after this call.
+        // Wait until the other members have been notified, because the agent might exit right after this call.
         await notification
         return outcome
     }
@@ -208,8 +208,8 @@ final class LeaseKeeper {
 
     func observe(_ state: Cluster, isolation: isolated any Actor = #isolation) {
         update { [me] in $0.observe(state, me: me) }
-        // A standby has taken over before the lease expired. If the fencer has already killed PostgreSQL, no demotion follows
-        // that would end the lease.
+        // End the lease if another member holds the lock, which means that a standby has taken over early. A demotion
+        // would also end the lease, but none follows if the fencer has already killed PostgreSQL.
         if let leader = state.leader?.name, leader != me, lease.isValid,
             cluster.rollbackDetector.rollback?.allowsReclaimingLock(from: leader, at: now) != true
         {
@@ -221,8 +221,8 @@ final class LeaseKeeper {
         update { $0.observe(status, mayWrite: mayWrite, isStopping: isStopping) }
     }
 
-    /// Adapts the lease to changed settings. The lease file is updated before the first renewal with those settings, because the
-    /// next agent process must not rely on a lease that a lower `ttl` has shortened.
+    /// Adapts the lease to changed settings. A lower `ttl` shortens the lease at the next renewal, so the lease file is
+    /// updated first. Otherwise the next agent process could rely on the old, longer lease.
     func applySettings(replacing previous: ClusterSettings, isolation: isolated any Actor = #isolation) async {
         update { [settings] in $0.isPaused = settings.isPaused }
         if settings.ttl < previous.ttl { leaseFile.excludeCurrentLeaseFromFile() }
@@ -277,8 +277,8 @@ final class LeaseKeeper {
         let isClaimChanged = lease.current.currentLease != previous.currentLease
         if isClaimChanged {
             observer?.didUpdateLease(to: lease.current.currentLease)
-            // Restart the heartbeats, because the response to a renewal can revive a lease that expired while the agent
-            // was frozen. The standbys' promises not to take over must then limit writes again.
+            // Restart the heartbeats if needed. A renewal can restore a lease that expired while the agent was frozen,
+            // and writes then depend on the standbys' promises again.
             heartbeats.startIfNeeded()
         }
         fencing.leaseDidChange(from: previous, isSuspended: suspension.isPostgresSuspended)

@@ -9,7 +9,7 @@ import PatroniSupport
 /// The DCS write of a sealed failover: the new content of `/sync` or `successors`, which is written atomically with the
 /// leader lock, and the version of the key that the write replaces.
 enum Takeover: Sendable {
-    /// `sealed` contains the members of the old `/sync` that have sealed.
+    /// A takeover that writes `/sync`. `sealed` is the old `/sync`, reduced to the standbys that have sealed.
     case viaSyncKey(SyncState, sealed: SyncState, version: KeyVersion)
     case viaSuccessorsKey(TakeoverList, leader: MemberName, version: KeyVersion)
 

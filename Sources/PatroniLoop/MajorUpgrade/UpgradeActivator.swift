@@ -43,8 +43,8 @@ final class UpgradeActivator {
         if state.initialize.systemIdentifier != identifier {
             _ = await dcs.writeInitialize(identifier, by: lease.dcsRequestDeadline())
         }
-        // If an earlier release of patroni-swift ran pg_upgrade, the plan has no old timeline and the timelines start
-        // over, so the history in the DCS is cleared.
+        // Clear the timeline history in the DCS if the upgrade restarted the timeline numbering. Earlier releases of
+        // patroni-swift did that, and their plans have no `oldTimeline`.
         if let plan = state.upgrade, plan.step == .activateNewDatabase, plan.oldTimeline == nil,
             let history = state.history,
             !history.rows.isEmpty

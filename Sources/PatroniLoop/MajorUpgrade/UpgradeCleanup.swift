@@ -70,7 +70,8 @@ final class UpgradeCleanup {
         }
     }
 
-    /// The upgrade is completed even if ANALYZE fails, because missing statistics only make queries slow.
+    /// Runs ANALYZE and marks the upgrade as done. A failure of ANALYZE does not fail the upgrade, because missing
+    /// statistics only make queries slow.
     private func analyze(_ plan: MajorUpgrade) async throws(JobFailure) {
         let plan = plan.step == .analyze ? plan : try await upgradePlan.advance(plan, to: plan.advanced(to: .analyze))
         var done = plan.advanced(to: .done)

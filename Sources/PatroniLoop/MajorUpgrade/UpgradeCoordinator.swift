@@ -80,9 +80,11 @@ final class UpgradeCoordinator {
         }
     }
 
-    /// Activates or removes an upgraded cluster that a killed agent or a failed job has left, according to the plan in the DCS.
-    /// Returns true if the cycle must start over. After a failure the cycle continues with an inaccessible data directory, so that
-    /// the member keeps reporting its state.
+    /// Handles an upgraded data directory that was left behind by a killed agent or a failed job. The plan in the DCS
+    /// determines whether the directory is activated or removed. Returns true if the HA cycle must start over.
+    ///
+    /// If that fails, the cycle continues with an inaccessible data directory, so that the member keeps reporting its
+    /// state.
     func resolveInterruptedUpgrade(isolation: isolated any Actor = #isolation) async -> Bool {
         guard jobs.isIdle, let converted = postgres.latest.stagedUpgradedClusterID, cluster.current != nil,
             let state = try? await dcs.readLatestCluster(by: lease.dcsRequestDeadline())
@@ -101,8 +103,9 @@ final class UpgradeCoordinator {
         }
     }
 
-    /// Returns why the upgrade cannot start, or nil. The configuration file must have no unloaded PostgreSQL changes,
-    /// because the agent reloads the file to switch to the new binaries, and the result must match the rehearsal.
+    /// Returns why the upgrade cannot start, or nil. One obstacle is a change to the `postgresql` section of the
+    /// configuration file that has not been reloaded. The upgrade reloads that file to switch binaries, and would apply
+    /// settings that the rehearsal did not test.
     private func findUpgradeObstacle() async -> String? {
         if let obstacle = cluster.current?.outdatedAgentsMessage { return obstacle }
         do throws(ConfigurationError) {
@@ -147,7 +150,7 @@ final class UpgradeCoordinator {
         await checkpointer.checkpointBeforeStop()
         var plan = try await upgradePlan.advance(initial, to: initial.advanced(to: .stopOldPrimary))
         if lease.isValid { await citusWorker.pauseClients() }
-        // An abort must not leave the server in the middle of its shutdown.
+        // Stop PostgreSQL in a separate task, so that aborting the upgrade does not interrupt the shutdown.
         let token = JobToken.current
         try await ChildJob { [postmaster] () async throws(JobFailure) in try await postmaster.stop(.fast, by: nil) }
             .waitUntilFinished(forwardingCancellation: { token.isCancelled })
@@ -160,7 +163,8 @@ final class UpgradeCoordinator {
         for text in result.postUpgradeAdvice { log.warning("upgrade to PostgreSQL \(plan.targetVersion): \(text)") }
     }
 
-    /// Restores the old cluster. A completely converted cluster is kept, because the commit might have reached the DCS.
+    /// Rolls back a failed upgrade and reports the failure. If pg_upgrade has already finished, the new cluster is
+    /// kept, because the upgrade might have been committed in the DCS.
     private func rollBack(because failure: JobFailure) async {
         let isConverted =
             await monitor.observe(leaderTimeline: nil, by: now + Timeouts.query).stagedUpgradedClusterID != nil

@@ -38,8 +38,8 @@ final class UpgradePlanClient {
         }
     }
 
-    /// Writes the next step, and returns it once the DCS is known to contain it. Throws if another member or the operator has
-    /// changed the plan, or if this member has lost the leader lock.
+    /// Writes the updated upgrade plan `next`, retrying until the DCS confirms it, and returns that plan. Throws if
+    /// another member or the operator has changed the plan, or if this member has lost the leader lock.
     func advance(_ current: MajorUpgrade, to next: MajorUpgrade) async throws(JobFailure) -> MajorUpgrade {
         while true {
             try JobToken.current.requireLeadership(at: now)
@@ -58,7 +58,8 @@ final class UpgradePlanClient {
         return next
     }
 
-    /// Marks the upgrade as failed before its commit point. A member that has lost the leader lock leaves the plan to its successor.
+    /// Marks an uncommitted upgrade as failed in the DCS. Has no effect if this member has lost the leader lock,
+    /// because the next leader takes over the plan.
     func reportFailure(_ reason: String) async {
         guard JobToken.current.reasonToAbort(at: now, asPrimary: true) == nil, let plan = try? await read(),
             plan.needsConversion,
@@ -76,8 +77,9 @@ final class UpgradePlanClient {
         _ = await dcs.writeUpgrade(plan.recordingProblem(reason), over: plan, by: lease.dcsRequestDeadline())
     }
 
-    /// Takes over an uncommitted plan before this replica is promoted with the old data. The former leader might still be running
-    /// pg_upgrade, and can then no longer commit. Returns nil, or the reason why the promotion must not proceed.
+    /// Takes over an uncommitted upgrade plan before this replica is promoted with its pre-upgrade data. This prevents
+    /// the former leader from committing a pg_upgrade that might still be running. Returns nil on success, or the
+    /// reason why the promotion must not proceed.
     func takeOverPendingUpgrade() async -> String? {
         guard let plan = cluster.current?.upgrade, plan.needsConversion else { return nil }
         let outcome = await dcs.writeUpgrade(plan.startingAttempt(by: me), over: plan, by: lease.dcsRequestDeadline())

@@ -17,7 +17,8 @@ final class ClusterCache {
     /// The current state or, during a DCS outage, the last state with a leader.
     var lastKnown: Cluster? { current ?? lastWithLeader }
 
-    /// Returns the member's last published state. Its key might have expired together with the leader lock (HA-383).
+    /// Returns the member's last published state, even if its member key has expired together with the leader lock
+    /// (HA-383).
     func lastKnownMember(_ name: MemberName) -> Member? { current?.member(name) ?? lastWithLeader?.member(name) }
 
     /// Resolves a replication target to its address.

@@ -83,7 +83,8 @@ final class ClusterObserver {
         return try await dcs.readLatestCluster(by: deadline)
     }
 
-    /// Returns true if the leader is unchanged and responding, the lease is consistent with it, and no failover is requested.
+    /// Returns true if the leader is unchanged and responding, and no failover is requested. This member must also have
+    /// a valid lease if, and only if, it is the leader.
     private func isStable(_ cached: Cluster) -> Bool {
         // Do not trust the cache if the leader appears to be down. The DCS server that feeds the cache might be the
         // last one to register the failure.

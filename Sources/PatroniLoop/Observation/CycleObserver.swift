@@ -55,8 +55,8 @@ final class CycleObserver {
         let view = await clusterObserver.observe(startedAt: start)
         postgres.record(await server, queriedAt: start)
         if let state = cluster.current { memory.recordRead(of: state, me: me) }
-        // If this agent duplicates another agent's name, give up the lease. The leader lock bears the same name for
-        // both agents, so the duplicate must not release it on exit.
+        // A duplicate agent gives up its lease, so that it does not release the leader lock on exit. The lock has the
+        // shared member name, but might belong to the original agent.
         if duplicates.checkWhetherThisAgentIsDuplicate() { leaseKeeper.endLeaseWithoutReleasingLock() }
         if postgres.latest.directory == .empty {
             postgres.recordCloneCapability(withoutLeader: await bootstrapper.canCloneWithoutLeader())

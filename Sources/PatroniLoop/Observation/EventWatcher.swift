@@ -57,7 +57,7 @@ final class EventWatcher {
             if name == me { return }
             // Start a cycle for a new member, because it needs a replication slot.
             if cluster.current?.hasMember(name) != true { return wakeUp.wake(.memberKeyChanged) }
-            // The leader's member key is irrelevant while this replica is streaming from the leader.
+            // A change to the leader's member key matters only while this replica is not streaming.
             let isAwaitedLeader = name == leader && postgres.status.running?.isStreaming != true
             let tracksStandbys =
                 (settings.managesSynchronousStandbys || settings.allowsAsyncSealedFailover) && leader == me
@@ -72,7 +72,8 @@ final class EventWatcher {
         }
     }
 
-    /// Starts a cycle if more than the member's WAL positions has changed. For example, the leader has finished its promotion.
+    /// Starts a cycle if the member's key has changed in anything but replication progress, for example because the
+    /// leader has finished its promotion.
     private func wakeIfChanged(_ name: MemberName) async {
         let cached = cluster.current?.member(name)
         guard let state = try? await dcs.readCluster(by: now + .seconds(1)) else { return }

@@ -43,14 +43,15 @@ final class PostgresObserver {
     /// Queries PostgreSQL outside a cycle and stores the result.
     func refresh(isolation: isolated any Actor = #isolation) async { postgres.record(await query(startedAt: now)) }
 
-    /// Returns the state of PostgreSQL, which is `unresponsive` if the query times out. The lease is updated immediately, because
-    /// an unresponsive DCS can delay the rest of the cycle.
+    /// Queries PostgreSQL and returns its state, or `unresponsive` if the query times out. The result is applied to the
+    /// lease immediately, because a slow DCS can delay the rest of the cycle.
     func query(startedAt start: Moment, isolation: isolated any Actor = #isolation) async -> ServerObservation {
         let deadline = start + Timeouts.query
         let timedOut = ServerObservation(
             directory: postgres.latest.directory, status: .unresponsive("PostgreSQL could not be looked at in time"),
             slotLSNs: postgres.latest.slotLSNs, parametersPendingRestart: postgres.latest.parametersPendingRestart)
-        // The result of a pending query predates this cycle, so a new query follows it.
+        // If a query from an earlier cycle is still running, wait for it to finish. Its result is stale, so a new query
+        // follows.
         if let pendingQuery, await pendingQuery.value(by: deadline, time: time) == nil { return timedOut }
         let timeline = cluster.current?.leaderMember?.timeline
         let query = PendingValue<ServerObservation>()

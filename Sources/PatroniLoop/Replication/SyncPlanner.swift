@@ -8,7 +8,7 @@ import PatroniSupport
 
 final class SyncPlanner {
     private var plan = SynchronousReplication()
-    /// Until when synchronous standbys are allowed to reconnect to a new primary (HA-191).
+    /// The end of the grace period in which synchronous standbys can reconnect to a new primary (HA-191).
     private(set) var standbyReconnectDeadline: Moment?
 
     private let config: ActiveConfiguration
@@ -31,7 +31,8 @@ final class SyncPlanner {
     /// Whether this standby has set the `synchronous_standby_names` that it needs after a promotion.
     var hasStandbyNamesForPromotion: Bool { plan.isPreparedForPromotion }
 
-    /// Returns the next step towards the desired state, and logs the standbys that have newly become a problem.
+    /// Returns the next step towards the desired synchronous replication state. Also logs a warning when a standby
+    /// stalls, or when another client starts streaming under a standby's name.
     func nextStep(in cluster: Cluster, status: SynchronousStatus) -> SynchronousReplication.Step {
         let view = SynchronousReplication.StepInput(
             me: me, settings: settings, members: cluster.members, sync: cluster.sync, status: status, now: now,

@@ -75,7 +75,8 @@ final class SyncReplicationManager {
     /// to do.
     func reconcile(until deadline: Moment, isolation: isolated any Actor = #isolation) async -> Duration? {
         guard cluster.current?.leader?.name == me, postgres.status.isPrimary else {
-            // A promotion selects the synchronous standbys, and the new primary continues from that state.
+            // Keep the planner's state during a promotion, because it contains the synchronous standbys that the new
+            // primary starts with.
             if !jobs.isPromoting { syncPlanner.reset() }
             await presetStandbyNamesForPromotion()
             return nil
@@ -110,7 +111,8 @@ final class SyncReplicationManager {
     func writeSyncKey(_ state: SyncState, ifVersion version: KeyVersion?, isolation: isolated any Actor = #isolation)
         async -> WriteOutcome
     {
-        // `/sync` guarantees that no acknowledged commit is lost, which a takeover through `successors` would violate.
+        // Refuse the write while an asynchronous standby could still take over through `successors`. Such a takeover
+        // would break the guarantee of `/sync` that no acknowledged commit is lost.
         if !state.isEmpty, takeoverLists.allowances.forSuccessorsKey.isEarlyTakeoverPossible {
             return .unknown(DCSError(.unavailable, "standbys that commits don't wait for may still take over"))
         }
@@ -202,10 +204,11 @@ final class SyncReplicationManager {
         log.info("Assigning synchronous standby status to [\(list.map { "'\($0)'" }.joined(separator: ", "))]")
     }
 
-    /// Sets `synchronous_standby_names` on a standby in advance of a promotion. Commits become synchronous only after
-    /// the checkpointer has read the setting, which can take minutes. The setting stays empty if no standby would
-    /// remain after the promotion, because commits would hang for just as long. It also stays empty in maintenance
-    /// mode, because no agent would maintain it after a manual promotion.
+    /// Sets `synchronous_standby_names` on a standby before any promotion, because the checkpointer process can take
+    /// minutes to apply the setting.
+    ///
+    /// The setting stays empty in two cases. If no standby would remain after the promotion, commits would hang for
+    /// those minutes. In maintenance mode, no agent would maintain the setting after a manual promotion.
     private func presetStandbyNamesForPromotion() async {
         guard jobs.isIdle, let standby = postgres.status.running, !standby.isPrimary, standby.loginRefusal == nil,
             let state = cluster.current
@@ -239,9 +242,9 @@ final class SyncReplicationManager {
         } catch { log.error("synchronous_standby_names could not be prepared: \(error)") }
     }
 
-    /// Rewrites `/sync` and returns its content, or nil if the DCS does not respond. The new version of the key makes
-    /// any delayed write by this or a previous agent process fail. Such a write could otherwise list a standby that
-    /// commits do not wait for.
+    /// Rewrites `/sync` to change its version, so that any delayed write from this or a previous agent process fails.
+    /// Such a write could wrongly list a standby as synchronous. Returns the key's content, or nil if the DCS does not
+    /// respond.
     private func rewriteSyncKeyToBlockDelayedWrites(isolation: isolated any Actor = #isolation) async -> SyncState? {
         var current = cluster.current?.sync ?? .none
         for _ in 0..<3 {
@@ -266,8 +269,8 @@ final class SyncReplicationManager {
             ? standbyNamesWhenNoneIsListed : .first(listed.count - sync.quorum, of: listed)
     }
 
-    /// A `synchronous_standby_names` value with every member that `/sync` might list. It is used until the DCS
-    /// responds.
+    /// A `synchronous_standby_names` value that waits for every member that can be a synchronous standby. It is the
+    /// fallback while `/sync` cannot be read from the DCS.
     private var standbyNamesOfAllCandidates: SynchronousNames {
         let others = (cluster.current?.members ?? []).filter { $0.name != me && $0.tags.canBeSynchronous }.map(\.name)
         return others.isEmpty ? standbyNamesWhenNoneIsListed : .waitingForAll(of: others)

@@ -37,8 +37,8 @@ final class SyncStandbyOptOut {
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
-    /// Publishes the tag `nosync` through `publishMember` and waits for the leader to choose another synchronous
-    /// standby, for at most twice `loop_wait`. Nothing is requested when the agent exits in maintenance mode, because
+    /// Publishes the `nosync` tag by calling `publishMember`, and waits up to twice `loop_wait` for the leader to
+    /// choose another synchronous standby. Has no effect if the agent is exiting in maintenance mode, because
     /// PostgreSQL keeps running.
     func request(publishMember: (_ deadline: Moment) async -> WriteOutcome) async {
         guard settings.managesSynchronousStandbys, !(settings.isPaused && requests.isShuttingDown),

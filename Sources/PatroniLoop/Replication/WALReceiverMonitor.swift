@@ -42,7 +42,8 @@ final class WALReceiverMonitor {
     func observe(_ status: ServerStatus) { state.observe(status, at: now) }
     func recordServerStart() { state.recordStart() }
 
-    /// Makes the receiver retry as soon as the DCS shows a running leader. PostgreSQL itself waits five seconds after a failure.
+    /// Makes a stalled WAL receiver reconnect as soon as the DCS shows a running leader. Otherwise PostgreSQL would
+    /// wait five seconds before it retries.
     func wakeIfStalled(isolation: isolated any Actor = #isolation) {
         guard jobs.isIdle, !isWakingReceiver, isUpstreamRunning, state.beginWakeUpIfNeeded() else { return }
         isWakingReceiver = true

@@ -6,13 +6,15 @@ import PatroniSupport
 /// Tracks whether a standby's WAL receiver is streaming or stalled. A receiver that connects and then fails appears to
 /// be streaming for a moment, so a stall ends only after streaming has lasted for `minimumStreamingTime`.
 struct WALReceiverState {
-    /// How often the agent wakes a stalled receiver before it relies on PostgreSQL's own retry interval.
+    /// How many times the agent prompts a stalled WAL receiver to reconnect. After that, PostgreSQL retries at its own
+    /// interval.
     static let maximumWakeUps = 12
     /// How long a receiver must stream before a stall counts as over. A receiver that connects and then fails never
     /// streams for this long.
     static let minimumStreamingTime: Duration = .seconds(1)
 
-    /// Since when no WAL has arrived. Nil while the standby is streaming, and on a server that is not a standby.
+    /// The time at which the standby stopped streaming. Nil while it is streaming, and on a server that is not a
+    /// standby.
     private(set) var stalledSince: Moment?
     private var streamingSince: Moment?
     private var remainingWakeUps = 0
@@ -55,7 +57,8 @@ struct WALReceiverState {
         return true
     }
 
-    /// Returns true, and records the attempt, if the receiver has been stalled and undiagnosed for `interval`.
+    /// Returns true if it is time to diagnose the stall, and records the attempt. A diagnosis is due once the stall has
+    /// lasted for `interval` and there has been no recent diagnosis.
     mutating func beginDiagnosisIfDue(at now: Moment, every interval: Duration) -> Bool {
         // Diagnose less often if the required WAL has been removed. That WAL does not come back, and the upstream
         // server logs every attempt.
@@ -66,7 +69,7 @@ struct WALReceiverState {
         return true
     }
 
-    /// Returns true if the result differs from the previous one.
+    /// Records why the receiver is stalled. Returns true if the cause has changed.
     mutating func recordDiagnosis(_ result: StreamingFailure?) -> Bool {
         guard stalledSince != nil, result != streamingObstacle else { return false }
         streamingObstacle = result

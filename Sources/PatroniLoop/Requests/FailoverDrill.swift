@@ -9,7 +9,8 @@ import PatroniPorts
 import PatroniSupport
 
 final class FailoverDrill {
-    /// If no replica has taken over this long after the lease has expired, this member rejoins. A drill must not become an outage.
+    /// How long after the lease expires the drill waits for a replica to take over. This member then rejoins the
+    /// cluster, so that the drill does not cause an outage.
     private static let takeoverTimeout: Duration = .seconds(15)
 
     /// The time by which the running drill ends at the latest, or nil if no drill is running.
@@ -74,7 +75,7 @@ final class FailoverDrill {
         return nil
     }
 
-    /// Blocks the HA loop while a drill is running. The member then recovers as it does after a crash.
+    /// Blocks the HA loop until the running drill ends. Afterwards the member recovers as if it had crashed.
     func waitUntilFinished() async {
         guard let deadline else { return }
         while now < deadline, !requests.isShuttingDown {

@@ -52,7 +52,7 @@ final class RequestExecutor {
         switch await requests.submit(ifClosed: .refused(RequestQueue.closedMessage), { .restart(request, $0) }) {
         case .refused(let reason): return .notRestarted(reason)
         case .started(let pending):
-            // A restart has no time limit, but no client waits for more than a day.
+            // Stop waiting after one day. The restart itself has no timeout.
             let outcome = await pending.value(by: now + .seconds(86_400), time: time)
             return outcome == .succeeded ? .restarted : .notRestarted("restart failed")
         }
@@ -96,7 +96,8 @@ final class RequestExecutor {
         // Collect a finished job first, because an operator might request a restart as soon as the previous restart has
         // been reported as finished.
         if !requests.isEmpty { jobRunner.collectFinishedJob() }
-        // Requests wait for a short internal job instead of being refused. The end of that job starts a cycle.
+        // During a short internal job, leave the requests queued instead of refusing them. They are handled after the
+        // job ends.
         if isRunningShortJob, !requests.isClosed { return }
         while let request = requests.dequeue() {
             switch request {
@@ -109,7 +110,8 @@ final class RequestExecutor {
         }
     }
 
-    /// Starts the scheduled restart if it is due. Otherwise returns how long the loop is allowed to sleep.
+    /// Starts the scheduled restart if it is due. Otherwise returns the time until it is due, or nil if no timer is
+    /// needed.
     func handleScheduledRestart(isolation: isolated any Actor = #isolation) -> Duration? {
         requests.runScheduledRestart(observations.current()) { request in
             switch observations.evaluate(.restart(request)) {

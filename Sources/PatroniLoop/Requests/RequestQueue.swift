@@ -7,8 +7,8 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// Requests are handled between cycles, because a cycle decides on the state that it observed at its start. Every new request
-/// wakes the loop.
+/// Queues requests until the current HA cycle has ended, so that they cannot change the state that the cycle has
+/// observed. Every new request wakes the loop.
 final class RequestQueue {
     /// A request whose caller waits for the response. A `String` response is the reason for a refusal.
     enum Request {
@@ -103,8 +103,8 @@ final class RequestQueue {
         return true
     }
 
-    /// Passes the scheduled restart to `start` if it is due, and drops it if it is obsolete (HA-158). Returns the time until a
-    /// remaining restart is due, or nil if the loop needs no timer for it.
+    /// Calls `start` if the scheduled restart is due, or discards the restart if it is obsolete (HA-158). If the
+    /// restart is not due yet, returns the time remaining. Returns nil if no timer is needed.
     func runScheduledRestart(_ observation: @autoclosure () -> Observation, start: (RestartRequest) -> Void)
         -> Duration?
     {

@@ -1,4 +1,4 @@
-// Limits Patroni's cycle log line to about one per `loop_wait`, however many cycles events start in between.
+// Limits the HA cycle's log line to about one per `loop_wait`, even if events trigger many more cycles.
 
 import PatroniSupport
 

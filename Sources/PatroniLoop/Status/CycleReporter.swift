@@ -58,7 +58,7 @@ final class CycleReporter {
         log.log(level: reason.isWarning ? .warning : .info, "\(line)")
     }
 
-    /// Adds a finished cycle to the flight record if it has changed something.
+    /// Adds a finished cycle to the flight record, unless the cycle changed nothing.
     func record(
         _ record: CycleRecord, of cycle: DecisionCycle, endedWith reason: Reason,
         isolation: isolated any Actor = #isolation
@@ -82,7 +82,7 @@ final class CycleReporter {
         let situation = Situation(cycle.observation, cycle.ruleState, cycle.facts)
         guard let report = ElectionReport(situation, end: reason) else { return flightRecord.recordElectionReport(nil) }
         if cycle.facts.peers != nil { return flightRecord.recordElectionReport(report) }
-        // The rules have decided without the other members' status, but the report needs it.
+        // The report needs the other members' status. The rules did not fetch it in this cycle, so fetch it now.
         guard !isQueryingPeers, flightRecord.beginPeerQueryIfDue(for: report) else { return }
         isQueryingPeers = true
         Task {

@@ -26,7 +26,8 @@ final class FlightRecordKeeper {
     private var me: MemberName { config.memberName }
     private var now: Moment { time.now }
 
-    /// Loads the entries of previous agent processes in the background. The lease of a running primary cannot wait for the disk.
+    /// Loads the entries of previous agent processes in the background, so that a slow disk cannot delay renewal of the
+    /// leader lock.
     func loadInBackground(isolation: isolated any Actor = #isolation) {
         Task {
             _ = isolation
@@ -39,7 +40,7 @@ final class FlightRecordKeeper {
         recording.write(flightLog.record(FlightEntry(at: time.wallTime, member: me, event: event)))
     }
 
-    /// Records a cycle if it has changed something, and returns whether it has.
+    /// Adds the cycle to the flight record, unless the cycle changed nothing. Returns true if it was added.
     func recordCycle(_ cycle: CycleRecord, role: MemberRole) -> Bool {
         guard let entry = flightLog.record(cycle, role: role) else { return false }
         recording.write(entry)

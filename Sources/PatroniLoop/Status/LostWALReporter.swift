@@ -32,8 +32,8 @@ final class LostWALReporter {
     private var me: MemberName { config.memberName }
     private var now: Moment { time.now }
 
-    /// Loads the newest record of discarded WAL that a previous agent process has saved. The REST API reports that
-    /// record, but no notification is sent.
+    /// Loads the most recent saved record of discarded WAL in the background. The REST API reports the record, but
+    /// operators are not notified again.
     func loadInBackground(isolation: isolated any Actor = #isolation) {
         Task {
             _ = isolation
@@ -42,8 +42,8 @@ final class LostWALReporter {
         }
     }
 
-    /// Checks in the background for a new record of discarded WAL, if `job` might have discarded WAL or established
-    /// that none was lost.
+    /// Checks in the background whether `job` has saved a new record of discarded WAL, and reports that record. Only
+    /// some kinds of job can save one, and a record can also state that nothing was lost.
     func checkForLostWAL(after job: Job, duration: Duration, isolation: isolated any Actor = #isolation) {
         switch job {
         case .rewind, .reinitialize, .reinitializeFromLeader, .checkDivergence, .start: break

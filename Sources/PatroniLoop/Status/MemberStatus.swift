@@ -48,15 +48,16 @@ final class MemberStatus {
     /// timeline.
     var serverStatus: ServerStatus { postgres.status.reporting(sharedTimeline: sharedTimeline) }
 
-    /// The last common timeline, if this member and the cluster have each begun a different timeline with the same number.
+    /// The last timeline that this member shares with the cluster. It is nil unless two different promotions have given
+    /// this member and the cluster the same timeline ID.
     var sharedTimeline: Timeline? {
         if cluster.current?.leader?.name == me { return nil }
         return memory.current.conflictingHistoryRow(
             in: cluster.current, me: me, ownHistoryRow: postgres.latest.timelineOrigin)?.timeline
     }
 
-    /// Whether this member's LSNs can be published. The member key is refreshed during long jobs too, but the LSNs of a
-    /// server that is being stopped or cloned are meaningless (HA-400, DCS-022).
+    /// Whether this member's LSNs should be included in the member key. They are omitted while the server is being
+    /// stopped or cloned, because they are meaningless then (HA-400, DCS-022).
     var hasMeaningfulLSNs: Bool {
         switch jobs.current?.job {
         case nil, .promote, .follow, .checkDivergence: true

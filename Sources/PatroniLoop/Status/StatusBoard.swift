@@ -1,4 +1,5 @@
-// Publishes the snapshot from which the REST API serves health checks, so that they never wait for the HA loop.
+// Publishes the status snapshot that the REST API uses for health checks. Health checks therefore never wait for the HA
+// loop.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -55,7 +56,8 @@ final class StatusBoard {
     /// Replaces the snapshot. Components call this method after every change that a health check must reflect immediately.
     func publishSnapshot() { statusHolder.publish(snapshot) }
 
-    /// Records that the loop is alive, even if the cycle that begins at `start` has to wait for the DCS.
+    /// Records the start of an HA cycle, so that health checks treat the loop as running while the cycle waits for the
+    /// DCS.
     func recordCycleStart(at start: Moment) {
         rateLimiter.recordCycleStart(at: start)
         statusHolder.setNextCycleDeadline(start + settings.loopWait)

@@ -152,8 +152,8 @@ final class StatusPublisher {
         return ClusterStatus(leaderLSN: position, slots: slots, retainedSlots: retained.kept)
     }
 
-    /// Returns the positions of this server's slots. `ownLSN` is added under this member's slot name, for the members that keep
-    /// a slot for it.
+    /// Returns the LSN of each replication slot on this server. `ownLSN` is included under this member's own slot name,
+    /// because other members can keep a slot for this member.
     func slotPositions(ownLSN: LSN?) -> [String: LSN] {
         var slots = postgres.latest.slotLSNs
         slots[me.slotName] = ownLSN
@@ -178,8 +178,8 @@ final class StatusPublisher {
         _ = await dcs.writeHistory(history, over: stored, by: lease.dcsRequestDeadline())
     }
 
-    /// The WAL position from which the other members compute their lag. A standby leader reports none until its leader race is
-    /// over, so that it does not overwrite another leader's position.
+    /// The LSN against which the other members measure their replication lag. On a standby leader it is nil until the
+    /// leader race is over, to avoid overwriting another leader's LSN.
     private var leaderLSN: LSN? {
         postgres.primaryLSN
             ?? (memory.role == .standbyLeader && lease.current.raceSnapshot == nil
@@ -190,7 +190,8 @@ final class StatusPublisher {
     /// is not listed is not allowed to take over (HA-212).
     private func publishFailsafeKey(by deadline: Moment) async {
         guard let members = failsafe.beginKeyUpdate() else { return }
-        // The lease file is written first, because the next agent process must also query every member that the key might list.
+        // Save the member list in the lease file first. If the agent restarts, it must request consent from every
+        // member that the `failsafe` key might list.
         guard await leaseFile.save() else {
             return log.warning("the failsafe key has to wait: the data directory can't be written to")
         }
@@ -205,8 +206,8 @@ final class StatusPublisher {
 }
 
 extension TimelineHistory {
-    /// Copies the times and leader names from the history in the DCS. The newest row names `leader` if it has no name yet or if
-    /// that leader began its timeline (HA-324 to HA-326).
+    /// Copies the timestamps and leader names from `stored`, the history in the DCS. Sets the leader of the newest row
+    /// to `leader` if that row has none, or if `beganNewestTimeline` is true (HA-324 to HA-326).
     mutating func merge(_ stored: TimelineHistory?, leader: MemberName, beganNewestTimeline: Bool) {
         for index in rows.indices.dropLast(beganNewestTimeline ? 1 : 0) {
             if let known = stored?.rows.first(where: {

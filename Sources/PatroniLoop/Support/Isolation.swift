@@ -4,8 +4,8 @@
 // another never suspends by itself. A method that starts a task, directly or indirectly, takes that actor as its `isolation`
 // parameter. The task captures the parameter (`_ = isolation`) and therefore runs on the same actor.
 
-/// Returns a Sendable closure that runs `work` on the actor whose `isolation` parameter `work` captures. Use it to pass a
-/// component's method to `async let` or to a port.
+/// Wraps `work` in a Sendable closure that runs on the caller's actor. `work` must capture the caller's `isolation`
+/// parameter. Use the result to pass a component's method to `async let` or to a port.
 func bindToActor<Value: Sendable>(
     @_inheritActorContext _ work: @escaping @Sendable @isolated(any) () async -> Value
 ) -> @Sendable () async -> Value {

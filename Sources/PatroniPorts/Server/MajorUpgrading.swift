@@ -35,15 +35,16 @@ package protocol MajorUpgrading: Sendable {
     func cloneUpgradedCluster(
         from leader: Member, _ plan: MajorUpgrade, deletion: OldDataDeletion
     ) async throws(JobFailure) -> UpgradedCloneResult
-    /// Deletes a replica's copy of the old cluster. The caller must have seen an up-to-date replica of the new cluster.
+    /// Deletes this replica's pre-upgrade data. The caller must first verify that the upgraded cluster has an
+    /// up-to-date replica.
     func deletePreUpgradeData() async
 }
 
 /// Whether a member can delete the old cluster before it has a copy of the new one.
 package enum OldDataDeletion: Sendable, Hashable {
     case forbidden
-    /// Another replica already has the new cluster. The old data is deleted if it is in the way of the clone and
-    /// contains nothing that exists only on this member.
+    /// Deletion is allowed if the clone requires it and the old data contains nothing unique to this member. Another
+    /// replica already has the upgraded cluster.
     case allowedIfRedundant
     /// An operator has requested the reinitialization.
     case requestedByOperator

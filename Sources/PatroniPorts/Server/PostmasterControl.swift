@@ -24,8 +24,8 @@ package protocol PostmasterControl: Sendable {
 
     /// Suspends all server processes, so that PostgreSQL neither accepts nor acknowledges anything.
     func suspend() async
-    /// Resumes the suspended server unless the deadline `end` has passed, because after that time this member might
-    /// have lost the leader lock. Returns whether the server was resumed.
+    /// Resumes the suspended server and returns true. Returns false without resuming if `end` has passed, because this
+    /// member might have lost the leader lock by then.
     func resume(before end: Moment?) async -> Bool
     /// Returns whether a process of the suspended server is running, which means that another program has sent it SIGCONT.
     func hasRunningProcesses() async -> Bool

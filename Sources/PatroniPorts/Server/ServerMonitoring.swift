@@ -7,13 +7,14 @@ import PatroniSupport
 
 /// Reports the state of the local server and its data directory.
 package protocol ServerMonitoring: Sendable {
-    /// Yields a value whenever a new HA cycle might find a change, for example after the postmaster has exited or a
-    /// slot has been created.
+    /// Signals that the server's state might have changed, for example because the postmaster has exited or a slot has
+    /// been created.
     var changeEvents: AsyncStream<Void> { get }
 
     /// Returns the state of the data directory and the server. A replica that is not on `leaderTimeline` is queried twice.
     func observe(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerObservation
-    /// Performs the final check before an unresponsive primary is killed. The check normally ends well before `deadline`.
+    /// Checks whether an unresponsive primary is still alive, before the agent decides to kill it. The check normally
+    /// returns well before `deadline`.
     func checkLiveness(by deadline: Moment) async -> PrimaryLiveness
     /// Returns the server's status for the REST API. The query uses a dedicated connection, so other work cannot delay it.
     func readStatusForRESTAPI(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerStatusQueryResult

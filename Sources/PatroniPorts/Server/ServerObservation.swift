@@ -17,16 +17,16 @@ package struct ServerObservation: Sendable {
     package var parametersPendingRestart: JSONObject
     /// The point at which the running server's timeline began. It is nil on timeline 1 and if the history file is unreadable.
     package var timelineOrigin: TimelineHistory.Row?
-    /// The address of the running server, if it differs from the configured address. A changed address takes effect
-    /// only at the next start.
+    /// The address of the running server, or nil if it equals the configured address. The two differ after the
+    /// configured address has changed, until PostgreSQL is restarted.
     package var connectAddress: Endpoint?
     /// The identifier of an upgraded cluster that has not replaced the data directory yet. After a crash of the agent, the
     /// upgrade plan in the DCS determines whether that cluster is activated or removed.
     package var stagedUpgradedClusterID: SystemIdentifier?
     /// Whether a copy of the cluster from before a major upgrade has yet to be deleted.
     package var hasPreUpgradeDataCopy = false
-    /// Whether the postmaster received a promotion request, possibly before the agent restarted, and is not a primary
-    /// yet.
+    /// Whether the postmaster has received a promotion request but is not a primary yet. The request might have come
+    /// from a previous agent process.
     package var hasPromotionRequest = false
     /// Whether the postmaster was suspended by this agent or by the previous agent process.
     package var isSuspended = false

@@ -20,7 +20,8 @@ package struct ServerStatusQueryResult: Sendable, Hashable {
 }
 
 extension StatusSnapshot {
-    /// Returns this snapshot updated with the reading, if that is newer than the HA loop's last observation.
+    /// Returns a copy of this snapshot with the result of a status query applied. The server status is replaced only if
+    /// the query is at least as recent as the HA loop's last observation.
     package func updated(with reading: ServerStatusQueryResult) -> StatusSnapshot {
         var fresh = self
         fresh.walSenders = reading.walSenders
@@ -38,9 +39,9 @@ extension StatusSnapshot {
 }
 
 extension ServerStatus {
-    /// Returns this status with the timeline from `seen` if that timeline is newer, because replay never returns to an
-    /// older timeline while PostgreSQL runs. If replication connections are rejected, the HA loop might have seen a
-    /// newer timeline than this reading. Other members use the reported timeline to evaluate this member's WAL.
+    /// Returns this status with the timeline of `seen` if that timeline is newer. A running replica never returns to an
+    /// older timeline, but a query can report one while replication connections are rejected. Other members rely on the
+    /// reported timeline to evaluate this member's WAL.
     fileprivate func keepingNewerTimeline(from seen: ServerStatus) -> ServerStatus {
         guard case .running(var server) = self, !server.isPrimary, let start = server.postmasterStartTime,
             case .running(let earlier) = seen, earlier.postmasterStartTime == start, let newest = earlier.timeline,

@@ -5,8 +5,8 @@ import PatroniSupport
 
 /// The server's status from the SQL query, or from the agent's own state if there is no query result.
 package struct ServerSummary: Sendable {
-    /// The query result. It is nil if there is none, or if the HA loop is stuck and the result might belong to an
-    /// earlier role.
+    /// The result of the status query. It is also nil if the HA loop is stuck, because the server's role might have
+    /// changed since the query.
     package let queryResult: RunningServer?
     /// The member state. Nil is reported as `unknown`, which means that PostgreSQL should be running but does not
     /// respond (API-066).

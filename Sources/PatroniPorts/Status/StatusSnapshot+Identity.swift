@@ -1,4 +1,4 @@
-// The identity by which members check that an address belongs to the member that they expect.
+// The identity that lets other members verify that they have reached the intended member.
 
 import PatroniClusterModel
 

@@ -47,10 +47,10 @@ package struct StatusSnapshot: Sendable, Hashable {
     package var dcsLastSeen: Int64
     /// The last known `failsafe` map, or nil if the key holds no map (API-064).
     package var failsafeMembers: [MemberName: String]?
-    /// When failsafe mode ends, either for this primary or for a primary that this member gave its consent to
-    /// (API-080).
+    /// The time until which failsafe mode is active on this member, either as the primary or as a member that has
+    /// accepted the primary's failsafe request (API-080).
     package var failsafeActiveUntil: Moment?
-    /// The other member that last sent a failsafe request to this one.
+    /// The leader whose failsafe request this member last accepted.
     package var failsafeLeader: MemberName?
 
     // MARK: Member
@@ -77,9 +77,10 @@ package struct StatusSnapshot: Sendable, Hashable {
 
     /// Sealed failover counters since the agent started.
     package struct SealedFailoverCounts: Sendable, Hashable {
-        /// How often this member took over from an unreachable leader.
+        /// The number of times that this member took over from an unreachable leader.
         package var takeovers: Int64 = 0
-        /// How often PostgreSQL was suspended because neither enough standbys nor the DCS responded.
+        /// The number of times that PostgreSQL was suspended because the DCS was unreachable and too few standbys
+        /// responded.
         package var suspensions: Int64 = 0
         package init() {}
     }
@@ -129,7 +130,7 @@ package struct StatusSnapshot: Sendable, Hashable {
     package func isHALoopRunning(at now: Moment) -> Bool { now < nextCycleDueAt + settings.ttl }
 }
 
-/// Passes snapshots from the agent to the REST API without either waiting for the other.
+/// Holds the latest status snapshot. The agent writes it and the REST API reads it, without waiting for each other.
 package final class StatusHolder: Sendable {
     private struct VersionedSnapshot {
         var snapshot: StatusSnapshot

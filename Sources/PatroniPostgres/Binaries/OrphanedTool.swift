@@ -38,8 +38,8 @@ struct OrphanedTool: Sendable, Hashable, CustomStringConvertible {
         } ?? nil
     }
 
-    /// Returns whether the process is pg_basebackup's WAL streamer and its session leader has exited. Such a process
-    /// would run indefinitely.
+    /// Returns whether the process is a WAL streamer whose parent pg_basebackup, the session leader, has exited. Such a
+    /// streamer would run indefinitely.
     private static func isOrphanedWALStreamer(_ process: ProcessEntry) -> Bool {
         process.sessionID != process.pid && ProcessTable.entry(process.sessionID)?.isAlive != true
     }

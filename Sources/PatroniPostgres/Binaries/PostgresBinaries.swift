@@ -26,7 +26,7 @@ package struct PostgresBinaries: Sendable, Hashable {
     /// Arguments that precede every command, such as `setpriv …`. Tests use them to switch to another user, because
     /// tests run as root and PostgreSQL refuses to run as root.
     package var commandPrefix: [String] = []
-    /// The output mode for runs that do not specify one.
+    /// How a program's output is handled if the caller of `run` passes no `output`.
     var defaultOutput: ProgramOutput = .captured
 
     package init(binDirectory: FilePath, programNames: [String: String] = [:]) {

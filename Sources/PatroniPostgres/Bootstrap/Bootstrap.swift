@@ -45,11 +45,11 @@ struct BootstrapPlan: Sendable, Hashable {
     }
 
     var method: Method
-    /// The recovery settings for a restored backup that must first recover to a target.
+    /// The recovery settings from the custom method's `recovery_conf`, or nil if none apply.
     var recovery: RecoverySettings?
     var keepsExistingRecovery = false
-    /// Whether `hot_standby` is turned off because the restored cluster recovers and promotes itself. A hot standby
-    /// could refuse to start if some settings are too low.
+    /// Whether the first start uses `hot_standby = off`. This applies to a restored backup that promotes itself after
+    /// recovery, because a hot standby could refuse to start if some settings are too low.
     var disablesHotStandby = false
 
     var isCustom: Bool { method != .initdb }
@@ -110,8 +110,8 @@ struct Bootstrap: Sendable {
         var arguments = options.arguments + ["--pgdata=\(server.files.dataDirectory)"]
         let superuser = server.settings.superuser
         if !superuser.username.isEmpty { arguments.append("--username=\(superuser.username)") }
-        // initdb's password file is created next to the passfile, because that is the only directory that the agent is
-        // certain to be able to write to.
+        // Create initdb's password file next to the passfile. No other directory is guaranteed to be writable by the
+        // agent.
         let passwordFile = superuser.password == nil ? nil : server.settings.passfile.appendingSuffix(".initdb")
         if let passwordFile, let password = superuser.password {
             let files = server.files

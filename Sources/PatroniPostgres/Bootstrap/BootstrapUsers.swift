@@ -9,8 +9,8 @@ struct BootstrapUsers: Sendable {
     let server: LocalServer
     let binaries: PostgresBinaries
 
-    /// Creates or alters the superuser, replication and rewind roles, and runs the `post_bootstrap` script `hook`.
-    /// `local` is the superuser's connection string for the local server.
+    /// Creates or alters the superuser, replication and rewind roles, and runs `postBootstrapScript`. `local` is the
+    /// superuser's connection string for the local server.
     func createRoles(
         on local: ConnectionString, postBootstrapScript: String?, by deadline: Moment
     ) async throws(BootstrapError) {

@@ -36,7 +36,7 @@ struct Bootstrapper {
         preparer = DataDirectoryPreparer(base)
     }
 
-    // MARK: a new cluster
+    // MARK: Creating a new cluster
 
     func bootstrap(_ settings: BootstrapSettings) async throws(JobFailure) {
         let initialSettings = instance.settings
@@ -88,7 +88,9 @@ struct Bootstrapper {
         try? await controller.checkpoint(by: time.now + .seconds(60))
     }
 
-    /// Runs initdb or the custom bootstrap method. If the method starts a server, the agent must not adopt it or rewrite its files.
+    /// Runs initdb or the custom bootstrap method, and returns whether the method has already completed recovery.
+    /// Postmaster discovery is suspended meanwhile, so that the agent does not adopt or reconfigure a server started by
+    /// the method.
     private func runBootstrapMethod(_ bootstrap: Bootstrap) async throws(JobFailure) -> Bool {
         try await tracker.withDiscoverySuspended { () async throws(JobFailure) -> Bool in
             do throws(BootstrapError) { return try await bootstrap.run() } catch {
@@ -142,7 +144,7 @@ struct Bootstrapper {
         }
     }
 
-    // MARK: a replica
+    // MARK: Creating a replica
 
     func clone(from source: Member?) async throws(JobFailure) {
         try await clone(from: source, onlyBaseBackup: false)
@@ -199,7 +201,7 @@ struct Bootstrapper {
         }
     }
 
-    // MARK: removal
+    // MARK: Removing the data directory
 
     func removeDataDirectory() async throws(JobFailure) {
         if let refusal = JobToken.current.reasonToAbort(at: time.now) {

@@ -1,6 +1,6 @@
-// A marker file that records a clone in progress and the directories that it writes to. pg_basebackup fills tablespace
-// and WAL directories before the data directory, so after a failure only this file shows where they are. All functions
-// block.
+// A marker file that records a clone in progress and its target directories. pg_basebackup fills tablespace and WAL
+// directories before the data directory, so after a failed clone only the marker shows which directories to clean up.
+// All functions perform blocking I/O.
 
 import PatroniPlatform
 import PatroniSupport
@@ -8,8 +8,8 @@ import SystemPackage
 
 /// A marker file that exists next to the data directory while a clone is in progress.
 struct CloneMarker: Sendable, Hashable {
-    /// The tablespace and WAL directories that the clone writes to and that were empty before it started. All files in
-    /// these directories therefore belong to the clone.
+    /// The clone's tablespace and WAL directories. Only directories that were empty before the clone are listed, so all
+    /// their files belong to the clone.
     var directories: [ExternalDirectory] = []
 
     private static let header =
@@ -17,8 +17,8 @@ struct CloneMarker: Sendable, Hashable {
 
     static func path(_ data: FilePath) -> FilePath { data.appendingSuffix(".copying") }
 
-    /// Reads the marker. Returns nil if no clone is in progress or if the marker could not be written, which is common
-    /// when a volume is mounted at the data directory.
+    /// Reads the marker file. Returns nil if there is none. The file can be missing even during a clone, because it
+    /// often cannot be created when the data directory is a mount point.
     static func read(_ data: FilePath) -> CloneMarker? {
         guard let text = try? FileReading.text(path(data)) else { return nil }
         return CloneMarker(

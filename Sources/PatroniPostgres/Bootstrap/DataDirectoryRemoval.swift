@@ -45,15 +45,15 @@ package enum RemovalOutcome: Sendable, Hashable {
 }
 
 package enum DataDirectoryRemoval {
-    /// Removes the directory together with its WAL and tablespace directories, including those of a failed clone. If
-    /// the directory cannot be removed, it is renamed. `version` is the major version to assume if the directory does
-    /// not record one.
+    /// Removes the data directory and its WAL and tablespace directories, including those of a failed clone. If removal
+    /// fails, the directory is renamed instead. `version` is the PostgreSQL major version to assume if `PG_VERSION`
+    /// cannot be read.
     package static func remove(_ path: FilePath, version: Int? = nil) async throws(RemovalError) -> RemovalOutcome {
         try await offPool { () throws(RemovalError) -> RemovalOutcome in try removeBlocking(path, version) }
     }
 
-    /// Renames the directory and the targets of its symbolic links by adding the suffix `.failed`. An existing
-    /// directory with that name is removed.
+    /// Adds the suffix `.failed` to the data directory and to its external WAL and tablespace directories. Any earlier
+    /// `.failed` directory is deleted first.
     static func moveAside(_ path: FilePath) async throws(RemovalError) -> FilePath {
         try await offPool { () throws(RemovalError) -> FilePath in try moveAsideBlocking(path) }
     }
@@ -137,7 +137,8 @@ package enum DataDirectoryRemoval {
         }
     }
 
-    /// Removes the contents of the directory. The marker from ``markForRemoval(_:)`` is removed last.
+    /// Removes the contents of the data directory. The renamed control file is deleted last, because it marks the
+    /// removal as unfinished.
     private static func removeContents(_ path: FilePath) throws(FileError) {
         let global = path.appending("global")
         for name in try FileReading.names(in: path) where name != "global" { try FileTree.remove(path.appending(name)) }

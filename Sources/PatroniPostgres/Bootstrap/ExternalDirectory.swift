@@ -1,6 +1,6 @@
-// The tablespace and WAL directories of a cluster that are outside its data directory. Other PostgreSQL clusters can
-// keep files in the same directories. Before anything is removed, the cluster's files are therefore identified by name,
-// and the directory is checked for use by another cluster. All functions block.
+// A cluster's tablespace and WAL directories outside its data directory. Other PostgreSQL clusters can share these
+// directories. Files are therefore removed only if their names match this cluster and no other cluster uses them. All
+// functions perform blocking I/O.
 
 import Glibc
 import PatroniPlatform
@@ -73,8 +73,8 @@ package struct ExternalDirectory: Sendable, Hashable {
         return "\(path)/\(first)\(more) is not of this database and stays"
     }
 
-    /// Moves this cluster's files to a sibling directory with the suffix `.failed`. An existing directory with that
-    /// name is removed. If this directory is the root of a volume, the files stay on the volume, in its `.failed`.
+    /// Moves this cluster's files to a sibling directory with the suffix `.failed`, replacing any earlier one. If this
+    /// directory is the root of a volume, the files move to a subdirectory named `.failed` instead.
     func moveAside(_ cluster: ClusterOnDisk, _ others: [ClusterOnDisk]) throws(FileError) {
         let isVolumeRoot = FileReading.exists(path.appending("lost+found"))
         let aside = isVolumeRoot ? path.appending(".failed") : path.appendingSuffix(".failed")
@@ -100,7 +100,7 @@ package struct ExternalDirectory: Sendable, Hashable {
 /// The location and version of a cluster, as read from its data directory.
 package struct ClusterOnDisk: Sendable, Hashable {
     var dataDirectory: FilePath
-    /// The major version, or nil if the directory does not record it.
+    /// The PostgreSQL major version, or nil if it is unknown.
     var version: Int?
 
     package init(_ dataDirectory: FilePath, version: Int? = nil) {

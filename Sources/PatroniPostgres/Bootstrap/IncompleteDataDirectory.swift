@@ -12,9 +12,9 @@ enum IncompleteDataDirectory {
     /// Returns whether the directory is incomplete and unused, so that the next clone may replace it. This call blocks.
     static func isAbandoned(_ data: FilePath) -> Bool { isIncomplete(at: data) && !isInUse(data) }
 
-    /// Returns whether the data directory is a partial clone or is partly removed. A directory counts as complete if a
-    /// server has ever started in it. It also counts as complete if it has a control file, unless pg_basebackup had not
-    /// yet flushed its files to disk.
+    /// Returns whether the data directory is partly cloned or partly removed. Unless a removal has begun, the directory
+    /// counts as complete if a server has ever started in it, or if it has a control file and no unfinished
+    /// pg_basebackup manifest.
     private static func isIncomplete(at data: FilePath) -> Bool {
         func has(_ name: String) -> Bool { FileReading.exists(data.appending(name)) }
         let hasControl = has("global/pg_control")

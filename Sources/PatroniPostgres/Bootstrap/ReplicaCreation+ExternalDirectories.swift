@@ -26,14 +26,14 @@ extension ReplicaCreation {
             let nonEmpty = all.filter {
                 FileReading.exists($0.path) && (try? FileReading.names(in: $0.path))?.isEmpty != true
             }
-            // Keep the directories that an earlier clone recorded in the marker file, because a method with `keep_data`
-            // resumes that clone.
+            // Keep the directories that an earlier clone recorded in the marker file. A replica creation method with
+            // `keep_data` resumes the earlier clone.
             let earlier = CloneMarker.read(data)?.directories ?? []
             let record = CloneMarker(
                 directories: all.filter { !nonEmpty.contains($0) && !earlier.contains($0) } + earlier)
             do throws(FileError) {
-                // The parent directory is created as pg_basebackup would create it. This is skipped for root, because
-                // the server's user would not own the directory.
+                // Create the parent directory, as pg_basebackup would. Skip this when running as root, because the
+                // PostgreSQL user would not own the directory.
                 if SystemInfo.userID != 0 { try FileTree.create(data.parent, mode: 0o755) }
                 try record.write(data)
             } catch {

@@ -36,7 +36,7 @@ package struct ReplicaCreation: Sendable {
     let time: any TimeSource
     let logger: Logger
 
-    /// In a standby cluster, the methods listed in `standby_cluster` take precedence.
+    /// If `standbyCluster` lists replica creation methods, they replace the methods in the server's settings.
     package init(
         _ server: LocalServer, _ binaries: PostgresBinaries, in standbyCluster: StandbyClusterSource? = nil,
         logger: Logger,
@@ -57,9 +57,9 @@ package struct ReplicaCreation: Sendable {
             && server.settings.replicaMethodSections[method]?["no_leader"].flatMap(Tags.parseBoolean) == true
     }
 
-    /// Tries the methods in order and returns the name of the first that succeeds. If `source` is nil, only methods
-    /// that need no member are tried. `onlyBaseBackup` corresponds to `--from-leader`. Cancelling the task terminates
-    /// the running tool.
+    /// Tries the replica creation methods in order and returns the name of the first that succeeds. If `source` is nil,
+    /// only `no_leader` methods are tried. `onlyBaseBackup` restricts the methods to pg_basebackup, as `--from-leader`
+    /// requires. Cancelling the task terminates the running tool.
     func create(from source: Endpoint?, onlyBaseBackup: Bool = false) async throws(ReplicaCreationError)
         -> String
     {

@@ -20,8 +20,8 @@ struct ScriptStartedServer: Sendable {
         return ScriptStartedServer(postmaster: postmaster, binaries: binaries)
     }
 
-    /// Waits until the server has finished recovery and is a primary. Restarting the server before that would lose a
-    /// recovery target that only the bootstrap script has set.
+    /// Waits until the server has finished recovery and is a primary. An earlier restart would lose the recovery
+    /// target, which is known only to the bootstrap script.
     func waitForEndOfRecovery() async throws(PostmasterError) {
         let time = postmaster.time
         let reader = ControlDataReader(dataDirectory: postmaster.dataDirectory, binaries: binaries, time: time)

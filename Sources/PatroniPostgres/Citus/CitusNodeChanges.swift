@@ -3,8 +3,8 @@
 import PatroniClusterModel
 
 /// Computes `pg_dist_node` changes that respect three Citus constraints. Two rows cannot have the same address. The
-/// primary's row is never removed. Rows can be added or removed only while the metadata of all primaries is in sync,
-/// which is not the case in a transaction that has changed a node's address.
+/// primary's row is never removed. A transaction cannot add or remove rows after it has changed a node's address,
+/// because the metadata of the primaries is then out of sync.
 enum CitusNodeChanges {
     /// Returns the `pg_dist_node` changes to apply. If `makesPrimaryUnreachable` is true, the primary gets an
     /// unreachable address, so that statements block until the transaction ends (HA-333). `transactionHasMovedNode` is
@@ -35,8 +35,8 @@ enum CitusNodeChanges {
         while !unusedRows.isEmpty, !missing.isEmpty {
             changes.append(.updateAddress(id: unusedRows.removeFirst().id, to: missing.removeFirst()))
         }
-        // Rows cannot be added or removed in a transaction that changes an address. The next periodic comparison adds
-        // or removes them.
+        // Citus cannot add or remove rows in a transaction that changes an address. Leave those rows to the next
+        // periodic reconciliation with the DCS.
         if transactionHasMovedNode || !changes.isEmpty { return changes }
         return unusedRows.map { .remove($0.address) }
             + missing.map { .add($0, group: desired.group, isPrimary: false) }

@@ -38,9 +38,8 @@ actor CitusNodeManager: CitusNodeTable {
         startProcessing()
     }
 
-    /// Handles a switchover notification from a Citus worker. If the worker is about to stop its primary, this method
-    /// waits until that primary has an unreachable address in `pg_dist_node`, which blocks its clients. Otherwise it
-    /// returns immediately.
+    /// Handles a switchover notification from a Citus worker. For `beforeDemote`, this method waits until the worker's
+    /// clients are paused by an unreachable address in `pg_dist_node`. For other notifications, it returns immediately.
     func handle(_ notice: CitusWorkerNotification, topology desired: CitusTopology) async {
         let number = queue.enqueue(notice, desired, at: time.now)
         startProcessing()
@@ -135,9 +134,9 @@ actor CitusNodeManager: CitusNodeTable {
         // Any open transaction was rolled back when the previous connection closed.
         queue.clearTransaction()
         let newConnection = try await openConnection(min(deadline, time.now + .seconds(3)))
-        // Commit without waiting for a synchronous standby. This is safe because `pg_dist_node` is reconciled again
-        // after every failover. Otherwise a coordinator standby that is down, as after a failover, would block the
-        // clients of a worker.
+        // Commit without waiting for a synchronous standby. Otherwise a failed coordinator standby would keep the
+        // worker's clients blocked. Losing the commit is safe, because `pg_dist_node` is reconciled again after every
+        // failover.
         try await newConnection.execute("SET synchronous_commit = local", by: deadline)
         connection = newConnection
         return newConnection

@@ -1,4 +1,5 @@
-// Schedules changes to `pg_dist_node` and limits how long clients are blocked. This code uses no clock and no SQL.
+// Schedules changes to `pg_dist_node` and limits how long a worker's switchover can block clients. The caller supplies
+// the current time and runs the SQL.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -48,9 +49,8 @@ struct CitusUpdateQueue: Sendable {
         return add(desired, notice)
     }
 
-    /// Queues an update for each Citus group in the topology that was read from the DCS. A group is skipped if its
-    /// worker has sent a switchover notification since that read, or if the update for an earlier notification is
-    /// incomplete.
+    /// Queues an update for each Citus group, based on a topology read from the DCS. Skips a group that has sent a
+    /// switchover notification since the read, or that still has a switchover in progress.
     mutating func reconcile(_ all: [CitusTopology], readAt seen: Moment) {
         for desired in all where transaction?.group != desired.group {
             if let noticed = lastNotificationTimeByGroup[desired.group], noticed >= seen { continue }
@@ -95,6 +95,6 @@ struct CitusUpdateQueue: Sendable {
                 deadline: now + (update.switchoverNotification?.clientPauseTimeout ?? .zero)) : nil
     }
 
-    /// Records that the agent or the server rolled back the transaction.
+    /// Records that the open `pg_dist_node` transaction was rolled back.
     mutating func clearTransaction() { transaction = nil }
 }

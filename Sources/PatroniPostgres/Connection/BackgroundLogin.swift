@@ -19,15 +19,15 @@ actor BackgroundLogin {
     }
 
     private static let timeout: Duration = .seconds(30)
-    /// How long the error of a failed attempt is returned to callers before a new attempt starts. An older error might
-    /// not reflect the server's current state.
+    /// How long `connect` can return the error of an attempt that failed in the background. After this time, the error
+    /// might be stale, so `connect` starts a new attempt.
     private static let cachedFailureLifetime: Duration = .seconds(3)
 
     private let time: any TimeSource
     private let sessionSetupSQL: String?
     private var attempt: Attempt?
 
-    /// `setup` is SQL that runs on each new connection.
+    /// `sessionSetupSQL` runs once on each new connection.
     init(sessionSetupSQL: String? = nil, time: any TimeSource) {
         self.sessionSetupSQL = sessionSetupSQL
         self.time = time

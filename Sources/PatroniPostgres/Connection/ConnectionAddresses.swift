@@ -14,7 +14,7 @@ package enum ConnectionPurpose: String, Sendable, Hashable {
 }
 
 extension PostgresSettings {
-    /// Returns the agent's superuser connection to the local server (CFG-111, HA-318).
+    /// Returns the connection string for the agent's superuser connection to the local server (CFG-111, HA-318).
     package func localConnection(_ purpose: ConnectionPurpose, statementTimeout: Bool = true) -> ConnectionString {
         var connection = localAddress(usesUnixSocket: usesUnixSocket)
         addCredentials(superuser, to: &connection)
@@ -43,18 +43,19 @@ extension PostgresSettings {
     }
 
     /// Returns the connection string for a replication connection to the local server (CFG-112). If `asSuperuser` is
-    /// true, it uses the superuser, which works only if pg_hba.conf allows that.
+    /// true, the superuser replaces the replication user, which pg_hba.conf must allow.
     func localReplicationConnection(asSuperuser: Bool = false) -> ConnectionString {
         replicationConnection(
             localAddress(usesUnixSocket: usesUnixSocketForReplication), as: asSuperuser ? superuser : replication)
     }
 
-    /// A replication connection to another member's server.
+    /// Returns the connection string for a replication connection to another member's server.
     func replicationConnection(to endpoint: Endpoint) -> ConnectionString {
         replicationConnection(to: ServerAddress(endpoint))
     }
 
-    /// Returns a replication connection to another server. If the address lists several hosts, the primary is selected.
+    /// Returns the connection string for a replication connection to another server. If the address lists several
+    /// hosts, libpq connects to the primary.
     package func replicationConnection(to server: ServerAddress) -> ConnectionString {
         var address = ConnectionString()
         address["host"] = server.host

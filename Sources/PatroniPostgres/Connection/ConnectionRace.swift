@@ -76,8 +76,8 @@ struct ConnectionRace {
         return all.combinedError
     }
 
-    /// One error that combines the messages of all failed attempts and has the most informative failure kind. For
-    /// example, a rejected login is more informative than a timeout, because it proves that a server is running.
+    /// A single error with the messages of all failed attempts. Its kind comes from the most informative failure. For
+    /// example, a rejected login outranks a timeout, because a rejection proves that a server is running.
     private var combinedError: SQLError {
         var kind = SQLError.ConnectFailure.other
         var messages: [String] = []

@@ -52,8 +52,8 @@ final class LibpqHandle {
         return names
     }()
 
-    /// Whether the connection is still open after consuming the input that arrived between statements, such as notices
-    /// or a termination message followed by EOF.
+    /// Whether the connection is still open. The check first consumes any pending input from the server, such as
+    /// notices or a termination message followed by EOF.
     var isStillOpen: Bool {
         for _ in 0..<100 where PQstatus(pgConn) == CONNECTION_OK {
             var socket = pollfd(fd: PQsocket(pgConn), events: Int16(POLLIN), revents: 0)
@@ -119,7 +119,8 @@ final class LibpqHandle {
         // If the connection fails, libpq generates a result that has no SQLSTATE.
         guard let state = field(Int32(UInt8(ascii: "C"))) else { return .connectionLost(lastErrorMessage) }
         let text = field(Int32(UInt8(ascii: "M"))) ?? lastErrorMessage
-        // The server closes the connection after these errors: shutdown, crash, dropped database or recovery conflict.
+        // The server closes the connection after these SQLSTATEs, which report a shutdown, a crash, a dropped database
+        // or an idle session timeout.
         if ["57P01", "57P02", "57P03", "57P04", "57P05"].contains(state) { return .connectionLost(text) }
         return .server(
             ServerErrorResponse(

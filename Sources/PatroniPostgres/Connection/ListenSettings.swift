@@ -1,5 +1,5 @@
-// The addresses of a running server. They can differ from the configured addresses, which take effect at the next
-// start.
+// The addresses on which a running PostgreSQL server listens. They can differ from the configured addresses until the
+// next restart.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -51,8 +51,8 @@ extension PostmasterFile {
         var actual = desired
         if let port, port != desired.port {
             actual.port = port
-            // Correct the port of the connect address only if it is configured to equal the listen port. If clients use
-            // a different port, only the configuration specifies it.
+            // Use the actual port in `connectAddress` only if the configured connect port equals the configured listen
+            // port. A separate connect port cannot be derived from `postmaster.pid`.
             if desired.connectAddress.port == desired.port { actual.connectAddress.port = port }
             if let socketDirectory { actual.socketDirectories = socketDirectory }
         }

@@ -1,4 +1,4 @@
-// A statement that is executed often enough to be planned in advance.
+// A prepared statement for SQL that the agent runs frequently.
 
 /// A named statement that is prepared once per connection.
 package struct PreparedStatement: Sendable, Hashable {

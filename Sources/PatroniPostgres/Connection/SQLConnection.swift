@@ -1,5 +1,5 @@
 // One connection to PostgreSQL. Each connection has a dedicated thread, so that a hung server blocks nothing else. The
-// thread waits in poll(2) until the caller's deadline, except while it opens a client session.
+// thread waits in poll(2) until the caller's deadline. Only `openClientSession` uses a blocking libpq call to connect.
 
 import CLibpq
 import Glibc
@@ -15,7 +15,8 @@ package actor SQLConnection {
     private nonisolated let cancellationWakeUp: PollWakeUpEvent
     private var handle: LibpqHandle?
     private var preparedStatements: Set<PreparedStatement> = []
-    /// The session's parameters, or nil on a replication connection, which does not accept SQL.
+    /// The PostgreSQL parameters that the agent sets for this session. Nil on a replication connection, which does not
+    /// accept SQL.
     private var session: SessionParameters?
 
     /// The server version in `server_version_num` format, such as 150018. It is set when the connection is established.
@@ -120,8 +121,8 @@ package actor SQLConnection {
         try await runCancellably { connection throws(SQLError) in try connection.run(script: script, deadline) }
     }
 
-    /// Runs a command that starts a replication stream, reads only the start of the stream and closes the connection.
-    /// Throws the server's error if the server sends one instead of data.
+    /// Tests whether a replication stream can start, by running `command`, waiting up to `timeout` for data and closing
+    /// the connection. Throws the server's error if the stream fails to start.
     nonisolated func probeReplicationStream(_ command: String, for timeout: Duration, by deadline: Moment)
         async throws(SQLError)
     {
@@ -190,8 +191,8 @@ package actor SQLConnection {
 // MARK: client sessions
 
 extension SQLConnection {
-    /// Connects as psql does, for a user's own statements: the session keeps its configured parameters, notices go to
-    /// standard error, and the error has libpq's message unchanged. Only `connect_timeout` limits the wait.
+    /// Opens a connection for a user's own SQL, as psql would. The agent's session parameters are not applied, notices
+    /// go to standard error, and errors keep libpq's exact message. Only `connect_timeout` limits the wait.
     ///
     /// - Parameter connectionString: Keywords and values, or a URI.
     package static func openClientSession(_ connectionString: String) async throws(SQLError) -> SQLConnection {
@@ -275,7 +276,8 @@ extension SQLConnection {
     ) throws(SQLError) -> [SQLRow] {
         guard isOpen, let handle else { throw .alreadyClosed }
         if Task.isCancelled { throw .cancelled }
-        // The deadline can pass while the request is queued behind another statement. The connection remains usable.
+        // The deadline might have passed while this request waited behind another statement. Nothing has been sent yet,
+        // so the connection stays open.
         if time.now >= deadline { throw .timedOut(Self.shortenedForErrorMessage(what)) }
         do throws(SQLError) {
             guard send(handle.pgConn) == 1 else { throw .connectionLost(handle.lastErrorMessage) }

@@ -2,7 +2,8 @@
 
 import CLibpq
 
-/// Rows with the description of their columns. A statement that returns no result set has no columns.
+/// The rows that a statement returned, with the column names and types. A statement without a result set has no
+/// columns.
 package struct SQLResult: Sendable {
     package private(set) var columns: [String] = []
     /// The OID in `pg_type` of each column's type.

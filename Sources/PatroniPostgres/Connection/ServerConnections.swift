@@ -18,7 +18,8 @@ package final class ServerConnections {
     /// The connection for statements that can take longer than a status query.
     private var cachedMaintenanceConnection: SQLConnection?
     private let maintenanceLogin: BackgroundLogin
-    /// The address of the running server, if the settings specify a different address for its next start (CFG-283).
+    /// The address on which the running server still listens after the configured address has changed, or nil if the
+    /// two match (CFG-283).
     private(set) var runningAddress: ListenSettings?
 
     init(instance: LocalInstance, time: any TimeSource) {
@@ -68,9 +69,8 @@ package final class ServerConnections {
         return opened
     }
 
-    /// Runs `body` on the maintenance connection. If the connection turns out to be closed, `body` runs again on a new
-    /// connection, so `body` must be idempotent. The connection is not checked beforehand, which saves a thread switch
-    /// in every HA cycle.
+    /// Runs `body` on the maintenance connection. If that connection has been closed, `body` runs again on a new one,
+    /// so `body` must be idempotent. Not checking the connection beforehand saves a thread switch in every HA cycle.
     func withMaintenanceConnection<Value>(
         by deadline: Moment, _ body: (SQLConnection) async throws(SQLError) -> Value
     ) async throws(SQLError) -> Value {

@@ -2,9 +2,9 @@
 
 import PatroniSupport
 
-/// The parameters that the agent sets in each of its sessions. They are applied with `SET` after connecting, for two
-/// reasons. The valid names depend on the server version, and `SET LOCAL … TO DEFAULT` can still reveal the values that
-/// the server is configured with.
+/// The PostgreSQL parameters that the agent sets in each of its sessions. They are applied with `SET` after connecting,
+/// because the valid names depend on the server version. Using `SET` also lets the agent read the server's configured
+/// values with `SET LOCAL … TO DEFAULT`.
 package struct SessionParameters: Sendable {
     private var values: [(name: String, value: String)] = [
         // A replica rejects every query at the serializable isolation level.
@@ -32,7 +32,8 @@ package struct SessionParameters: Sendable {
     /// The `SET` statements. They take no snapshot, so a replica accepts them at any isolation level.
     var setStatementsSQL: String { values.map { "SET \($0.name) = \(SQLQuoting.literal($0.value));" }.joined() }
 
-    /// SQL that begins a transaction in which the parameters have their configured values.
+    /// SQL that begins a transaction and, within it, resets the agent's session overrides to the server's configured
+    /// values.
     var beginWithConfiguredValuesSQL: String { "BEGIN;" + values.map { "SET LOCAL \($0.name) TO DEFAULT;" }.joined() }
 
     /// The value of `PGOPTIONS` for PostgreSQL's client applications.
@@ -42,9 +43,9 @@ package struct SessionParameters: Sendable {
 }
 
 extension ConnectionString {
-    /// Returns a copy whose `options` turn `default_transaction_read_only` off if the connection requires a writable
-    /// server. libpq evaluates `target_session_attrs=read-write` before any `SET` can run, and would otherwise reject a
-    /// primary on which that parameter is on.
+    /// Returns a copy that turns `default_transaction_read_only` off at connection time if `target_session_attrs` is
+    /// `read-write`. libpq checks writability before any `SET` can run, so it would otherwise reject a primary that
+    /// defaults to read-only transactions.
     func overridingReadOnlyDefault() -> ConnectionString {
         guard self["target_session_attrs"] == "read-write" else { return self }
         var copy = self

@@ -17,8 +17,9 @@ struct StreamProbe: Sendable {
     /// How long to wait for data. An upstream that accepts the command may have nothing to send yet.
     private static let timeout: Duration = .milliseconds(300)
 
-    /// Returns the reason why streaming fails, or nil if the upstream would send WAL. The first test uses no
-    /// replication slot. The slot is tested only if that test succeeds, because a slot serves one connection at a time.
+    /// Returns the reason why streaming fails, or nil if the upstream would send WAL. Streaming is tested without the
+    /// replication slot first, because a slot serves only one connection at a time. If that works, it is tested with
+    /// the slot.
     func findStreamingObstacle(by deadline: Moment, time: any TimeSource = SystemTime()) async -> StreamingFailure? {
         let rest = "PHYSICAL \(startLSN) TIMELINE \(timeline)"
         if let found = await probe("START_REPLICATION \(rest)", by: deadline, time) { return found }

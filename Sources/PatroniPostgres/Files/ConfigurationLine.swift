@@ -1,6 +1,6 @@
 // Reads one line of postgresql.conf or of a file with the same syntax.
 
-/// A parameter assignment. The equals sign is optional.
+/// A `name = value` line in a PostgreSQL configuration file. The equals sign is optional.
 struct ConfigurationLine {
     /// The parameter name in lower case.
     let name: String

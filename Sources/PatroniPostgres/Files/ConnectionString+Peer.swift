@@ -36,7 +36,7 @@ package struct ServerAddress: Sendable, Hashable, CustomStringConvertible {
         .joined(separator: ",")
     }
 
-    /// One address for each host.
+    /// This address split into one address per host.
     var individualAddresses: [ServerAddress] {
         guard let hosts = host?.split(separator: ",").map(String.init), hosts.count > 1 else { return [self] }
         let ports = (port ?? "5432").split(separator: ",").map(String.init)
@@ -87,7 +87,8 @@ extension ConnectionString {
         if self[keyword] == nil { self[keyword] = value }
     }
 
-    /// Returns the string for a server or tool of the given version. The password is omitted if a passfile is set.
+    /// Returns the connection string without the keywords that PostgreSQL `version` does not support. The password is
+    /// omitted if a passfile is set.
     package func text(version: Int) -> String {
         var known = self
         for (keyword, since) in Self.minimumVersionByKeyword where version < since { known[keyword] = nil }

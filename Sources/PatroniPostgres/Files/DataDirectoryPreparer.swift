@@ -32,7 +32,8 @@ struct DataDirectoryPreparer {
         } catch { throw JobFailure(error.description) }
     }
 
-    /// - Parameter socketDirectories: The value of `unix_socket_directories`. Omit it for single-user mode, which has no sockets.
+    /// Removes empty lock files that would prevent PostgreSQL from starting. `socketDirectories` is the value of
+    /// `unix_socket_directories`. Omit it for single-user mode, which has no sockets.
     func removeEmptyLockFiles(socketDirectories: String? = nil) async {
         let settings = instance.settings
         let locks = BlankLockFiles.socketLocks(in: socketDirectories ?? "", port: settings.port)
@@ -41,9 +42,9 @@ struct DataDirectoryPreparer {
         }
     }
 
-    /// Removes empty lock files from the socket directories that PostgreSQL uses if the agent does not set
-    /// `unix_socket_directories`. Call this only after a failed start, because finding those directories requires
-    /// running the `postgres` binary.
+    /// Removes empty lock files from PostgreSQL's default socket directories, which apply if the agent does not set
+    /// `unix_socket_directories`. Call this only after a failed start, because the lookup has to run the `postgres`
+    /// binary.
     func removeEmptyLockFilesInDefaultDirectories(_ server: LocalServer) async {
         let values = OfflineSettingsReader(files: server.files, binaries: instance.binaries)
         await removeEmptyLockFiles(

@@ -21,8 +21,8 @@ enum HostBasedAuthentication {
             }.joined()
     }
 
-    /// Quotes a role name if necessary. An unquoted name could be read as a keyword, list, group, file or regular
-    /// expression. The format cannot escape a line break, so a name that contains one matches no role.
+    /// Quotes a role name for pg_hba.conf if it could be misread as a keyword, list, group, file or regular expression.
+    /// Line breaks cannot be escaped and become spaces, so such a name no longer matches the role.
     private static func quotedRole(_ name: String) -> String {
         name != "all" && SQLQuoting.identifierIfNeeded(name) == name
             ? name : name.escaping(["\n": " ", "\r": " "]).doubleQuoted

@@ -10,8 +10,8 @@ package struct LocalServer: Sendable, Equatable {
     var scope: String
     package var name: MemberName
     package var settings: PostgresSettings
-    /// The version in `server_version_num` format. For a stopped server, this is the version of the binaries, or that
-    /// in PG_VERSION if the two differ.
+    /// The PostgreSQL version in `server_version_num` format. For a stopped server, this is the version of the
+    /// binaries, unless the data directory's PG_VERSION file specifies a different one.
     package var version: Int
 
     package var files: ServerFiles { ServerFiles(settings) }
@@ -56,8 +56,8 @@ package struct ServerFiles: Sendable, Equatable {
         archiveStatusDirectory = walDirectory.appending("archive_status")
     }
 
-    /// Returns the path of the file's backup copy in the data directory, from which a cloned replica restores it
-    /// (CFG-257).
+    /// Returns the path of a configuration file's backup copy in the data directory. A cloned replica restores the file
+    /// from this copy (CFG-257).
     func backup(of file: FilePath) -> FilePath { dataDirectory.appending(file.fileName + ".backup") }
 
     /// Returns the paths in the data directory from which `file` can be restored: the agent's backup copy, then the

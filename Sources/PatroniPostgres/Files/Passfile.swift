@@ -28,8 +28,9 @@ enum Passfile {
         lines(text) == lines(Self.text(for: connection))
     }
 
-    /// Writes the WAL receiver's password to `postgresql.pgpass`. If that fails, for example on a full or read-only volume, it
-    /// writes the password to the data directory, where it stays until a later call succeeds. Blocking.
+    /// Writes the WAL receiver's password to the file specified by `postgresql.pgpass`. If that fails, for example on a
+    /// full or read-only volume, a fallback file in the data directory is used until a later call succeeds. This call
+    /// blocks.
     static func write(_ connection: ConnectionString, for server: LocalServer) throws(FileError)
         -> (path: FilePath, isChanged: Bool, warning: String?)
     {
@@ -44,8 +45,8 @@ enum Passfile {
         }
     }
 
-    /// Returns the fallback path in the data directory. Base backups and pg_rewind skip names that begin with
-    /// `pgsql_tmp`, so the password is not copied.
+    /// Returns the path of the fallback passfile in the data directory. Its name begins with `pgsql_tmp`, so base
+    /// backups and pg_rewind do not copy the password.
     static func fallbackPath(_ files: ServerFiles) -> FilePath { files.dataDirectory.appending("pgsql_tmp.pgpass") }
 
     private static func lines(_ text: String) -> Set<Substring> { Set(text.splitAtLineFeeds()) }

@@ -41,15 +41,16 @@ extension RecoveryConfiguration {
         $0 != "recovery_target_inclusive" && $0 != "recovery_target_action"
     }
 
-    /// The recovery settings that an operator is allowed to define in a file that the agent does not manage. Such a
-    /// value is left unchanged unless the agent's configuration also sets the parameter (HA-257).
+    /// The recovery settings that an operator can define in a file that the agent does not manage. The agent overrides
+    /// such a setting only if its own configuration also defines it (HA-257).
     private static let externallyConfigurableSettings: Set<String> = [
         "archive_cleanup_command", "promote_trigger_file", "recovery_end_command", "recovery_min_apply_delay",
         "restore_command",
     ]
 
-    /// Compares the running settings with the desired ones. `isFirstCheck` is true if the agent has just found the
-    /// server running, which forces one rewrite of the configuration (HA-260).
+    /// Returns whether the server needs a reload or a restart to apply the desired recovery settings. Pass
+    /// `isFirstCheck` if the agent has just found PostgreSQL already running, to force one rewrite of the configuration
+    /// (HA-260).
     static func requiredChange(
         to desired: RecoverySettings, from running: RunningRecoverySettings, _ server: LocalServer, isFirstCheck: Bool
     ) -> RequiredRecoveryAction {
@@ -131,8 +132,8 @@ extension RecoveryConfiguration {
         return nil
     }
 
-    /// libpq's defaults for omitted keywords. With them, a `primary_conninfo` that someone else wrote compares equal to
-    /// the agent's if both mean the same.
+    /// libpq's default values for omitted keywords. They are filled in before comparing, so that omitting a default
+    /// from `primary_conninfo` does not count as a difference.
     private static let libpqDefaults = [
         "sslmode": "prefer", "gssencmode": "prefer", "channel_binding": "prefer", "sslnegotiation": "postgres",
     ]

@@ -35,9 +35,9 @@ enum RecoveryConfiguration {
             ServerAddress(endpoint), slot: useSlots ? server.name.slotName : nil, parameters, server)
     }
 
-    /// Returns the settings with which a standby leader replicates from the remote server or its archive (HA-223,
-    /// HA-225). `first` is a remote host that is known to respond. That host is moved to the front of the host list,
-    /// because a WAL receiver would hang on an unresponsive host listed before it.
+    /// Returns the recovery settings with which a standby leader replicates from the remote server or its archive
+    /// (HA-223, HA-225). `first` is a remote host that is known to respond. It is listed first, because a WAL receiver
+    /// would hang on an unresponsive host and never try the next.
     static func following(
         remote: StandbyClusterSource, _ server: LocalServer, useSlots: Bool, first: ServerAddress? = nil
     ) -> RecoverySettings {
@@ -63,8 +63,8 @@ enum RecoveryConfiguration {
     }
 
     /// Settings that clear the recovery target, because a target in an included file would pause, promote or stop a
-    /// replica. These settings stay in the configuration after a promotion. They can change only at a server start, and
-    /// PostgreSQL would log an error at every reload if one were removed.
+    /// replica. They stay in the configuration after a promotion, because removing them requires a restart and
+    /// PostgreSQL would log an error at every reload until then.
     static let clearedTargetSettings: Parameters = [
         "recovery_target": "", "recovery_target_lsn": "", "recovery_target_name": "", "recovery_target_time": "",
         "recovery_target_timeline": "latest", "recovery_target_xid": "",

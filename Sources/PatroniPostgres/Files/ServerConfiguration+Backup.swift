@@ -33,9 +33,9 @@ extension ServerConfiguration {
         }
     }
 
-    /// Restores missing configuration files in a new data directory from their backup copies or from the files that
-    /// initdb wrote. `config_dir` can therefore be empty or missing. If pg_ident.conf has no source, it is created
-    /// empty.
+    /// Restores missing configuration files after the data directory has been created, so `config_dir` can be empty or
+    /// missing. Each file comes from its backup copy or from initdb's original. If pg_ident.conf has neither, it is
+    /// created empty.
     func restoreFromBackups(_ parameters: Parameters) async throws(FileError) {
         let files = server.files
         let saved = backedUpFiles(parameters)
@@ -52,8 +52,8 @@ extension ServerConfiguration {
         }
     }
 
-    /// Appends `bootstrap.pg_hba` to the file that initdb wrote, unless the configuration lists its own rules or names
-    /// a different file (CFG-131).
+    /// Appends the `bootstrap.pg_hba` rules to initdb's pg_hba.conf. Does nothing if `postgresql.pg_hba` is set or if
+    /// `hba_file` specifies a different file (CFG-131).
     func appendHBARules(_ lines: [String], _ parameters: Parameters) async throws(FileError) {
         let path = server.files.hostBasedAuthentication
         let isConfigured =

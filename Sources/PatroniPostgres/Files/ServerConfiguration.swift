@@ -49,8 +49,8 @@ struct ConfigurationChange: Sendable, Hashable {
 /// Manages the configuration files of one server.
 package struct ServerConfiguration: Sendable {
     let server: LocalServer
-    /// The lower-case names of parameters that the installed PostgreSQL supports but for which the agent has no
-    /// built-in validation rule. See ``KnownSettings``.
+    /// The lower-case names of the parameters that the installed PostgreSQL supports. A parameter without a built-in
+    /// validation rule is accepted if it is listed here.
     let serverSupportedSettingNames: Set<String>
     private var files: ServerFiles { server.files }
     private var writer: ServerFileWriter { ServerFileWriter(files: files) }
@@ -150,9 +150,8 @@ package struct ServerConfiguration: Sendable {
         )
     }
 
-    /// Writes only pg_hba.conf and pg_ident.conf, and returns whether PostgreSQL must be reloaded. The agent uses this
-    /// method if PostgreSQL rejects its login, because it cannot query and compare the other settings without a
-    /// connection.
+    /// Writes only pg_hba.conf and pg_ident.conf, and returns whether PostgreSQL must be reloaded. Use this method when
+    /// PostgreSQL rejects the agent's login, because the other settings cannot be compared without a connection.
     func applyAuthenticationFiles(_ parameters: Parameters) async throws(FileError) -> Bool {
         let access = authenticationFileContents(DesiredConfiguration(parameters: parameters))
         return try await changeFileUnlessJobCancelled(files.hostBasedAuthentication) { () throws(FileError) -> Bool in

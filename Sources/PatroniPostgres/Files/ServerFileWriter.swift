@@ -1,5 +1,5 @@
-// Writes the server's files atomically, with the correct owner and mode, and only if they differ. All functions block
-// and must be called through `offPool`.
+// Writes PostgreSQL's configuration files atomically, with the correct owner and mode. Unchanged files are not
+// rewritten. All functions block and must be called through `offPool`.
 
 import Glibc
 import PatroniPlatform
@@ -56,8 +56,8 @@ package struct ServerFileWriter: Sendable {
         setOwner(of: files.configurationDirectory, toOwnerOf: files.dataDirectory)
     }
 
-    /// Creates postgresql.base.conf if it is missing, from the postgresql.conf that initdb wrote. The base file holds
-    /// the operator's own settings, and the postgresql.conf that the agent generates includes it.
+    /// Creates a missing postgresql.base.conf from initdb's postgresql.conf. The base file holds the operator's own
+    /// settings and is included by the agent's generated postgresql.conf.
     func ensureBaseConfiguration() throws(FileError) {
         if FileReading.exists(files.baseConfiguration) { return }
         let include = "include '\(files.baseConfiguration.fileName)'"

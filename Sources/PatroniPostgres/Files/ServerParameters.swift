@@ -23,7 +23,8 @@ package enum ServerParameters {
         result["listen_addresses"] = settings.listenAddresses
         result["port"] = String(settings.port)
         if result["max_locks_per_transaction"] == nil {
-            // These are PostgreSQL's defaults. Version 19 enforces the limit more strictly and has a higher default.
+            // These values are PostgreSQL's defaults for `max_locks_per_transaction`. Version 19 enforces the limit
+            // more strictly and has a higher default.
             result["max_locks_per_transaction"] = server.version >= 190_000 ? "128" : "64"
         }
         if case .managedByAgent(let names) = synchronous { result["synchronous_standby_names"] = names }

@@ -13,7 +13,8 @@ package struct WatchdogProblem: Error, Sendable, Hashable, CustomStringConvertib
     package var description: String { "\(finding); \(remedy)" }
 }
 
-/// The expiry of this member's lease, and the watchdog settings that apply until then.
+/// The input for controlling the watchdog device: the watchdog settings and the expiry time of this member's leader
+/// lock.
 struct DesiredWatchdogState: Sendable, Equatable {
     var settings: WatchdogSettings
     var ttl: Int
@@ -62,17 +63,17 @@ struct DesiredWatchdogState: Sendable, Equatable {
         }
     }
 
-    /// Returns the device timeout in seconds, shortened if necessary so that the node is reset before the lease
-    /// expires, regardless of DCS latency and the safety margin. The configured timeout can be too long, because the
-    /// device's timer starts at a keepalive, whereas the lease starts earlier, before the renewal request is sent.
+    /// Returns the watchdog timeout in seconds, capped at the time left on the lease so that the node is reset before
+    /// the lease expires. The cap is needed because the lease starts before the renewal request is sent, whereas the
+    /// device's timer starts only at the following keepalive. DCS latency could otherwise exceed the safety margin.
     func timeout(at now: Moment, until end: Moment) -> Int { min(timeout, Int((end - now).wholeSeconds)) }
 }
 
-/// Schedules keepalives between two lease renewals.
+/// Computes when to send watchdog keepalives between two renewals of the leader lock.
 enum KeepaliveTiming {
-    /// How long before the lease expires the node is reset.
+    /// The watchdog must reset the node at least this long before the lease expires.
     static let resetMargin: Duration = .milliseconds(500)
-    /// The delay with which a timer is allowed to fire.
+    /// How late the keepalive timer can fire and still send its keepalive.
     private static let timerTolerance: Duration = .milliseconds(250)
 
     /// Returns the time of the last safe keepalive. A later one would keep the node running after the lease has
@@ -85,9 +86,9 @@ enum KeepaliveTiming {
         now <= lastSafeKeepalive(timeout: timeout, until: end) + timerTolerance
     }
 
-    /// Returns the time of the next keepalive if the lease is not renewed first, or nil if no keepalive is safe.
-    /// Keepalives are sent every half timeout and at the last safe moment, so that the agent has its whole lease to
-    /// stop PostgreSQL.
+    /// Returns when to send the next keepalive if the lease is not renewed first, or nil if no more keepalives are
+    /// safe. Keepalives are sent at half the watchdog timeout, with a final one at the last safe moment. This gives the
+    /// agent its whole lease to stop PostgreSQL.
     static func next(after now: Moment, timeout: Int, until end: Moment) -> Moment? {
         let latest = lastSafeKeepalive(timeout: timeout, until: end)
         return now < latest ? min(latest, now + .seconds(Int64(timeout)) / 2) : nil

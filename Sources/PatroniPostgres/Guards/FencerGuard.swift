@@ -21,8 +21,8 @@ final class FencerGuard: Sendable {
         var startError: String?
         /// The postmaster that the fencer kills when the lease expires.
         var postmaster: ProcessHandle?
-        /// The reason why the search for a running postmaster was inconclusive, or nil if it was conclusive. The fencer
-        /// cannot kill a postmaster that has not been identified.
+        /// The reason why the agent could not determine whether a postmaster is running, or nil if it could. The fencer
+        /// cannot kill an unidentified postmaster.
         var postmasterLookupError: String?
         /// The most recent warning, so that it is logged only once.
         var lastWarning: String?
@@ -30,7 +30,7 @@ final class FencerGuard: Sendable {
         var unreportedKill: Fencer.KillRecord?
         /// Whether a fencer must be running.
         var isEnabled = true
-        /// Until when PostgreSQL is allowed to accept writes, or nil if the agent has not set a limit yet.
+        /// The time until which PostgreSQL is allowed to accept writes, or nil if the agent has not set a limit yet.
         var writesAllowedUntil: LeaderLease.Deadline?
 
         /// Whether the fencer has yet to confirm that it can see the postmaster.
@@ -38,13 +38,13 @@ final class FencerGuard: Sendable {
             postmaster?.hasExited == false && fencer?.hasExited == false && fencer?.canKillPostmaster == nil
         }
 
-        /// Whether a postmaster that the fencer cannot kill is running or might be running.
+        /// Whether PostgreSQL might be running while the fencer is unable to kill it.
         var isServerUnfenceable: Bool {
             postmasterLookupError != nil || fencer?.canKillPostmaster == false && postmaster?.hasExited == false
         }
 
-        /// The reason why PostgreSQL would not be fenced in time. A fencer that cannot see the postmaster counts as
-        /// absent.
+        /// The reason why the fencer could not kill PostgreSQL when the lease expires, or nil if it could. For example,
+        /// the fencer is not running or cannot see the postmaster.
         var unavailabilityReason: String? {
             if let startError { return "no fencer: \(startError)" }
             if fencer?.hasExited == true { return "the fencer is gone" }
@@ -110,7 +110,8 @@ final class FencerGuard: Sendable {
 
     func expectSuspension(from moment: Moment?) { state.withLock { $0.fencer?.expectPostgresSuspended(from: moment) } }
 
-    /// Passes a postmaster to the fencer. Call this for every postmaster as soon as it exists.
+    /// Sets the postmaster that the fencer kills when the lease expires. Call this as soon as a postmaster is started
+    /// or found.
     func setPostmaster(_ server: ProcessHandle) {
         state.withLock { state in
             state.postmaster = server
@@ -140,8 +141,8 @@ final class FencerGuard: Sendable {
         }
     }
 
-    /// The reason why a required fencer cannot kill PostgreSQL, or nil if it can or if the fencer is optional. While
-    /// there is a reason, PostgreSQL must not remain a primary.
+    /// The reason why the primary must step down: a fencer is required but cannot kill PostgreSQL. Nil if the fencer
+    /// can kill PostgreSQL or is optional.
     var stepDownReason: String? {
         guard isRequired else { return nil }
         return state.withLock { state in

@@ -30,10 +30,11 @@ package struct LeaseGuards: LeaseGuard {
         }
     }
 
-    /// The reason why the agent must not start, or nil if it may.
+    /// The reason why the agent must not start, such as a required fencer that is not working. Nil if the agent can
+    /// start.
     package var startupError: String? { get async { await fencer.requiredFencerProblem } }
 
-    /// Performs the final update of the watchdog device. Call this before the agent exits.
+    /// Call before the agent exits. The watchdog stays armed if PostgreSQL could not be stopped.
     package func prepareForAgentExit() async { await watchdog.prepareForAgentExit() }
 
     package func allowWrites(until end: Moment?) { fencer.allowWrites(until: end) }
@@ -63,8 +64,8 @@ package struct LeaseGuards: LeaseGuard {
         DesiredWatchdogState(watchdog, cluster).problem
     }
 
-    /// Returns which of the fencer and the watchdog are working or, if neither is, the reasons. The parameters `fencer`
-    /// and `watchdog` are the reasons why each one is not working, or nil if it works.
+    /// Returns a status line that lists the working protections (fencer, watchdog), or the reasons why neither works.
+    /// Each parameter is the reason why that protection is unavailable, or nil if it works.
     package static func summary(fencer: String?, watchdog: String?) -> String {
         let names = [fencer == nil ? "fencer" : nil, watchdog == nil ? "watchdog" : nil].compactMap(\.self)
         if !names.isEmpty { return names.joined(separator: ", ") }

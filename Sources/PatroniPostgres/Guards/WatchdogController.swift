@@ -7,7 +7,7 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// The state of the watchdog device. Any method can block on the hardware.
+/// Operates the watchdog device and tracks its state. Any method can block on the hardware.
 struct WatchdogController {
     /// The delay before a failed activation is retried, unless the settings change.
     static let activationRetryDelay: Duration = .seconds(60)
@@ -83,8 +83,8 @@ struct WatchdogController {
             stop()
             return nil
         }
-        // If the lease expires in less than a second, send no more keepalives. The next leader relies on this node
-        // being reset after the timeout that was last set on the device.
+        // If the lease expires in less than a second, stop sending keepalives and let the watchdog reset the node. The
+        // next leader relies on that reset.
         guard target.timeout(at: now, until: end) >= 1 else { return nil }
         if isAwaitingRetry(target, now) { return nil }
         do throws(WatchdogProblem) {
@@ -97,7 +97,7 @@ struct WatchdogController {
         }
     }
 
-    /// Returns the reason why no device protects or can protect the lease, or nil if there is no problem.
+    /// Returns the reason why the watchdog device is unusable, or nil if it is armed or can be armed.
     func problem(_ target: DesiredWatchdogState, at now: Moment) -> WatchdogProblem? {
         if device != nil { return nil }
         return isAwaitingRetry(target, now) ? failure?.problem : target.problem
@@ -170,14 +170,14 @@ struct WatchdogController {
         let isRenewed = appliedTarget?.leaseExpiry != end
         if !isRenewed, nextKeepalive.map({ now < $0 }) ?? true { return nextKeepalive }
         let seconds = target.timeout(at: now, until: end)
-        // Change the device's timeout only when the lease is renewed, because new settings also take effect for the
-        // lease only at a renewal (HA-296).
+        // Change the watchdog timeout only when the lease is renewed, because a new `ttl` also applies to the lease
+        // only from its next renewal (HA-296).
         if isRenewed, device.supportsSettingTimeout, seconds != device.timeoutSeconds {
             try Self.mappingDeviceErrors(target) { () throws(FileError) in try device.setTimeout(seconds) }
             self.device = device
         }
-        // Always send a keepalive after a lease renewal. At that point, the device's timeout either fits within the
-        // lease or cannot be changed.
+        // Always send a keepalive after a lease renewal, because the watchdog timeout has just been fitted to the lease
+        // if the device allows that. Between renewals, send one only if the reset would still precede the lease expiry.
         if isRenewed || KeepaliveTiming.isSafe(at: now, timeout: device.timeoutSeconds, until: end) {
             try Self.mappingDeviceErrors(target) { () throws(FileError) in try device.keepAlive() }
         }
@@ -231,7 +231,8 @@ struct WatchdogController {
 }
 
 extension DesiredWatchdogState {
-    /// Returns whether the targets are equal except for the lease.
+    /// Returns whether the two states have the same watchdog settings, `ttl` and `loop_wait`. The lease expiry is
+    /// ignored.
     func hasSameSettings(as other: DesiredWatchdogState) -> Bool {
         settings == other.settings && ttl == other.ttl && loopWait == other.loopWait
     }

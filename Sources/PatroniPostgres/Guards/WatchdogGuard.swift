@@ -14,8 +14,8 @@ actor WatchdogGuard {
     private struct SharedState {
         var target: DesiredWatchdogState
         var problem: WatchdogProblem?
-        /// The time at which a failed activation of the device is retried. Until then, lease renewals do not trigger an
-        /// update of the device. It is nil while an update is running.
+        /// When to retry a failed activation of the watchdog device. Until then, lease renewals skip the device. Nil if
+        /// no retry is scheduled or while the device is being updated.
         var activationRetryTime: Moment?
     }
 
@@ -101,7 +101,7 @@ actor WatchdogGuard {
     /// The reason why the watchdog provides no protection, or nil if it does.
     nonisolated var unavailabilityReason: String? { sharedState.withLock { $0.problem?.finding } }
 
-    /// Updates the device one last time. Call this before the agent exits.
+    /// Call before the agent exits. The watchdog stays armed, and resets the node, if PostgreSQL could not be stopped.
     func prepareForAgentExit() {
         update()
         alarm?.cancel()

@@ -7,12 +7,14 @@ import PatroniPorts
 import PatroniSupport
 import Synchronization
 
-/// Runs on the caller's executor and uses a dedicated connection, so a query that hangs here cannot delay the HA loop.
+/// Reads PostgreSQL's status for the REST API. It runs on the caller's executor and has its own connection, so a hung
+/// query cannot delay the HA loop.
 final class APIStatusReader: Sendable {
     /// How long to wait after a rejected connection, because each attempt adds a line to the server log.
     private static let delayAfterRejectedLogin: Duration = .seconds(5)
 
-    /// The cached end of the WAL that a restarted replica has on disk. The REST API and the HA loop share this cache.
+    /// Finds and caches the end of a restarted replica's unreplayed WAL. The REST API and the HA loop share this
+    /// scanner.
     let unreplayedWAL: UnreplayedWALScanner
     private let connection: ServerInspector
     private let time: any TimeSource
@@ -39,7 +41,8 @@ final class APIStatusReader: Sendable {
             let status = await unreplayedWAL.addingEndOfLocalWAL(to: .running(server), by: deadline)
             return ServerStatusQueryResult(status: status, walSenders: senders, requestedAt: requestedAt)
         } catch {
-            // If nothing listens at the address, the server might have exited since the last observation.
+            // Back off only if the login was rejected. If nothing listens at the address, PostgreSQL might have exited,
+            // so it is reported as unresponsive.
             if let refusal = LoginRefusal(error), refusal.cause != .notListeningAtAgentAddress {
                 lastRejection.withLock { $0 = requestedAt }
                 return unknown

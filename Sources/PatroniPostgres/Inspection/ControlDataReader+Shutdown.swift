@@ -10,9 +10,9 @@ extension ControlDataReader {
     /// Returns the shutdown checkpoint recorded in `data`, or nil unless a primary was shut down cleanly (HA-320).
     package func shutdownCheckpoint(_ data: ControlData, by deadline: Moment) async -> ShutdownCheckpoint? {
         guard data.state == .shutDown, let location = data.checkpoint, let timeline = data.timeline else { return nil }
-        // Check whether a WAL segment switch directly precedes the shutdown checkpoint, as it does if archiving is on.
-        // In that case the checkpoint is the first record of a segment. At any other offset there was no switch, so
-        // pg_waldump does not need to run. Segments are at least 1 MiB.
+        // With archiving on, a WAL segment switch directly precedes the shutdown checkpoint, which is then the first
+        // record of a segment. Run pg_waldump to confirm the switch only if the checkpoint is at that offset. Segments
+        // are at least 1 MiB.
         guard location.rawValue % Self.minimumSegmentSize == Self.segmentHeaderSize,
             let checkpoint = await record(at: location, timeline, by: deadline), checkpoint.resourceManager == "XLOG",
             checkpoint.description.hasPrefix("CHECKPOINT_SHUTDOWN"),

@@ -117,7 +117,8 @@ package struct ControlDataReader: Sendable {
     }
 
     private enum DirectoryContents: Sendable {
-        /// The directory contains a cluster. This is the common case and needs only one disk access.
+        /// The directory contains a PostgreSQL cluster with a valid control file. Detecting this common case needs only
+        /// one disk access.
         case cluster(ControlData)
         case empty, otherFiles
         case inaccessible(String)

@@ -6,9 +6,9 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 
-/// Determines the status of PostgreSQL without a SQL connection. A replication connection often still works, because it
-/// has its own user, address and pg_hba.conf lines. A primary can be recognized even without a replication connection.
-/// A replica needs one to report its LSN, without which it cannot be compared with other members.
+/// Determines the status of PostgreSQL when it rejects the agent's SQL connection. A replication connection often still
+/// works, because it has its own user, address and pg_hba.conf lines. A primary can be recognized from its control file
+/// alone. A replica also needs the replication connection, to report the LSN by which members are compared.
 struct FallbackStatusProbe: Sendable {
     /// The settings with which the running server is reachable.
     var settings: PostgresSettings

@@ -26,7 +26,7 @@ struct FlushStallDetector: Sendable {
     /// the WAL writer is sleeping.
     mutating func reset() { (flushed, stalledSince) = (nil, nil) }
 
-    /// How long WAL can stay unflushed before the agent tests the storage with a small write. It is longer than any
-    /// healthy disk needs.
+    /// How long WAL can stay unflushed before the agent tests the storage with a small write. A healthy disk flushes in
+    /// less time.
     static let stallDurationBeforeWriteTest: Duration = .seconds(5)
 }

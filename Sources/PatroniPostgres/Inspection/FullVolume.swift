@@ -9,7 +9,8 @@ enum FullVolume {
     /// failed.
     static let minimumFreeSpace: UInt64 = 16 << 20
 
-    /// Returns the data directory or its `pg_wal` if that is on a full volume, and otherwise nil. This call blocks.
+    /// Returns the path of the data directory or of `pg_wal`, whichever is on a full volume. Returns nil if both have
+    /// free space. This call blocks.
     static func directoryOnFullVolume(among files: ServerFiles) -> FilePath? {
         [files.dataDirectory, files.walDirectory].first(where: isFull)
     }

@@ -19,7 +19,7 @@ actor ServerInspector {
     private var stallDetector = FlushStallDetector()
     /// How long a primary's WAL has been waiting to be flushed.
     private var walFlushStallDuration: Duration?
-    /// The reason why the server rejected the most recent login, or nil if it accepted it or did not respond.
+    /// The reason why PostgreSQL rejected the agent's most recent login. Nil if the login succeeded or got no response.
     private(set) var loginRefusal: LoginRefusal?
     /// The time at which the server last read its configuration files, as of the most recent status.
     private(set) var lastReloadTime: WallTime?
@@ -64,8 +64,8 @@ actor ServerInspector {
     // MARK: Status
 
     /// Queries the server's status without pg_isready (HA-039, HA-153). `leaderTimeline` is the cluster's current
-    /// timeline. While a replica's timeline differs from it, every call queries the replica's timeline again instead of
-    /// using the cached value (HA-321).
+    /// timeline. A replica's timeline is normally cached, but it is queried on every call while it differs from
+    /// `leaderTimeline` (HA-321).
     func status(
         of postmaster: Postmaster?, leaderTimeline: Timeline? = nil, by deadline: Moment
     ) async -> ServerStatus {
@@ -121,8 +121,8 @@ actor ServerInspector {
         return server
     }
 
-    /// Tests whether a primary with unflushed WAL can still write. Returns the problem, or nil if it can write or has
-    /// nothing to flush.
+    /// Tests the primary's storage with a small write if WAL flushing has stalled. Returns a description of the problem
+    /// if the write times out, and otherwise nil.
     private func checkWALFlush(by deadline: Moment) async -> String? {
         guard let walFlushStallDuration, walFlushStallDuration >= FlushStallDetector.stallDurationBeforeWriteTest else {
             return nil
@@ -184,8 +184,8 @@ actor ServerInspector {
 
     // MARK: Replica timeline
 
-    /// Returns the timeline that a replica is replaying, from IDENTIFY_SYSTEM. That needs a new connection, so it runs
-    /// only if the timeline might have changed or differs from the leader's.
+    /// Returns the timeline that a replica is replaying. The result of IDENTIFY_SYSTEM is cached, because the command
+    /// needs a new connection. It is repeated only if the timeline might have changed or differs from the leader's.
     private func standbyTimeline(
         _ snapshot: StatusQuery.Snapshot, leaderTimeline: Timeline?, by deadline: Moment
     ) async -> Timeline? {

@@ -9,7 +9,8 @@ import PatroniPorts
 import PatroniSupport
 import SystemPackage
 
-/// Queries the server in every HA cycle, passes the result to the components that react to it, and collects their state.
+/// Builds the observation of the local PostgreSQL server for each HA cycle. It queries the server, passes the status to
+/// components such as the archiver and the promotion manager, and adds their state to the observation.
 @PostgresActor
 final class ServerMonitor {
     nonisolated let changeEvents: AsyncStream<Void>
@@ -30,12 +31,11 @@ final class ServerMonitor {
     private let liveness: LivenessMonitor
     private let dataSize: DatabaseSizeCache
 
-    /// The result of the last successful status query. While PostgreSQL rejects the agent's login, this result supplies
-    /// the details that cannot be queried.
+    /// The result of the last successful status query. It fills in missing details while PostgreSQL rejects the agent's
+    /// login.
     private var lastSuccessfulStatus: (pid: Int32, server: RunningServer)?
-    /// Whether a tool that the previous agent process started might still be working on the data directory. The value
-    /// is true until a search finds no such tool, because any tool that appears later belongs to the current agent
-    /// process.
+    /// Whether pg_basebackup, pg_rewind or initdb from a previous agent process might still be writing to the data
+    /// directory. Stays true until a search finds none of them.
     private var mightHaveOrphanedTools = true
     private var cachedTimelineStart: (timeline: Timeline, postmasterStart: WallTime?, row: TimelineHistory.Row)?
 
@@ -62,7 +62,7 @@ final class ServerMonitor {
         dataSize = DatabaseSizeCache(time: base.time)
     }
 
-    // MARK: observing
+    // MARK: Observing the server
 
     func observe(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerObservation {
         await controller.adoptRunningServer(by: deadline)
@@ -99,8 +99,8 @@ final class ServerMonitor {
         return observation
     }
 
-    /// Classifies the contents of the data directory. The directory is reported as inaccessible while a major upgrade,
-    /// or a tool that the previous agent process started, is changing it.
+    /// Classifies the contents of the data directory. It is reported as inaccessible while a major upgrade or an
+    /// orphaned tool, such as pg_basebackup, is changing it.
     private func inspectDataDirectory(by deadline: Moment) async -> DataDirectoryState {
         if let reason = upgrade.dataDirectoryObstacle { return .inaccessible(reason) }
         if mightHaveOrphanedTools, tracker.postmaster == nil {
@@ -174,7 +174,7 @@ final class ServerMonitor {
         await apiReader.read(leaderTimeline: leaderTimeline, by: deadline)
     }
 
-    // MARK: probes
+    // MARK: Liveness, write and reachability probes
 
     func checkLiveness(by deadline: Moment) async -> PrimaryLiveness {
         guard let postmaster = tracker.runningPostmaster else { return .noSignOfLife }
@@ -238,7 +238,7 @@ final class ServerMonitor {
         return Duration.seconds(age) < time.now - start
     }
 
-    // MARK: files
+    // MARK: Reading the control file and timeline history
 
     func shutdownCheckpoint(by deadline: Moment) async -> ShutdownCheckpoint? {
         guard let control = try? await instance.controlDataReader.read(by: deadline), control.state == .shutDown else {

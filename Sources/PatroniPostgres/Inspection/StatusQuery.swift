@@ -4,8 +4,8 @@ import PatroniClusterModel
 import PatroniSupport
 
 enum StatusQuery {
-    /// Returns the complete WAL state in one row. It calls functions instead of views, which avoids permission checks
-    /// and joins.
+    /// The query for the server's role, timeline and LSNs, as one row. It calls functions instead of views, which
+    /// avoids permission checks and joins.
     static let statement = PreparedStatement(
         "patroni_status",
         """

@@ -19,8 +19,9 @@ actor UnreplayedWALScanner {
         self.time = time
     }
 
-    /// Adds the end of `pg_wal` to the status of a replica whose received LSN is unknown. During the scan, the replica
-    /// is reported as starting, so that it does not enter an election with too low an LSN.
+    /// Returns `status` with the last LSN in `pg_wal` added, if the server is a replica whose received LSN is unknown.
+    /// Until the scan finishes, the replica is reported as starting, so that it does not enter an election with too low
+    /// an LSN.
     nonisolated func addingEndOfLocalWAL(to status: ServerStatus, by deadline: Moment) async -> ServerStatus {
         guard var server = status.running, var progress = server.standby, let timeline = server.timeline,
             progress.received == nil || server.loginRefusal != nil && !progress.isStreaming

@@ -43,8 +43,8 @@ package struct WALDirectory: WALSource, Sendable {
         }
     }
 
-    /// Returns whether the segment has been written. A recycled segment has its new name, but its first page still has
-    /// the old address.
+    /// Returns whether the segment file contains current WAL. A recycled file already has the segment's name, but its
+    /// first page header still holds an old LSN.
     func isSegmentWritten(_ segment: UInt64) -> Bool {
         let start = start(of: segment)
         return (try? WALFileHeader(bytes(from: start, count: WALFileHeader.size)))?.startLSN == start

@@ -43,8 +43,8 @@ extension ActivitySample {
             }
             return (old, new)
         }
-        // After a storage failure, sessions can still read from memory and wait for locks, so neither counts as
-        // activity.
+        // After a storage failure, ignore working sessions and lock waits. Both can continue from memory and do not
+        // prove that PostgreSQL can write.
         let isBlockedOnStorage = pairs.contains {
             $0.new.state == "D" && $0.new.voluntaryContextSwitches == $0.old.voluntaryContextSwitches
         }

@@ -1,4 +1,4 @@
-// Collects evidence of server activity while the status query fails, and performs the final check before a primary is
+// Checks whether PostgreSQL is still active while the status query fails, so that a primary that is only busy is not
 // killed.
 
 import PatroniClusterModel
@@ -19,8 +19,8 @@ actor LivenessMonitor {
     /// How long after the first failed status query a login in progress still counts as evidence of activity. The limit
     /// covers DNS and LDAP timeouts. If logins take longer and no session is working, the server is effectively down.
     private static let slowLoginLimit: Duration = .seconds(15)
-    /// How long evidence of server activity stays valid before it must be collected again. This is less than the
-    /// shortest timeout after which an unresponsive primary is killed.
+    /// How long evidence of server activity stays valid. The value is shorter than any timeout for killing an
+    /// unresponsive primary.
     private static let evidenceLifetime: Duration = .seconds(4)
 
     private let time: any TimeSource

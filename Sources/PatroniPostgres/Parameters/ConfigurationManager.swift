@@ -84,9 +84,8 @@ final class ConfigurationManager {
         }
     }
 
-    /// Compares the running and the desired parameters, if that comparison had to wait until PostgreSQL accepted
-    /// connections. The running parameters are read first, because the current agent process did not write them if it
-    /// found PostgreSQL already running (HA-018).
+    /// Runs the parameter comparison that was deferred until PostgreSQL accepted the agent's login. The running
+    /// parameters are read first as the baseline, because an earlier agent process might have written them (HA-018).
     func reconcileIfDeferred(by deadline: Moment) async {
         guard needsParameterComparison else { return }
         needsParameterComparison = false
@@ -99,13 +98,13 @@ final class ConfigurationManager {
         await reconcile(force: false)
     }
 
-    /// Records that the agent has started the server with files that it has just written.
+    /// Records that the agent has started PostgreSQL with freshly written configuration files.
     func recordLaunch() {
         writer.recordLaunch()
         (needsParameterComparison, hasRewrittenAuthenticationFiles) = (false, true)
     }
 
-    /// Records that the agent has found the server running.
+    /// Records that PostgreSQL was already running and was not started by this agent process.
     func recordServerFoundRunning() {
         writer.recordServerFoundRunning()
         (needsParameterComparison, hasRewrittenAuthenticationFiles) = (true, false)
@@ -126,8 +125,8 @@ final class ConfigurationManager {
         await writer.writeAuthenticationFiles()
     }
 
-    /// Writes new parameters while PostgreSQL rejects the agent's login. If the agent found PostgreSQL already running,
-    /// its synchronous standbys and upstream are unknown, so only `pg_hba.conf` and `pg_ident.conf` are written.
+    /// Writes new parameters while PostgreSQL rejects the agent's login. If the server's synchronous standbys or
+    /// upstream are unknown because it was already running, only `pg_hba.conf` and `pg_ident.conf` are written.
     private func writeWithoutComparison(_ desired: Parameters, _ server: LocalServer) async {
         let isReplica = await ServerConfiguration(server).hasStandbySignal()
         if writer.writtenParameters.isEmpty || isReplica && writer.writtenRecoverySettings == nil {

@@ -8,7 +8,7 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// Determines what the configuration files must contain, writes them, and records what they contain.
+/// Computes and writes PostgreSQL's configuration files, and keeps the settings that were last written.
 @PostgresActor
 package final class ConfigurationWriter {
     static let synchronousNamesParameter = "synchronous_standby_names"
@@ -33,7 +33,7 @@ package final class ConfigurationWriter {
     private var synchronousNames = SynchronousStandbyNamesSource.configuredByOperator
     /// Whether `hot_standby_feedback` is forced on, so that vacuum on the primary cannot invalidate logical slots (HA-276).
     private var enforcesHotStandbyFeedback = false
-    /// The host to try first if a standby cluster can stream from several.
+    /// The remote host to list first in `primary_conninfo` if a standby cluster has several upstream hosts.
     private(set) var preferredUpstreamHost: ServerAddress?
     private var cachedSupportedParameterNames: Set<String>?
 
@@ -54,8 +54,8 @@ package final class ConfigurationWriter {
         ServerParameters.desired(server, synchronous: synchronousNames)
     }
 
-    /// Returns the parameters that the configuration files contain or, if they are unknown, must contain. On a replica,
-    /// the values can be higher than the configured ones (CFG-250).
+    /// Returns the parameters in the configuration files. If those are unknown, returns the desired parameters, raised
+    /// to the primary's limits where necessary (CFG-250).
     func effectiveParameters(_ server: LocalServer) async -> Parameters {
         if !writtenParameters.isEmpty { return writtenParameters }
         let desired = desiredParameters(server)
@@ -116,8 +116,8 @@ package final class ConfigurationWriter {
 
     /// Writes `parameters` with the current recovery settings and reloads the server. Failures are logged.
     func writeAndReload(_ parameters: Parameters, _ server: LocalServer) async {
-        // Write nothing if the server is a replica whose recovery settings are unknown, because the agent found it
-        // already running. The next HA cycle compares and writes those settings.
+        // Write nothing if this replica's recovery settings are still unknown, as happens when the agent finds
+        // PostgreSQL already running. The next HA cycle compares and writes those settings.
         if await ServerConfiguration(server).hasStandbySignal(), writtenRecoverySettings == nil { return }
         let desired = DesiredConfiguration(parameters: parameters, recovery: writtenRecoverySettings)
         do throws(JobFailure) { try await write(desired, server) } catch {
@@ -131,8 +131,8 @@ package final class ConfigurationWriter {
     func changeUpstream(to upstream: Upstream) async throws(JobFailure) {
         let server = try await instance.server()
         let recovery = recoverySettings(for: upstream, server)
-        // If the agent found PostgreSQL already running, discard the parameters that were read from it, because they
-        // lack every change that is pending a restart.
+        // If the agent found PostgreSQL already running, discard the parameters that were read from the server. Writing
+        // them back would lose the changes that are pending a restart.
         if wasServerFoundRunning { writtenParameters = Parameters() }
         var desired = DesiredConfiguration(parameters: await effectiveParameters(server), recovery: recovery)
         desired.keepsExistingRecoverySettings = false

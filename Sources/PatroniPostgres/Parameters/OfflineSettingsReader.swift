@@ -28,7 +28,7 @@ package struct OfflineSettingsReader: Sendable {
         return result.output.hasSuffix("\n") ? String(result.output.dropLast()) : result.output
     }
 
-    /// Returns the archive method. The query can be slow on a busy host.
+    /// Returns how WAL is archived. This runs the `postgres` binary, which can be slow on a busy host.
     func archiveMethod(by deadline: Moment) async -> ArchiveMethod {
         guard let mode = await value("archive_mode", by: deadline) else { return .unknown }
         if mode == "off" { return .off }

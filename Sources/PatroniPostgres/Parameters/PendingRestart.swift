@@ -106,7 +106,8 @@ struct ParameterDifference: Sendable, Hashable {
         } else if let previous, row.name != "wal_buffers",
             !ParameterText.areEqual(row.setting, previous, type: row.type, unit: row.unit)
         {
-            // The setting was reverted to its running value, so the file must be rewritten.
+            // The configuration has gone back to the value that the server is running with. Rewrite the file, because
+            // it still contains the previous value.
             recordChange(row.name, from: previous, to: value)
         }
     }

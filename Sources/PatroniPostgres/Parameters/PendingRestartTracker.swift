@@ -27,7 +27,7 @@ final class PendingRestartTracker {
     /// The value of `pg_conf_load_time()` on the status connection when the pending restarts were last refreshed.
     private var statusConnectionConfLoadTime: WallTime?
     /// The value of `pg_conf_load_time()` on the maintenance connection when the pending restarts were last refreshed.
-    /// The postmaster can signal this connection's backend slightly later than that of the status connection.
+    /// It is tracked separately, because a reload can reach this connection slightly later than the status connection.
     private var maintenanceConnectionConfLoadTime: String?
     private var isCheckingExternalReload = false
 
@@ -41,8 +41,8 @@ final class PendingRestartTracker {
         log = base.log
     }
 
-    /// Replaces the parameter changes that are pending a restart. The new value comes from a server start or from a
-    /// comparison with the running server.
+    /// Replaces the set of parameter changes that are pending a restart. Called after a server start or a comparison
+    /// with the running server.
     func replace(with pending: PendingRestart) { self.pending = pending }
 
     /// Queries in the background which parameter changes are pending a restart. The query waits one second, so that

@@ -11,7 +11,7 @@ package enum BinDirectoryLocator {
             case .postmaster(let pid) = file.identifyPIDOwner(
                 in: dataDirectory, programName: PostgresProgram.postgres.rawValue)
         else { return nil }
-        // If the executable is hidden, the command line shows the path with which the server was started.
+        // If `/proc/PID/exe` cannot be read, take the executable's path from the command line.
         let program = ProcessTable.executable(of: pid) ?? ProcessTable.commandLine(of: pid).first.map { FilePath($0) }
         guard let program, program.isAbsolute else { return nil }
         return program.parent

@@ -1,4 +1,5 @@
-// Removes lock files whose content was lost in a power failure. PostgreSQL refuses to start while one exists.
+// Removes empty lock files, which a power failure can leave behind. PostgreSQL refuses to start while such a file
+// exists.
 
 import PatroniPlatform
 import PatroniSupport

@@ -13,14 +13,13 @@ import SystemPackage
 struct FailedStartDiagnoser: Sendable {
     let launch: PostmasterLaunch
     let binaries: PostgresBinaries
-    /// The major version.
+    /// The PostgreSQL major version, such as 15.
     let version: Int
-    /// The file stamp of `current_logfiles` from before the start, which shows whether a new logging collector has
-    /// started since then. It is nil if the server is known to have started its logging collector. See
-    /// ``currentLogfilesStamp(in:)``.
+    /// The file stamp of `current_logfiles` before the start attempt. A changed stamp shows that the attempt started a
+    /// logging collector. Pass nil if the collector is known to have started. See ``currentLogfilesStamp(in:)``.
     let currentLogfilesStampBeforeStart: FileStamp?
-    /// The path of the agent's standard error, to which the postmaster writes if there is no logging collector. It can
-    /// be read back only if it is a regular file.
+    /// The path of the agent's standard error, where the postmaster logs if there is no logging collector. The log can
+    /// be read from this path only if it is a regular file.
     var standardErrorPath: FilePath = "/proc/self/fd/2"
 
     /// Returns the stamp of `current_logfiles`, which changes when a logging collector starts.
@@ -67,7 +66,8 @@ struct FailedStartDiagnoser: Sendable {
         return ServerLogText(result.errorOutput).exitReason
     }
 
-    /// Returns the file that the logging collector of this start writes to. This call blocks.
+    /// Returns the log file of the logging collector that the failed start launched, or nil if it launched none. This
+    /// call blocks.
     private func collectorLogFile() -> LogFile? {
         let list = launch.dataDirectory.appending(Self.currentLogfilesName)
         guard FileStamp(list) != currentLogfilesStampBeforeStart, let text = try? FileReading.text(list, limit: 8192)

@@ -67,9 +67,9 @@ extension Postmaster {
             do throws(FileError) { try GroupAccess.createFile(path) } catch {
                 return .failure(PostmasterError(error.description))
             }
-            // Check the lease again, because creating the file can take long if the disk is slow or the host is
-            // suspended. If the lease has expired but PostgreSQL has already removed the file, the promotion is under
-            // way, and the caller must validate it.
+            // Check the lease again, because a slow disk or a suspended host can delay creating the `promote` file. If
+            // the lease has expired, withdraw the request by deleting the file. If PostgreSQL has already consumed the
+            // file, the promotion is under way and the caller must validate it.
             if let refusal = refusal() { return unlink(path.string) == 0 ? .failure(refusal) : .success(()) }
             var failure = PostmasterError("PostgreSQL is not running")
             do throws(PatroniPlatform.Errno) { if try process.send(SIGUSR1) { return .success(()) } } catch {
@@ -81,8 +81,8 @@ extension Postmaster {
         try result.get()
     }
 
-    /// Removes a `promote` file that is left over because the previous agent process was killed before it signalled the
-    /// postmaster. While the file exists, any signal from a child process could make the postmaster promote the server.
+    /// Removes a leftover `promote` file, which remains if an agent was killed before it signalled the postmaster.
+    /// While the file exists, any signal from a child process could trigger a promotion.
     func removeLeftoverPromoteFile() async {
         let path = promoteFile
         _ = await offPool(by: time.now + .seconds(1), time: time) { unlink(path.string) }

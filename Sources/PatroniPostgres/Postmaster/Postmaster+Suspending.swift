@@ -4,9 +4,9 @@ import Glibc
 import PatroniPlatform
 import PatroniSupport
 
-/// Suspending sends SIGSTOP and also blocks the processes from writing files, because any program of the same user can
-/// undo SIGSTOP. If another program resumes a process, that process cannot write WAL, and PostgreSQL crashes instead of
-/// making a commit durable.
+/// Suspending PostgreSQL sends SIGSTOP to its processes and also blocks their file writes. The write block is needed
+/// because any program of the same user can undo SIGSTOP. A process resumed that way cannot write WAL, so PostgreSQL
+/// crashes instead of committing.
 extension Postmaster {
     /// Whether the server has been suspended, either by this agent process or by a previous one.
     var isSuspended: Bool { process.areFileWritesBlocked }
@@ -32,8 +32,8 @@ extension Postmaster {
         }
     }
 
-    /// Resumes all processes of the server, the postmaster last. If the time `end` passes before that is complete, this
-    /// method suspends the processes again and returns false.
+    /// Resumes all PostgreSQL processes, with the postmaster last. If the deadline `end` passes first, suspends them
+    /// again and returns false.
     package func resume(before end: Moment?, time: any TimeSource = SystemTime()) async -> Bool {
         if let end, time.now >= end { return false }
         // Allow the postmaster to write files first, so that no new child process inherits the write restriction.

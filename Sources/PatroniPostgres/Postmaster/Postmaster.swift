@@ -46,9 +46,9 @@ package struct PostmasterLaunch: Sendable {
         ["-D", dataDirectory.string, "--config-file=\(configurationFile)"] + options.map { "--\($0.name)=\($0.value)" }
     }
 
-    /// The environment without the variables that PostgreSQL must not inherit (HA-313). These are the agent's settings,
-    /// an inherited `PG_GRANDPARENT_PID`, and systemd's socket, through which PostgreSQL would send notifications on
-    /// behalf of the agent (CFG-514 to CFG-517).
+    /// The postmaster's environment, without the variables that PostgreSQL must not inherit (HA-313, CFG-514 to
+    /// CFG-517): `PATRONI_*`, `KUBERNETES_*`, `PG_GRANDPARENT_PID` and `NOTIFY_SOCKET`. With `NOTIFY_SOCKET`,
+    /// PostgreSQL would send systemd notifications on the agent's behalf.
     var environmentWithoutAgentVariables: [String: String] {
         var clean = environment.filter { name, _ in
             !name.hasPrefix("PATRONI_") && !name.hasPrefix("KUBERNETES_") && name != "NOTIFY_SOCKET"

@@ -48,13 +48,13 @@ extension Postmaster {
     }
 }
 
-/// The process that currently has the PID recorded in postmaster.pid.
+/// What the PID recorded in postmaster.pid refers to now: the postmaster, an unrelated process or no process.
 package enum PidOwner: Sendable, Hashable {
     case postmaster(Int32)
     /// No process has the PID, or only a zombie does.
     case noProcess
-    /// An unrelated process has reused the PID. `isElsewhere` is true if that process has a different working
-    /// directory, which proves that it is not a server of this data directory.
+    /// An unrelated process has reused the PID. `isElsewhere` is true if its working directory is not the data
+    /// directory, which proves that it is not this server.
     case reusedByUnrelatedProcess(isElsewhere: Bool)
     case inconclusive(String)
 
@@ -70,16 +70,17 @@ package enum PidOwner: Sendable, Hashable {
             if workingDirectory == dataDirectory || dataDirectoryArgument(words) == dataDirectory.string {
                 return .postmaster(pid)
             }
-            // A process whose directory is hidden can be this server's postmaster only if the agent is allowed to
-            // signal it, because the postmaster runs as the owner of the data directory.
+            // If /proc does not reveal the working directory, consider the process only if the agent is allowed to
+            // signal it. This server's postmaster runs as the owner of the data directory, so the agent can always
+            // signal it.
             if workingDirectory == nil, dataDirectoryArgument(words) == nil, Glibc.kill(pid, 0) == 0 { hidden = pid }
         }
         return hidden.map { .inconclusive("a PostgreSQL server (pid \($0)) hides in which directory it works") }
             ?? .noProcess
     }
 
-    /// Returns whether the process has the title that a postmaster gives all its children, regardless of the binary's
-    /// name.
+    /// Returns whether the process title starts with `postgres: `. Every child of a postmaster has this prefix, even if
+    /// the binary was renamed.
     static func hasPostmasterChildTitle(_ pid: Int32) -> Bool {
         ProcessTable.commandLine(of: pid).first?.hasPrefix("postgres: ") == true
     }
@@ -99,7 +100,7 @@ package enum PidOwner: Sendable, Hashable {
 }
 
 extension PostmasterFile {
-    /// Identifies the process that has this file's PID. This call blocks.
+    /// Determines whether the PID in this postmaster.pid still belongs to the postmaster. This call blocks.
     package func identifyPIDOwner(in dataDirectory: FilePath, programName: String) -> PidOwner {
         let number = abs(pid)
         if number == SystemInfo.processID || number == SystemInfo.parentProcessID {
@@ -120,8 +121,8 @@ extension PostmasterFile {
         else {
             return .reusedByUnrelatedProcess(isElsewhere: true)
         }
-        // A process that started before the file was written is the postmaster that wrote it. If the clock has been
-        // changed since then, the process is identified by its executable or its children.
+        // The process is the postmaster if it started no later than the start time in postmaster.pid. Because the
+        // system clock might have changed, a PostgreSQL executable or PostgreSQL child processes also count as proof.
         let isPostmaster =
             secondsFromRecordedToActualStart(of: entry).map { $0 <= Self.startTimeToleranceSeconds } == true
             || PidOwner.hasServerExecutable(pid, programName)
@@ -129,8 +130,8 @@ extension PostmasterFile {
         return isPostmaster ? .postmaster(pid) : .reusedByUnrelatedProcess(isElsewhere: false)
     }
 
-    /// Identifies a process whose executable and working directory are hidden. This applies to other users' processes,
-    /// and to binaries with file capabilities even for their own user.
+    /// Determines whether a process is the postmaster when /proc does not reveal its executable and working directory.
+    /// /proc hides both for other users' processes and for binaries with file capabilities.
     private func ownerOfHiddenProcess(_ entry: ProcessEntry, _ dataDirectory: FilePath) -> PidOwner {
         if let lead = secondsFromRecordedToActualStart(of: entry), abs(lead) <= Self.startTimeToleranceSeconds {
             return .postmaster(pid)

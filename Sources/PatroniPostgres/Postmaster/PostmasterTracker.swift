@@ -42,7 +42,8 @@ package final class PostmasterTracker {
     var runningPostmaster: Postmaster? { postmaster?.hasExited == false ? postmaster : nil }
     package var isRunning: Bool { runningPostmaster != nil }
 
-    /// Searches for a postmaster that this agent did not start. Returns the postmaster only if this call discovered it.
+    /// Searches for a running postmaster that this agent did not start, and returns it. Returns nil if there is none or
+    /// if it is already being tracked.
     func discover(by deadline: Moment) async -> Postmaster? {
         if isDiscoverySuspended || isRunning { return nil }
         let search = await Postmaster.find(

@@ -65,8 +65,8 @@ extension Postmaster {
         let children = await children()
         let pid = pid
         let isFrozen = await offPool { () -> Bool in ProcessTable.entry(pid)?.isSuspended == true }
-        // Only suspended background processes count as frozen, because they block the shutdown. The postmaster
-        // eventually kills a suspended client session.
+        // Ignore suspended client sessions and WAL senders when deciding whether the server is frozen. A suspended
+        // background process blocks the shutdown, whereas the postmaster eventually kills a suspended client session.
         let server = children.filter { !$0.isClientBackend && !$0.isWALSender }
         return StopSupervision.ProcessSnapshot(
             controlFileState: control, clientCount: children.count(where: \.isClientBackend),
@@ -139,14 +139,14 @@ extension Postmaster {
         }.compactMap { ProcessHandle(pid: $0.pid) }
     }
 
-    /// Returns whether the agent is allowed to signal the process. This check excludes the processes of other users,
-    /// which belong to other servers but whose working directories are also hidden.
+    /// Returns whether the agent has permission to signal the process. This excludes processes of other users, which
+    /// belong to other PostgreSQL servers.
     private static func canSignal(_ pid: Int32) -> Bool { Glibc.kill(pid, 0) == 0 }
 
-    /// Returns whether a PostgreSQL process whose working directory is hidden has lost its postmaster. The parent is
-    /// not a postmaster if it is PID 1, is this agent or has a visible working directory, because the postmaster's
-    /// working directory would also be hidden. An orphan is safe to terminate regardless of which server it belonged
-    /// to.
+    /// Returns whether a PostgreSQL process has lost its postmaster, in the case that /proc hides its working
+    /// directory. The process is orphaned if its parent is PID 1 or this agent. It is also orphaned if the parent's
+    /// working directory is visible, because its postmaster's would be hidden too. An orphan of any server is safe to
+    /// terminate.
     private static func isOrphaned(_ entry: ProcessEntry) -> Bool {
         entry.parentPID == 1 || entry.parentPID == SystemInfo.processID
             || ProcessTable.workingDirectory(of: entry.parentPID) != nil

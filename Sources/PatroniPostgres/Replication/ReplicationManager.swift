@@ -1,4 +1,4 @@
-// Controls which upstream the local replica streams from, and its WAL receiver.
+// Controls the local replica's WAL receiver and the upstream from which it streams.
 
 import Logging
 import PatroniClusterModel
@@ -70,9 +70,9 @@ struct ReplicationManager {
         try await controller.start(.standby(upstream), timeout: instance.settings.startTimeout)
     }
 
-    /// Resumes WAL replay if PostgreSQL paused it because its settings are lower than the WAL requires. Any other pause
-    /// was requested by an operator and is kept. The settings are queried from the running server, because the files
-    /// might already contain higher values (HA-137).
+    /// Resumes WAL replay if PostgreSQL paused it because a setting such as `max_connections` is lower than on the
+    /// primary. A pause requested by an operator is kept. The running values are compared, because the configuration
+    /// files might already contain higher ones (HA-137).
     func resumeReplay(by deadline: Moment) async {
         guard let report = try? await instance.controlDataReader.pgControldataOutput(by: deadline) else { return }
         let lines = Dictionary(report.map { ($0.label, $0.value) }, uniquingKeysWith: { $1 })
@@ -123,8 +123,9 @@ struct ReplicationManager {
         ).findStreamingObstacle(by: deadline, time: time)
     }
 
-    /// Moves the first responding host of a standby cluster's upstream to the front of the list. The WAL receiver's connection
-    /// attempt has no timeout, so it might otherwise never try that host. Returns whether the order has changed.
+    /// Moves the first responding upstream host of a standby cluster to the front of the host list, and returns whether
+    /// the order changed. The WAL receiver has no connection timeout, so it would otherwise hang on an unresponsive
+    /// host.
     private func preferRespondingHost(of upstream: Upstream, by deadline: Moment) async -> Bool {
         guard case .remote(let remote) = upstream, remote.hasSeveralHosts, let address = ServerAddress(remote),
             let connection = try? await SQLConnection.open(

@@ -15,7 +15,8 @@ final class ArchiveManager {
     private let time: any TimeSource
     private let log: Logger
 
-    /// The run of ``TimelineHistoryArchiver`` for the current primary and timeline.
+    /// The background task that archives timeline history files, with the postmaster PID and timeline for which it was
+    /// started.
     private var historyArchivingTask: (pid: Int32, timeline: Timeline, task: Task<Void, Never>)?
 
     init(_ base: BaseComponents) {

@@ -1,11 +1,12 @@
-// Identifies the WAL segments that must be fetched for a pg_rewind that cannot restore them itself (HA-242).
+// Finds the name of a missing WAL segment in pg_rewind's error output, so that the agent can fetch the segment from the
+// archive (HA-242).
 
 import PatroniPlatform
 import SystemPackage
 
 enum MissingWAL {
-    /// Returns the segment that pg_rewind could not open according to its output, or nil if it failed for another
-    /// reason.
+    /// Returns the name of the WAL segment that pg_rewind reported it could not open, or nil if the output reports no
+    /// such segment.
     static func segment(inOutput text: String) -> String? {
         for line in text.split(separator: "\n") {
             guard let start = line.firstRange(of: "could not open file \"") else { continue }

@@ -12,7 +12,8 @@ struct OfflineWALArchiver: Sendable {
     let logger: Logger
     var time: any TimeSource = SystemTime()
 
-    /// The base timeout per file, which is longer than a working archive needs for a segment of the default size.
+    /// The time allowed for archiving one file, before the extension for its size. A working archive needs less for a
+    /// segment of the default size.
     var baseTimeout: Duration = .seconds(20)
     /// The slowest accepted transfer rate in bytes per second. The timeout is extended in proportion to the file size.
     private static let minimumBytesPerSecond = 4 << 20
@@ -89,8 +90,8 @@ struct OfflineWALArchiver: Sendable {
         return result.isSuccess ? nil : result.errorSummary
     }
 
-    /// Returns the existing files that are marked `.ready` in the archiver's order: history files first, then oldest
-    /// first.
+    /// Returns the WAL files that are waiting to be archived (`.ready`). They are sorted as PostgreSQL's archiver sorts
+    /// them: history files first, then the oldest segment first.
     func pendingFiles() async -> [String] {
         let files = files
         return await offPool { () -> [String] in

@@ -8,8 +8,8 @@ import PatroniSupport
 import SystemPackage
 
 extension Rewind {
-    /// Removes the WAL and history files of a newer timeline that the server received but did not replay, if that
-    /// timeline is not the leader's. It can differ from the leader's timeline even if the timeline IDs are equal.
+    /// Removes received but unreplayed WAL and history files if they belong to a newer timeline that is not in the
+    /// leader's history. The timeline can be foreign even if its ID equals the leader's.
     ///
     /// The files must be removed because a starting server follows the newest timeline in `pg_wal`, regardless of its
     /// control data. pg_rewind does not remove them, because that WAL was never replayed.

@@ -72,8 +72,8 @@ extension Rewind {
                     minimumLocalWALEnd: reached)
             )
         }
-        // Treat the WAL of both servers as endless, because the point of divergence does not depend on how much WAL
-        // either server has.
+        // Compare only the timeline histories, by passing the maximum LSN as the end of both servers' WAL. The point of
+        // divergence does not depend on how much WAL either server has.
         let unbounded = LocalWALEnd.standby(own, replayed: LSN(.max))
         guard
             let common = DivergenceCheck.lastCommonRange(

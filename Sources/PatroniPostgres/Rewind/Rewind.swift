@@ -99,9 +99,9 @@ package struct Rewind: Sendable {
         return DivergenceCheck.evaluate(checkpointEnd: end, switchpoint: switchpoint)
     }
 
-    /// Returns an error message unless the leader has the same system identifier as the local server. A different
-    /// cluster would appear completely diverged. That must not cause the local data to be discarded, because
-    /// `standby_cluster` might simply name the wrong server.
+    /// Returns an error message if the leader's system identifier differs from the local one. An unrelated cluster must
+    /// not be treated as diverged, because a wrong host in `standby_cluster` could then cause the local data to be
+    /// deleted.
     private func systemIdentifierMismatch(_ identity: SystemIdentity, _ leader: ServerAddress, by deadline: Moment)
         async -> String?
     {
@@ -136,9 +136,9 @@ package struct Rewind: Sendable {
         } catch { return .unknown("\(error)") }
     }
 
-    /// Returns the reason why the leader cannot serve as the source for pg_rewind, or nil if it is a reachable primary.
-    /// If `mayRefuse` is true, a rejected login is not a problem, because the caller can get enough information from
-    /// the replication connection.
+    /// Returns the reason why the leader cannot be the source for pg_rewind, or nil if it is a reachable primary. If
+    /// `allowsLoginFailure` is true, a rejected login also returns nil. That option is for callers that need only the
+    /// replication connection.
     private func rewindSourceProblem(
         with leader: ServerAddress, mayRefuse: Bool = false, by deadline: Moment
     ) async -> String? {
@@ -216,10 +216,9 @@ package struct Rewind: Sendable {
 
     // MARK: rewinding
 
-    /// Ensures that the remote primary of a standby cluster has completed a checkpoint since its promotion. Unlike a
-    /// member, a remote primary does not publish this in the DCS. If the agent connects as a superuser, it runs a
-    /// checkpoint. Otherwise it only checks for one (HA-239, HA-229). Returns an error message, or nil if the rewind
-    /// can start.
+    /// Ensures that a standby cluster's remote primary has completed a checkpoint since its promotion (HA-239, HA-229).
+    /// Unlike a member, the remote primary does not publish this in the DCS. As a superuser, the agent runs
+    /// `CHECKPOINT`. As the rewind user, it only checks. Returns an error message, or nil if the rewind can start.
     func ensureCheckpoint(on remote: ServerAddress) async -> String? {
         let isSuperuser = server.settings.rewind == nil
         do throws(SQLError) {
@@ -285,9 +284,8 @@ package struct Rewind: Sendable {
             if case .cancelled = error { return .cancelled }
             failure = error.description
         }
-        // If pg_rewind was killed by an operator or the OOM killer, the failure is not final, because it does not show
-        // that the data is unusable. pg_rewind has to run again, because the server must not start on a partially
-        // rewound directory.
+        // If an operator or the OOM killer killed pg_rewind, allow a retry, because the data might still be usable. The
+        // server must not start until pg_rewind has completed.
         if wasKilled {
             logger.warning("pg_rewind was killed")
         } else if await rewindSourceProblem(with: leader, by: queryDeadline) == nil {
@@ -301,8 +299,8 @@ package struct Rewind: Sendable {
         return .failed(failure, isFinal: !canTryAgain)
     }
 
-    /// Returns PostgreSQL's error about its settings and files. Such an error must be fixed, and must not cause the
-    /// data to be discarded.
+    /// Returns PostgreSQL's error message if its configuration is invalid, and otherwise nil. A configuration error
+    /// must not be mistaken for damaged data, which could be discarded.
     private func configurationError() async -> String? {
         let launch = PostmasterLaunch(
             dataDirectory: server.files.dataDirectory, configurationFile: server.files.mainConfigurationFile)
@@ -318,8 +316,8 @@ package struct Rewind: Sendable {
         output.contains("source and target cluster are on the same timeline")
     }
 
-    /// Returns the outcome after pg_rewind did nothing. A retry can succeed only if the leader's control data still
-    /// predates its promotion.
+    /// Returns the outcome when pg_rewind reports that both servers are on the same timeline. The rewind is postponed
+    /// if the leader has not run a checkpoint since its promotion. Otherwise the failure is final.
     private func sameTimelineOutcome(for leader: ServerAddress) async -> RewindOutcome {
         do throws(SQLError) {
             let connection = try await SQLConnection.open(sourceConnection(leader), by: queryDeadline, time: time)
@@ -344,7 +342,8 @@ package struct Rewind: Sendable {
     /// The deadline for one short query within a long job.
     private var queryDeadline: Moment { time.now + .seconds(10) }
 
-    /// Runs pg_rewind, and retries for as long as it fails only on a WAL segment that can be fetched from the archive.
+    /// Runs pg_rewind. If it fails because a WAL segment is missing, fetches the segment with `restore_command` and
+    /// runs pg_rewind again.
     private func runPgRewind(
         arguments: [String], environment: [String: String], restoreCommand restore: String, by deadline: Moment
     ) async throws(ProgramError) -> ProgramResult {

@@ -137,8 +137,8 @@ final class Rewinder {
         return await rewind(from: address, needsCheckpoint: true)
     }
 
-    /// - Parameter needsCheckpoint: Whether to run a checkpoint on `source` first. A remote primary does not publish whether it
-    ///   has completed one since its promotion.
+    /// Runs pg_rewind against `source`. Set `needsCheckpoint` for a remote primary, to ensure first that it has
+    /// completed a checkpoint since its promotion. Only members publish that in the DCS.
     private func rewind(from source: ServerAddress, needsCheckpoint: Bool) async -> RewindOutcome {
         guard let server = try? await instance.server() else {
             return .postponed("the version of the data directory is not known")
@@ -170,9 +170,8 @@ final class Rewinder {
         return outcome
     }
 
-    /// Whether a rewind on a full volume waits until space is freed. It does not wait if the configuration allows the
-    /// data directory to be deleted after a failed rewind or a divergence, because the deletion frees the space without
-    /// an operator.
+    /// Whether a rewind is postponed while the volume is full. False if the configuration allows deleting the data
+    /// directory after a failed rewind or a divergence, because that frees the space without an operator.
     private var waitsForDiskSpace: Bool {
         !instance.cluster.removeDataDirectoryOnRewindFailure && !instance.cluster.removeDataDirectoryOnDivergedTimelines
     }

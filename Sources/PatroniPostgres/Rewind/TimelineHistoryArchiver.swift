@@ -73,7 +73,8 @@ struct TimelineHistoryArchiver: Sendable {
     /// temporary outage of the archive is indistinguishable from a rejected file.
     var maximumAttempts = 6
     private static let retryDelay: Duration = .seconds(600)
-    /// How long the archiver is allowed to keep failing on a history file before the file's `.ready` status is removed.
+    /// How long PostgreSQL's archiver can keep failing on a history file before the agent gives up and deletes the
+    /// file's `.ready` marker.
     var failureTimeout: Duration = .seconds(10)
 
     /// Runs until the archive is complete, the server has exited or the task is cancelled. `own` is the primary's
@@ -99,8 +100,8 @@ struct TimelineHistoryArchiver: Sendable {
             }
         }
         if older.isEmpty { return true }
-        // Test `restore_command` by fetching the history file of the current timeline, which is known to be archived.
-        // Only if that works does a failed fetch prove that another file is missing.
+        // Check that `restore_command` works by fetching the current timeline's history file, which is known to be
+        // archived. Without this check, a failed fetch would not prove that a file is missing.
         let canQueryArchive = await isInArchive(own) == true
         var hasPredecessor = false
         for (timeline, isLeftOut, mark) in older where isLeftOut || canQueryArchive && !hasPredecessor {
@@ -109,8 +110,8 @@ struct TimelineHistoryArchiver: Sendable {
             case true?:
                 if !isLeftOut { hasPredecessor = true }
                 continue
-            // The archive cannot be queried. Submit only the history file of a skipped timeline that is not marked
-            // `.done`, because such a file was written for this promotion and has not been archived yet.
+            // The archive cannot be queried, so submit only files that are certain to be missing. These are the
+            // placeholders for skipped timelines that are not marked `.done`.
             case nil where mark == .done || !isLeftOut: continue
             case false?, nil: break
             }
@@ -158,8 +159,8 @@ struct TimelineHistoryArchiver: Sendable {
         return outcome
     }
 
-    /// Waits until the archiver has archived the timeline's history file. The outcome is `stopped` if the task was
-    /// cancelled or the server has exited, and also if the file has no archive status because archiving is off.
+    /// Waits until the timeline's history file has been archived. Returns `stopped` if the task is cancelled, the
+    /// server exits or archiving is off.
     private func waitUntilArchived(_ timeline: Timeline, mayRefuse: Bool = false) async -> Outcome {
         let status = files.archiveStatusDirectory
         var pause = Duration.milliseconds(100)

@@ -8,12 +8,12 @@ import PatroniSupport
 import PatroniWAL
 import SystemPackage
 
-/// The first part of a WAL record that a failed primary never completed. This happens if the primary fails while it
-/// writes a record across a segment boundary, typically on a full volume.
+/// A WAL record that a failed primary wrote only partly. This happens if the primary fails while writing a record
+/// across a segment boundary, typically on a full volume.
 ///
-/// The new timeline begins where that record begins. A replica that has the first part requests the rest from the next
-/// segment, and so it waits until the new leader has reached that segment. pg_rewind does not help, because it detects
-/// no divergence.
+/// The new leader's timeline begins at the start of this record. A replica that has the first part keeps requesting the
+/// rest from the next segment, and is stuck until the new leader reaches that segment. pg_rewind does not help, because
+/// it detects no divergence.
 struct TornRecord: Sendable, Hashable {
     var timeline: Timeline
     var lsn: LSN

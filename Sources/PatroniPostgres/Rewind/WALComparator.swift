@@ -12,7 +12,8 @@ struct WALRange: Sendable, Hashable {
     var start: LSN
     var count: Int
 
-    /// Returns the ranges to compare between two LSNs: the first record and the last page.
+    /// Returns the byte ranges to sample when comparing the WAL between two LSNs: up to 1 kB at the start and up to 8
+    /// kB at the end.
     static func samples(from begin: LSN, to end: LSN, segmentSize: UInt64) -> [WALRange] {
         guard begin < end, segmentSize > 0 else { return [] }
         var pieces: [WALRange] = []

@@ -1,4 +1,5 @@
-// Runs the operator's scripts: callbacks, which run in the background, and hooks, which the agent waits for.
+// Runs the operator's scripts. Callbacks such as `on_start` run in the background. The agent waits for the hooks
+// `pre_promote` and `before_stop`.
 
 import Logging
 import PatroniClusterModel

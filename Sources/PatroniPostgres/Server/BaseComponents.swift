@@ -1,12 +1,12 @@
-// The lowest layer of the components that manage the local PostgreSQL server.
+// The shared dependencies of the components that manage the local PostgreSQL server.
 
 import Logging
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 
-/// The shared components, such as the connections and the configuration writer, on which the other PostgreSQL
-/// components depend, including those in other modules. This value only holds references and has no mutable state.
+/// The dependencies that the PostgreSQL components share, such as the connections and the configuration writer.
+/// Components in other modules also use them. This struct only holds references and has no mutable state.
 @PostgresActor
 package struct BaseComponents {
     package let time: any TimeSource

@@ -3,10 +3,12 @@
 
 import PatroniClusterModel
 
-/// Receives the events that determine which transactions a member has lost.
+/// Records the transactions that a member lost in a failover. The PostgreSQL components call it when they check for
+/// divergence, rewind, start or promote the server.
 @PostgresActor
 package protocol LostWALRecording: Sendable {
-    /// Records and copies the WAL that the stopped server has and `leader` lacks. Log messages refer to the leader as `name`.
+    /// Saves a copy of the stopped server's WAL that is missing from the leader's history. `name` is the leader's name
+    /// in log messages.
     func preserveLostWAL(comparedWith leader: ServerAddress, called name: String) async
     /// Called before every start, while `pg_control` still describes the server's previous role.
     func serverWillStart(_ server: LocalServer, asReplica: Bool) async
@@ -20,8 +22,8 @@ package protocol UpgradeStateReporting: Sendable {
     /// The system identifier of the upgraded cluster, if that cluster is complete but has not replaced the data
     /// directory yet.
     var stagedClusterIdentifier: SystemIdentifier? { get }
-    /// Why neither the old nor the new data directory can be used, or nil if the data directory is usable.
+    /// The reason why a major upgrade currently makes the data directory unusable, or nil if it is usable.
     var dataDirectoryObstacle: String? { get }
-    /// Whether a copy of the old cluster has yet to be deleted.
+    /// Whether a copy of the pre-upgrade data directory still has to be deleted.
     var hasOldClusterCopyToDelete: Bool { get }
 }

@@ -41,9 +41,11 @@ package final class LocalInstance {
         ControlDataReader(dataDirectory: settings.dataDirectory, binaries: binaries, time: time)
     }
 
-    /// Returns a snapshot of the server's description with the version of the data directory (HA-319).
+    /// Returns the current settings as a ``LocalServer``, reading the PostgreSQL version from the data directory if it
+    /// is not cached (HA-319).
     ///
-    /// - Throws: If `PG_VERSION` is unreadable. The volume might not be mounted, so the caller must not write any file (HA-390).
+    /// - Throws: If `PG_VERSION` is unreadable. The volume might not be mounted, so the caller must not write any file
+    ///   (HA-390).
     package func server() async throws(JobFailure) -> LocalServer {
         let directory = settings.dataDirectory
         if version == nil {
@@ -55,7 +57,8 @@ package final class LocalInstance {
         return server(version: version)
     }
 
-    /// Returns a snapshot of the server's description without reading the data directory.
+    /// Returns the current settings as a ``LocalServer`` with the given PostgreSQL version, without reading the data
+    /// directory.
     func server(version: Int) -> LocalServer {
         LocalServer(scope: scope, name: name, settings: settings, version: version)
     }

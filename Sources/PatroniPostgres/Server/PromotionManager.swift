@@ -76,8 +76,8 @@ final class PromotionManager {
         if hasExitedDuringPromotion {
             throw JobFailure("PostgreSQL ended during the promotion; the server's log tells why")
         }
-        // The job is cancelled here if the agent exits in maintenance mode. PostgreSQL then completes the promotion by
-        // itself.
+        // The job is cancelled if the agent exits in maintenance mode. In that case, leave PostgreSQL running to
+        // complete the promotion by itself.
         if JobToken.current.isCancelled { throw JobFailure("called off during the promotion") }
         // The server must be stopped, because the promotion could complete after another member has become the leader.
         try await shutdown.shutDown(
@@ -85,8 +85,8 @@ final class PromotionManager {
         throw JobFailure("PostgreSQL was not promoted in time, and was stopped")
     }
 
-    /// Removes the promotion marker file if `status` shows that the server is stopped or is a primary. Returns whether
-    /// the server might still act on a promotion request.
+    /// Returns whether a promotion request might still be pending. First removes the promotion marker file if the
+    /// server is stopped or is already a primary.
     func updatePendingRequest(for status: ServerStatus, by deadline: Moment) async -> Bool {
         // Always remove the marker file if the server is stopped, because a base backup can contain the marker file of
         // its source server.
@@ -135,7 +135,8 @@ final class PromotionManager {
         }
     }
 
-    /// Writes history files for the timelines that other promotions have claimed, so that PostgreSQL does not reuse their IDs.
+    /// Writes placeholder history files for the timeline IDs that other promotions have reserved, so that PostgreSQL
+    /// skips those IDs.
     private func skipTimelines(of claim: TimelineIDReservation) async throws(JobFailure) {
         guard let last = claim.skippedTimelines.last else { return }
         let wal = try await instance.server().files.walDirectory

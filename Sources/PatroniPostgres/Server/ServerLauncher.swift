@@ -142,8 +142,9 @@ struct ServerLauncher {
         return raised.parameters
     }
 
-    /// Gives an operator's `pg_ctl stop` time to notice that the pid file is gone. If a new server recreated the file first,
-    /// `pg_ctl` would wait for a minute. A crash leaves the pid file in place, so a restart after a crash is not delayed.
+    /// Delays the start until 300 ms after a clean shutdown, so that an operator's `pg_ctl stop` can see that
+    /// postmaster.pid is gone. If a new server re-created the file first, `pg_ctl` would keep waiting for a minute. A
+    /// restart after a crash is not delayed.
     private func waitForOperatorPgCtlStopToReturn() async {
         let file = instance.settings.dataDirectory.appending("postmaster.pid")
         guard let exit = tracker.lastExitTime,

@@ -11,8 +11,8 @@ import PatroniSupport
 /// Escalates from the requested shutdown mode to an immediate shutdown, and from there to SIGKILL.
 @PostgresActor
 struct ShutdownSupervisor {
-    /// How long an immediate shutdown can take before PostgreSQL is killed, if the server became a primary too late,
-    /// for example after the leader's lease expired.
+    /// The timeout for the immediate shutdown of a server that became a primary too late, for example after the lease
+    /// expired. After this timeout, PostgreSQL is killed.
     static let latePrimaryShutdownTimeout: Duration = .seconds(1)
     private static let pollInterval: Duration = .milliseconds(250)
 
@@ -26,7 +26,7 @@ struct ShutdownSupervisor {
         log = base.log
     }
 
-    /// Shuts PostgreSQL down. Returns when the server has exited, or when it has been killed and can never run again.
+    /// Shuts PostgreSQL down. Returns when the server has exited or has been sent SIGKILL.
     func shutDown(_ server: Postmaster, _ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {
         if try signal(server, mode) { return }
         guard mode == .immediate else { return try await waitForExit(of: server, mode, by: deadline) }
@@ -38,11 +38,11 @@ struct ShutdownSupervisor {
         try await wait.value.get()
     }
 
-    /// Stops a newly started or promoted primary and throws if the leader's lease has expired, because another member
-    /// might be the leader by now.
+    /// Stops a newly started or promoted primary and throws if the lease has expired, because another member might be
+    /// the leader by now.
     ///
-    /// If the job was cancelled, a primary that does not accept writes yet is also stopped, because the HA loop can
-    /// manage only a primary that it observes.
+    /// Also stops the primary if the job was cancelled before it began to accept writes, because the HA loop could not
+    /// observe and manage it yet.
     func stopPrimaryIfLeaseExpiredOrCancelled(_ primary: Postmaster, acceptsWrites: Bool) async throws(JobFailure) {
         let permission = JobToken.current
         let isLate = permission.isLeaseExpired(at: time.now) || permission.isCancelled && !acceptsWrites

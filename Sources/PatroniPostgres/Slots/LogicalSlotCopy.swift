@@ -59,8 +59,8 @@ struct LogicalSlotCopy: Sendable, Hashable {
         return found
     }
 
-    /// Returns those of the named slots on `leader` whose `restart_lsn` is not before `oldest`, the start of the
-    /// replica's WAL. Only such a slot can be advanced after it is copied to the replica.
+    /// Returns the names of the leader's slots whose `restart_lsn` is at or after `oldest`, the start of the replica's
+    /// WAL. A copy of any other slot could not be advanced on the replica.
     static func usableSlots(
         _ names: [String], withWALFrom oldest: LSN, on leader: Endpoint, _ server: LocalServer, by deadline: Moment,
         time: any TimeSource

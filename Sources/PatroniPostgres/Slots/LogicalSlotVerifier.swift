@@ -15,7 +15,8 @@ final class LogicalSlotVerifier {
     private let log: Logger
 
     private var readiness = LogicalSlotFailoverSafety()
-    /// The logical slots that might lack changes after a promotion.
+    /// The names of the logical slots that are not yet verified as safe for failover. Their consumers might miss
+    /// changes after a promotion.
     private(set) var unverifiedSlots: [String] = []
 
     init(_ base: BaseComponents) {
@@ -32,7 +33,7 @@ final class LogicalSlotVerifier {
         unverifiedSlots += round.slotsMissingWAL
     }
 
-    /// Requires a new verification of slots that have been copied again.
+    /// Marks logical slots as unverified, because they have just been copied from the primary again.
     func markUnverified(_ names: [String]) { readiness.resetRecopiedSlots(names) }
 
     private func compareWithLeader(_ local: [String: TransactionID], _ desired: SlotRequirements, by deadline: Moment)

@@ -69,9 +69,9 @@ final class SlotManager {
             slotLSNs = round.slotLSNs
             report(round)
             let missing = (round.slotsToCopy + (await slotsRepairableByCopying(round, desired, by: deadline))).sorted()
-            // Start a new HA cycle immediately if a slot was created, because other members are waiting for it, or if
-            // the list of slots to copy has changed. Advancing a slot starts no cycle, because slots advance
-            // constantly, and on a replica never beyond the replayed LSN.
+            // Start a new HA cycle immediately if a slot was created, because other members are waiting for it. Do the
+            // same if the list of slots to copy has changed. Do not start a cycle for an advanced slot, because slots
+            // advance constantly.
             if round.hasCreatedSlot || missing != logicalSlotsToCopy { changes.yield() }
             logicalSlotsToCopy = missing
             configuredLogicalSlots = plan.logical
@@ -96,8 +96,8 @@ final class SlotManager {
             isFollower: !desired.isLeader && !desired.cluster.isLeaderLockFree)
         let review = unmanagedSlots.review(slots, desired: plan, on: server, grace: desired.settings.ttl, at: time.now)
         for warning in review.warnings { log.warning("\(warning)") }
-        // Start a new HA cycle immediately after a warning, because the slot that the warning names can be due to be
-        // dropped in that cycle.
+        // After a warning about an unmanaged slot, start a new HA cycle immediately, because that cycle might drop the
+        // slot.
         if !review.warnings.isEmpty { changes.yield() }
         return names.subtracting(review.droppableSlots)
     }
@@ -118,8 +118,8 @@ final class SlotManager {
         for slot in round.slotsMissingWAL { problemsBySlotName[slot] = stale }
     }
 
-    /// Returns the logical slots that lack WAL on this replica and that a new copy from the leader would repair.
-    /// Copying a slot restarts PostgreSQL, so a slot is copied only if that helps.
+    /// Returns the logical slots that lack WAL on this replica but would work if copied from the leader again. Other
+    /// slots are not copied, because copying requires a PostgreSQL restart.
     private func slotsRepairableByCopying(
         _ round: SlotReconciliationResult, _ desired: SlotRequirements, by deadline: Moment
     )
@@ -138,7 +138,8 @@ final class SlotManager {
         }
     }
 
-    /// Drops the failover slots of a former primary, because PostgreSQL needs their names to synchronize the leader's slots.
+    /// Drops the failover slots left over from this server's time as the primary. They would block PostgreSQL from
+    /// synchronizing the leader's slots of the same names.
     private func dropLeftoverFailoverSlots(_ names: [String], _ desired: SlotRequirements, by deadline: Moment) async {
         guard !names.isEmpty, let leader = desired.cluster.leaderMember, leader.name != instance.name,
             let endpoint = leader.endpoint, let server = try? await instance.server()

@@ -1,5 +1,5 @@
-// Drops failover slots that were created while this server was the primary. PostgreSQL 17 and later synchronize such
-// slots to replicas, but synchronize none while a replica has an unsynchronized slot of the same name.
+// Drops failover slots left over from this server's time as the primary. In PostgreSQL 17 and later, such a slot blocks
+// all slot synchronization to the replica if the new primary has a failover slot of the same name.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -14,7 +14,7 @@ extension SlotReconciler {
         _ names: [String], resyncedFrom leader: Endpoint, _ server: LocalServer, _ connection: SQLConnection,
         by deadline: Moment, time: any TimeSource = SystemTime()
     ) async throws(SQLError) -> [String] {
-        // PostgreSQL's slot synchronization uses the same user and database.
+        // Connect with the same user and database as PostgreSQL's slot synchronization.
         let source = server.connection(toLeader: ServerAddress(leader), as: server.settings.replication)
         let found = try await SQLConnection.queryOnce(
             source,

@@ -11,7 +11,8 @@ struct SlotReconciliationResult: Sendable, Hashable {
     var failures: [String] = []
     /// The reason why each desired slot is missing or unusable, keyed by slot name.
     var problemsBySlotName: [String: String] = [:]
-    /// A replica's logical slots that need WAL which it no longer has. They can be repaired only by copying them again.
+    /// The names of the replica's logical slots whose required WAL is no longer in `pg_wal`. They can be repaired only
+    /// by copying them from the primary again.
     var slotsMissingWAL: [String] = []
     /// The oldest LSN in `pg_wal` on a replica that has logical slots.
     var oldestWAL: LSN?
@@ -21,7 +22,7 @@ struct SlotReconciliationResult: Sendable, Hashable {
     var slotsToCopy: [String] = []
     /// The `catalog_xmin` of each logical slot on a replica.
     var catalogXmins: [String: TransactionID] = [:]
-    /// The failover slots that a replica created while it was the primary. See
+    /// The names of the failover slots left over from this replica's time as the primary. See
     /// ``SlotReconciler/dropStaleFailoverSlots(_:resyncedFrom:_:_:by:time:)``.
     var staleFailoverSlots: [String] = []
 
@@ -51,8 +52,8 @@ extension SlotReconciliationResult {
 
 enum SlotReconciler {
     /// A query that lists the replication slots and reports whether the server is in recovery. It returns one row even
-    /// if there are no slots. Temporary slots are omitted (HA-283). Failover slots are also omitted, because PostgreSQL
-    /// 17 synchronizes them itself, except for failover slots on a replica that are not synchronized.
+    /// if there are no slots. Temporary slots are omitted (HA-283). Failover slots are listed only if they are
+    /// unsynchronized slots on a replica, because PostgreSQL 17 manages the others itself.
     private static let slotsQuery = PreparedStatement(
         "patroni_slots",
         """
@@ -83,8 +84,8 @@ enum SlotReconciler {
     /// Opens a connection to a database on this server.
     typealias ConnectionFactory = @Sendable (_ database: String) async throws(SQLError) -> SQLConnection
 
-    /// A callback that receives the existing slots, except for those in `ignore_slots`. It returns the names of the
-    /// slots that are not desired but must not be dropped yet.
+    /// A callback that returns the names of the slots that are no longer desired but must not be dropped yet. It
+    /// receives all existing slots except those in `ignore_slots`.
     typealias RetentionFilter = @Sendable (_ slots: [ExistingSlot]) async -> Set<String>
 
     /// Runs one pass: reads the slots, plans the actions and performs them. A failed action does not prevent the
@@ -129,15 +130,15 @@ enum SlotReconciler {
             }
         }
         if !result.performedActions.isEmpty, let refreshed = try? await fetchSlots(connection, by: deadline) {
-            // The result includes the slots that were just created or dropped.
+            // Rebuild the slot LSNs, so that they reflect the slots that were just created, advanced or dropped.
             result.slotLSNs = [:]
             for slot in refreshed.slots { result.slotLSNs[slot.name] = slot.confirmedLSN ?? slot.restartLSN }
         }
         return result
     }
 
-    /// Returns the start of the oldest segment in `pg_wal`. It is used to detect a slot copied from the primary that
-    /// needs older WAL, which `wal_status` does not reveal.
+    /// Returns the start LSN of the oldest segment in `pg_wal`. A slot copied from the primary can need older WAL, and
+    /// `wal_status` does not show that.
     private static func oldestWAL(_ connection: SQLConnection, by deadline: Moment) async -> LSN? {
         let sql = """
             SELECT pg_catalog.min(pg_catalog.substr(name, 9) COLLATE "C"),

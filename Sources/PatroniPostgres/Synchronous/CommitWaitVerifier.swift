@@ -13,7 +13,8 @@ import Synchronization
 /// Once the flag is set, it stays set until `synchronous_standby_names` is empty again.
 @PostgresActor
 struct CommitWaitVerifier {
-    /// How long one attempt watches a primary for a waiting commit. The HA loop retries a failed attempt.
+    /// How long one verification attempt on a primary looks for a commit that is waiting for a standby. The HA loop
+    /// retries a failed attempt.
     private static let attemptTimeout: Duration = .milliseconds(400)
     private static let checkpointerBusyFailure = JobFailure(
         "PostgreSQL's checkpointer is busy and has not read it, so commits don't wait")
@@ -51,7 +52,8 @@ struct CommitWaitVerifier {
         let waitDeadline = min(deadline, start + .milliseconds(500))
         while time.now < waitDeadline {
             guard let shown = await synchronousStandbyNamesInNewSession(by: waitDeadline) else {
-                // If no session can be opened, a fixed pause is sufficient on all but a heavily loaded host.
+                // If the reload cannot be confirmed through a new session, wait 100 ms instead. That is long enough
+                // unless the host is heavily loaded.
                 return await time.sleep(until: start + .milliseconds(100))
             }
             if shown == names ?? "" { return }
@@ -122,8 +124,8 @@ private final class TestCommit: Sendable {
     private let inProgressFlag = Mutex(true)
     var isInProgress: Bool { inProgressFlag.withLock { $0 } }
 
-    /// Starts the commit. It is allowed to run five seconds past `deadline`, because PostgreSQL logs a warning if a
-    /// waiting commit is cancelled.
+    /// Starts the test commit. It can run up to five seconds past `deadline`, because cancelling a waiting commit makes
+    /// PostgreSQL log a warning.
     init(on session: SQLConnection, by deadline: Moment) {
         let script = """
             BEGIN; SET LOCAL synchronous_commit = on;

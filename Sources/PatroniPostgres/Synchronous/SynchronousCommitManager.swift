@@ -19,8 +19,8 @@ final class SynchronousCommitManager {
     /// The `synchronous_standby_names` value that was last applied, and the revision of the ``ConfigurationWriter`` at
     /// that time. If neither has changed, an HA cycle skips the update.
     private var lastAppliedNames: (names: SynchronousStandbyNamesSource, revision: Int)?
-    /// The PID of the postmaster whose commits were verified to wait for a synchronous standby. The value is reset to
-    /// nil when `synchronous_standby_names` no longer requires a standby.
+    /// The PID of the postmaster for which the agent has verified that commits wait for a synchronous standby. Nil if
+    /// this is unverified or no standby is required.
     private(set) var commitWaitVerifiedPID: Int32?
 
     init(_ base: BaseComponents) {

@@ -5,7 +5,7 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 
-/// Caches the size, because PostgreSQL has to stat every file of every database to compute it.
+/// Caches the total size of all databases, because PostgreSQL has to stat every file to compute it.
 actor DatabaseSizeCache {
     private static let lifetime: Duration = .seconds(600)
     /// How long a REST API request waits for a new measurement of the size.

@@ -51,8 +51,8 @@ struct WriteProbe: Sendable {
         }
     }
 
-    /// Queries the settings that affect writes. This session can use a connection slot reserved for superusers, so the
-    /// query also checks whether any remain for other clients.
+    /// Queries the settings that affect writes, and whether ordinary clients can still connect. The probe's own
+    /// connection does not prove that, because it can use a slot reserved for superusers.
     private static let settingsQuery = """
         SELECT pg_catalog.pg_is_in_recovery() AS in_recovery,
          pg_catalog.current_setting('default_transaction_read_only') = 'on' AS read_only,
@@ -107,8 +107,8 @@ struct WriteProbe: Sendable {
         if first?.bool("is_alone") == true { return .unconfirmedByStandbys }
         let waiting = Self.waitingTransactions(first)
         if waiting.isEmpty { return .written }
-        // Sample again after a pause, and report a problem only if the same transaction is still waiting. A long
-        // transaction that had only just started to commit has finished by then.
+        // Query again after a pause, and report a problem only if the same transaction is still waiting for a standby.
+        // This avoids a false alarm for a long transaction that had only just started to commit.
         await time.sleep(until: time.now + .milliseconds(500))
         let second = try await connection.query(Self.commitsQuery, by: stepDeadline(deadline)).first
         return waiting.isDisjoint(with: Self.waitingTransactions(second)) ? .written : .unconfirmedByStandbys

@@ -114,8 +114,8 @@ struct EtcdRestoreCommand: NodeCommand {
         do throws(NodeError) {
             if let kept = try await restore.replaceData() { host.printLine("The previous data is kept in \(kept).") }
         } catch {
-            // Try to start etcd again. This is safe because the unit's start check allows etcd to start only if its
-            // previous data is still in place.
+            // Try to start etcd again after the failed restore. This is safe because the systemd unit refuses to start
+            // etcd unless the previous data is still in place.
             try? await host.services.enableAndStart(Services.etcd)
             throw error
         }
@@ -136,8 +136,8 @@ struct EtcdStartCheckCommand: NodeCommand {
         if try RestoreJournal.read(layout).isReplacingData {
             throw NodeError("a snapshot restore was interrupted\nHINT: Run \"patroni etcd restore\" again.")
         }
-        // Refuse to start if the etcd data has been lost. The member would otherwise bootstrap a second etcd cluster,
-        // or join a restored cluster under a member ID that the restore reuses.
+        // Refuse to start if the etcd data has been lost. With an empty data directory, etcd would bootstrap a second
+        // cluster, or join a restored cluster under its old member ID.
         if EtcdUpgradePath.readSaved(in: layout) != nil, EtcdSettings(layout: layout).usesDefaultDirectories,
             OwnedFile.isEmptyOrMissing(layout.etcdDataDirectory.appending("member/wal"))
         {

@@ -145,7 +145,8 @@ struct InitCommand: NodeCommand {
             section.apply(
                 patch: name == "zookeeper" ? ["use_ssl": true] : [name == "consul" ? "scheme" : "protocol": "https"])
         }
-        // The etcd credential variables are read only if a variable also specifies the etcd hosts.
+        // Set `PATRONI_ETCD3_HOSTS`, because the loader otherwise ignores the environment variables that hold etcd's
+        // credentials.
         let all = variables.merging(["PATRONI_ETCD3_HOSTS": first]) { $1 }
         let loader = ConfigurationLoader(path: nil, environment: all)
         let extras = try NodeError.catching { try loader.load(allowsEmpty: true).values }

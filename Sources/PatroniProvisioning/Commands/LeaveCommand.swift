@@ -88,8 +88,8 @@ struct RemoveCommand: NodeCommand {
                 }
                 etcdStatus = nil
             }
-            // Detect a forced removal that was interrupted or could not promote this node, so that repeating the
-            // command completes it.
+            // Check whether an earlier `remove --force` left this node as the only etcd member but did not make it the
+            // leader. In that case, this run completes the recovery.
             var isUnfinished = force && etcdStatus?.members.map(\.address) == [node.address]
             if isUnfinished {
                 isUnfinished = (try? await LocalMember(host).cluster())?.leaderName?.text != node.name

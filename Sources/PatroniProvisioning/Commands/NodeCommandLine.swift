@@ -1,5 +1,5 @@
-// Dispatches the `patroni` subcommands that set up nodes, and distinguishes them from configuration files of the same
-// name.
+// Dispatches the node setup subcommands, such as `patroni init`. The same argument can also name the agent's
+// configuration file, so the two cases are distinguished here.
 
 import ArgumentParser
 import Glibc
@@ -31,8 +31,8 @@ package struct NodeCommandLine: Sendable {
         }
     }
 
-    /// Returns nil if the arguments are for the agent. That is the case if agent options follow the first argument, or
-    /// if it is the only argument and names a configuration file in the given directory.
+    /// Parses a node setup subcommand. Returns nil if the command line is meant to start the agent: the first argument
+    /// is not a subcommand, agent options follow, or the only argument names a configuration file in `directory`.
     package init?(_ arguments: [String], in directory: FilePath = ".") {
         guard let word = arguments.first.flatMap(Subcommand.init) else { return nil }
         let rest = Array(arguments.dropFirst())
@@ -48,8 +48,8 @@ package struct NodeCommandLine: Sendable {
         (self.subcommand, self.arguments) = (word, rest)
     }
 
-    /// Returns whether the file is a Patroni configuration. A file with a subcommand's name is not necessarily one. For
-    /// example, `patroni token > token` also creates such a file.
+    /// Returns whether the file contains Patroni settings. The name alone proves nothing: for example, `patroni token >
+    /// token` creates a file that is named like a subcommand.
     private static func isConfigurationFile(_ path: FilePath) -> Bool {
         guard let tree = try? ConfigurationLoader(path: path.string, environment: [:]).load().values else {
             return false

@@ -21,8 +21,8 @@ struct UnregisterCommand: NodeCommand {
     }
 
     static func run(on host: Host) async throws(NodeError) {
-        // Do nothing on a node without a configuration file. It is either a witness, which has no database, or its
-        // setup is unfinished and unregisters the Debian cluster when it is resumed.
+        // Do nothing on a node without a configuration file. Such a node is either a witness, which has no database, or
+        // is still being set up. The setup unregisters the Debian cluster itself.
         if try NodeRecord.read(host.layout) != nil, !FileReading.exists(host.layout.configurationFile) { return }
         let loader = ConfigurationLoader(path: host.layout.configurationDirectory.string, environment: [:])
         let postgres = try NodeError.catching {

@@ -6,8 +6,8 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 
-/// An etcd administration client. Every change is idempotent, because it first checks whether it has already been
-/// applied.
+/// An etcd administration client. Its operations can be repeated safely, because each skips a change that is already in
+/// effect.
 struct EtcdAdmin: Sendable {
     private let host: Host
     private let http: HTTPTransport
@@ -70,7 +70,8 @@ struct EtcdAdmin: Sendable {
         return fallback
     }
 
-    /// Returns the `cluster/member/list` responses of the servers that have just confirmed their state with a quorum.
+    /// Returns the `cluster/member/list` responses of the etcd servers that have quorum. A linearizable read tests each
+    /// server first.
     func quorumConfirmedMemberLists() async -> [JSON] {
         await withTaskGroup(of: JSON?.self) { group in
             for seed in seedURLs {
@@ -216,8 +217,8 @@ struct EtcdAdmin: Sendable {
 
     // MARK: Node keys
 
-    /// The prefix of the etcd keys that describe nodes. It is outside every cluster's DCS path, so that agents never
-    /// see these keys.
+    /// The prefix of the etcd keys that describe nodes. The prefix is outside the DCS path of every Patroni cluster, so
+    /// agents never see these keys.
     private static let keyPrefix = "/patroni-machines/"
 
     private static func key(_ name: String) -> JSON { .string(Base64.encode(keyPrefix + name)) }

@@ -1,4 +1,4 @@
-// The membership and health of the etcd cluster at one point in time, and the membership changes that they allow.
+// A snapshot of the etcd cluster's membership and health, with checks for whether a member can be added or removed.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -7,7 +7,7 @@ struct EtcdClusterStatus: Sendable, Equatable {
     struct Member: Sendable, Equatable {
         /// The member ID in decimal, as the JSON gateway returns it.
         var id: String
-        /// The member's name, which is empty until it has started once.
+        /// The member's name, or an empty string if the member has never started.
         var name: String
         var peerURL: String
         var clientURL: String?
@@ -34,7 +34,8 @@ struct EtcdClusterStatus: Sendable, Equatable {
         }
 
         var address: String { EtcdClusterStatus.host(of: peerURL) ?? "" }
-        /// The name to show to the operator. It appears in suggested commands, so it never contains special characters.
+        /// The name to show to the operator. Special characters are never included, because the name appears in
+        /// suggested shell commands.
         var displayName: String {
             if NodeRecord.isValid(name: name) { return name }
             return (try? EtcdSettings.validateMemberURL(peerURL)) == nil ? "invalid-member" : address
@@ -98,7 +99,7 @@ struct EtcdClusterStatus: Sendable, Equatable {
             + "\"patroni remove \(unhealthyVoterNames.joined(separator: " "))\" on a remaining node."
     }
 
-    /// Returns the reason why the remaining members could not continue without this one.
+    /// Returns the reason why removing `member` is unsafe, such as a loss of quorum, or nil if the removal is safe.
     func blocker(toRemoving member: Member) -> String? {
         let rest = voters.filter { $0.id != member.id }
         if rest.isEmpty {

@@ -4,8 +4,8 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 
-/// The configuration file that lists the etcd endpoints. It is separate from `patroni.yml`, so that only the operator
-/// ever edits `patroni.yml`.
+/// The generated configuration file that lists the etcd endpoints. The list has its own file so that no program has to
+/// rewrite the operator's `patroni.yml`.
 struct EtcdEndpointsFile: Sendable {
     let layout: NodeLayout
 

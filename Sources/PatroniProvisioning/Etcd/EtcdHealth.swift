@@ -1,4 +1,4 @@
-// Derives this node's etcd maintenance task and the operator warnings from the cluster status, without side effects.
+// Decides which etcd maintenance task this node must run and which warnings to show. This code has no side effects.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -15,10 +15,10 @@ struct EtcdHealth: Sendable {
     var clusterStatus: EtcdClusterStatus
     var localAddress: String
     var quota = EtcdSettings.defaultBackendQuotaBytes
-    /// The version of the installed etcd binary, or nil if the running etcd process was started from that same file.
+    /// The version of the etcd binary on disk if that binary was replaced after etcd started. Otherwise nil.
     var newlyInstalledBinaryVersion: String?
-    /// The free disk space of each etcd member in bytes, keyed by member name. For other nodes, it is the value that
-    /// they last published.
+    /// The free disk space of each etcd member in bytes, keyed by member name. Values for other nodes are the latest
+    /// that those nodes published in etcd.
     var freeDiskBytesByMember: [String: Int64] = [:]
 
     /// The disk space in bytes that must stay free. It is enough for two more of etcd's preallocated WAL files.

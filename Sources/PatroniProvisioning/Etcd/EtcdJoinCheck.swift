@@ -6,8 +6,8 @@ import PatroniSupport
 struct EtcdJoinCheck: Sendable {
     let host: Host
 
-    /// Checks the etcd version and the network ports. Only healthy voters are probed, so an unreachable port must be
-    /// blocked by a firewall.
+    /// Checks that the installed etcd version is compatible and that no firewall blocks etcd's ports. Only healthy
+    /// voters are probed, so a failed connection indicates a firewall.
     func run(_ etcdStatus: EtcdClusterStatus, address: String) async throws(NodeError) {
         let installed = try await host.tools.run(["etcd", "--version"]).split(separator: "\n").first?
             .split(separator: " ").last
@@ -46,8 +46,8 @@ struct EtcdJoinCheck: Sendable {
         return true
     }
 
-    /// Returns the reason why the installed version cannot join. The cluster runs at the minor version of its oldest
-    /// member. A new member must have that version or one that the cluster could be upgraded to.
+    /// Returns the reason why the installed etcd version cannot join the cluster, or nil if it can. A new member must
+    /// have the same minor version as the oldest member, or a version that is a valid upgrade from it.
     static func versionProblem(installed: String, _ etcdStatus: EtcdClusterStatus) -> String? {
         let versions = etcdStatus.voters.compactMap(\.status?.version)
         guard let oldest = versions.min(by: EtcdUpgradePath.isOlder),

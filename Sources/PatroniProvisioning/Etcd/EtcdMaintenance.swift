@@ -11,8 +11,8 @@ struct EtcdMaintenance: Sendable {
     /// member has become unhealthy.
     func perform(_ task: EtcdMaintenanceTask, _ health: EtcdHealth) async throws(NodeError) -> String? {
         guard let own = health.localMember, let url = own.clientURL else { return nil }
-        // Free space without taking the maintenance lock. An etcd that has reached its quota grants no leases, so the
-        // lock cannot be taken. It also accepts no writes that the task could disturb.
+        // Clear the NOSPACE alarm without the maintenance lock. The lock needs an etcd lease, and a full etcd grants
+        // none. Skipping the lock is safe because a full etcd accepts no writes anyway.
         if task == .clearNoSpaceAlarm { return try await compactAndDefragmentAll(health, etcdURL: url) }
         var summary: String?
         _ = try await admin.withMaintenanceLock(holder: own.name, etcdURL: url) { () throws(NodeError) in

@@ -13,7 +13,8 @@ struct EtcdSnapshots: Sendable {
         _ = try await take(from: url, label: "before-\(change)")
     }
 
-    /// Takes a snapshot and returns its path. Only snapshots whose label starts with `before-` are rotated.
+    /// Takes a snapshot and returns its path. Old automatic snapshots (label `before-*`) are deleted beyond
+    /// `retentionCount`. Other snapshots are kept.
     func take(from url: String, label: String) async throws(NodeError) -> FilePath {
         let layout = host.layout
         try EtcdSettings.validateMemberURL(url)
@@ -51,7 +52,8 @@ struct EtcdSnapshots: Sendable {
             }
         }
         let names = try NodeError.catching { try FileReading.names(in: directory) }
-        // The new snapshot is never removed, even if it sorts first because the clock is behind.
+        // Delete the oldest automatic snapshots. Never delete the new snapshot, which can look oldest if the clock was
+        // set back.
         for name in names.filter({ $0.contains("Z-before-") }).sorted().dropLast(Self.retentionCount) where name != new
         {
             try OwnedFile.remove(directory.appending(name))

@@ -1,4 +1,4 @@
-// Determines which etcd versions are allowed to start on the data that the previously running etcd version wrote.
+// Checks whether an installed etcd version can start on the existing etcd data.
 
 import PatroniPlatform
 import PatroniSupport
@@ -25,7 +25,8 @@ struct EtcdUpgradePath: Sendable, Equatable {
             Self.versionComponents(of: localVersion).prefix(2))
     }
 
-    /// Returns the reason why `new` cannot be started, followed by advice, or nil if it can.
+    /// Returns an error message with advice if etcd version `new` must not be started, or nil if the upgrade is
+    /// allowed.
     func blocker(toStarting new: String) -> String? {
         let (target, lowest) = (Self.versionComponents(of: new), Self.versionComponents(of: oldestMemberVersion))
         if !target.isEmpty, target.prefix(2) == Self.versionComponents(of: localVersion).prefix(2) { return nil }
@@ -48,8 +49,8 @@ struct EtcdUpgradePath: Sendable, Equatable {
     }
 }
 
-// The maintenance service saves the running etcd versions in a file. etcd's start check reads that file, so that a
-// reboot cannot perform an etcd upgrade that the service has refused.
+// The maintenance service saves the running etcd versions in a file, and `patroni etcd check-start` reads that file.
+// This prevents a reboot from starting an unsupported etcd upgrade.
 extension EtcdUpgradePath {
     static func versionsFile(_ layout: NodeLayout) -> FilePath {
         layout.etcdConfigurationDirectory.appending("versions.json")

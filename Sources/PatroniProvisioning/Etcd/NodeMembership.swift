@@ -7,7 +7,7 @@ import PatroniSupport
 import SystemPackage
 
 /// Maintains the ``EtcdMembership`` file, which records whether this node has been removed from etcd. The agent checks
-/// that file before it uses etcd, so safety does not depend on how soon the services of a removed node are stopped.
+/// that file before using etcd, so a removed node stays out of the cluster even while its services are still running.
 struct NodeMembership: Sendable {
     let host: Host
     let node: NodeRecord
@@ -39,8 +39,8 @@ struct NodeMembership: Sendable {
         return await admin.quorumConfirmedMemberLists().contains(where: membership.isAbsent)
     }
 
-    /// Throws if this node has been removed. A join that has not completed its etcd step is exempt, because resuming it
-    /// adds the node.
+    /// Throws if this node has been removed from etcd. The check is skipped if an unfinished `patroni join` has yet to
+    /// add the node to etcd.
     func requireNotRemoved() async throws(NodeError) {
         if let step = node.unfinishedSetupPlan?.nextStep, step == .certificates || step == .etcd { return }
         guard await isRemoved() else { return }
@@ -80,8 +80,8 @@ struct NodeMembership: Sendable {
         return true
     }
 
-    /// The stored membership. If there is none, as on a node set up by an earlier release, only the peer URL is
-    /// compared.
+    /// The contents of the membership file. If the file is missing, as on a node set up by an earlier release, the
+    /// result identifies the member by its peer URL only.
     private var storedMembership: EtcdMembership {
         EtcdMembership.read(membershipFile) ?? EtcdMembership(clusterID: "", memberID: "", peerURL: peerURL)
     }

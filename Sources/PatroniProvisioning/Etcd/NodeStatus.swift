@@ -7,11 +7,12 @@ struct NodeStatus: Sendable, Equatable {
     /// The number of bytes available to etcd.
     var etcdFreeDiskBytes: Int64
     var certificateExpiry: WallTime
-    /// The node's address if it is a witness, and otherwise nil. A snapshot restore uses it to know that no agent runs
-    /// at that address.
+    /// The node's address if the node is a witness, and otherwise nil. A snapshot restore does not expect an agent at
+    /// this address.
     var witnessAddress: String?
 
-    /// Publishes this status if it has changed materially, and returns the status of each member that has one.
+    /// Writes this node's status to etcd, unless the stored status is nearly the same. Returns the status of all etcd
+    /// members, keyed by name.
     func publishAndFetchAll(as name: String, among etcdStatus: EtcdClusterStatus, using keys: MaintenanceKeys) async
         -> [String:
         NodeStatus]
@@ -20,8 +21,8 @@ struct NodeStatus: Sendable, Equatable {
         if all[name].map(isNearlyEqual(to:)) != true,
             (try? await keys.put(.status, forNode: name, value: jsonText)) == nil
         {
-            // If the new status could not be written, delete an old one that overstates the free space, because a
-            // missing value is safer. An etcd that has reached its quota rejects writes but accepts deletions.
+            // The write failed. Delete the stored status if it overstates the free disk space, because a missing value
+            // is safer. Deleting works even if etcd has reached its quota.
             if let old = all[name], old.etcdFreeDiskBytes > etcdFreeDiskBytes {
                 try? await keys.delete(.status, forNode: name)
             }

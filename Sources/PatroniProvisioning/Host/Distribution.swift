@@ -8,7 +8,7 @@ enum Distribution: Sendable {
 
     enum Package: Sendable {
         case openssl, etcd
-        /// A PostgreSQL version, or the distribution's default version if nil.
+        /// The PostgreSQL server package. A nil `version` selects the distribution's default version.
         case postgres(version: Int?)
     }
 

@@ -19,8 +19,8 @@ struct LocalAddresses: Sendable {
         return LocalAddresses(all: interfaces(), defaultRouteInterface: outward.map(String.init))
     }
 
-    /// Chooses the node's IP address. The first argument is the value of `--address`. The second is the address from
-    /// which the join service received this node's request.
+    /// Chooses the node's IP address. `specified` is the value of `--address`. `seenByJoinService` is this node's
+    /// source address as observed by the join service.
     func chooseAddress(specified: String?, seenByJoinService: String? = nil) throws(NodeError) -> String {
         let addresses = all.map(\.address)
         let choice = addresses.isEmpty ? "it has none but the loopback" : "it has \(addresses.joinedAsList("and"))"

@@ -5,13 +5,14 @@ import SystemPackage
 
 /// The paths, ports and users of a node. The paths must match those in the systemd units in deploy/systemd.
 struct NodeLayout: Sendable {
-    /// A prefix for all paths, which is empty in production.
+    /// The directory that contains all other paths. In production, this is `/`.
     var root: FilePath = "/"
     var ports = Ports()
     /// The system users that run PostgreSQL and etcd.
     var postgresUser = "postgres"
     var etcdUser = "etcd"
-    /// A directory that replaces the shared scratch directory in a process that does not hold the node's lock.
+    /// A private scratch directory for a process that does not hold the node's lock and therefore cannot use the shared
+    /// directory.
     var scratchDirectoryOverride: FilePath?
 
     struct Ports: Sendable {

@@ -23,9 +23,8 @@ final class NodeLock: Sendable {
 
     func release() { flock(descriptor, LOCK_UN) }
 
-    /// Acquires the node's lock, and then waits for any subprocesses of an earlier command that was killed. Such
-    /// subprocesses can outlive their command. They are detected through a second lock, which every subprocess holds in
-    /// shared mode.
+    /// Acquires the node's lock. If an earlier command was killed, also waits for its subprocesses to exit. To make
+    /// that possible, every subprocess holds a shared lock on a second file.
     static func acquire(_ layout: NodeLayout) async throws(NodeError) -> (lock: NodeLock, tools: ToolRunner) {
         let lock = try await retrying(within: .seconds(30)) { () throws(NodeError) in
             guard let lock = NodeLock(layout.lockFile) else {

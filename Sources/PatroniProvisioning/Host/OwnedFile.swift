@@ -5,15 +5,15 @@ import PatroniPlatform
 import SystemPackage
 
 enum OwnedFile {
-    /// The users who may read a file. The owner, which is this process's user, always may.
+    /// The users who can read a file. The owner, which is the user of this process, always has access.
     enum Readers: Sendable {
         case owner
         case group(of: String)
         case all
     }
 
-    /// Writes a file atomically. The temporary name is fixed, so a repeated command removes the file that a killed one
-    /// left behind.
+    /// Writes a file atomically. The temporary file has a fixed name, so the next write cleans up after a killed
+    /// command.
     static func write(_ path: FilePath, _ text: String, for readers: Readers) throws(NodeError) {
         let (mode, group) = try permissions(for: readers)
         try NodeError.catching {

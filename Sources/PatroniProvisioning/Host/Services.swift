@@ -11,7 +11,8 @@ struct Services: Sendable {
 
     let tools: ToolRunner
 
-    /// Throws unless systemd is running and the package has installed the units. `init` and `join` only enable them.
+    /// Throws unless systemd is running and the package's units are installed. `init` and `join` enable the units but
+    /// do not install them.
     func requireSystemdUnitsInstalled() async throws(NodeError) {
         guard FileReading.exists("/run/systemd/system") else {
             throw NodeError("systemd does not run this machine: set the member up by hand (install.md)")
@@ -22,7 +23,7 @@ struct Services: Sendable {
         }
     }
 
-    /// Enables and starts a unit without waiting for it. The caller waits for the result that it needs.
+    /// Enables and starts a unit. Returns without waiting for the unit to become ready.
     func enableAndStart(_ unit: String) async throws(NodeError) {
         try await enable(unit)
         try await tools.run(["systemctl", "start", "--no-block", unit])

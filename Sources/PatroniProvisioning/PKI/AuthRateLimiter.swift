@@ -4,8 +4,8 @@ import PatroniSupport
 
 struct AuthRateLimiter: Sendable {
     static let maximumDelay = Duration.seconds(60)
-    /// The number of addresses that are tracked individually. Further addresses share one delay, which bounds both
-    /// memory and the number of guesses.
+    /// The maximum number of client addresses that have their own delay. All further addresses share one delay, which
+    /// limits both memory use and the rate of token guessing.
     static let maximumTrackedAddresses = 1024
     private static let failureRetention = Duration.seconds(600)
 

@@ -53,8 +53,8 @@ struct CertificateAuthority: Sendable {
         return try await sign(request.requestPEM, for: subject, expiringNoEarlierThan: expiry) + request.privateKeyPEM
     }
 
-    /// Signs a certificate, using only the public key of `request`. `expiry` is the expiry of the certificate that it
-    /// replaces.
+    /// Issues a certificate for `subject` with the public key from `request`. The rest of the request is ignored. Pass
+    /// the expiry of the previous certificate as `expiry`.
     func sign(_ request: String, for subject: CertificateSubject, expiringNoEarlierThan expiry: WallTime?)
         async throws(NodeError) -> String
     {

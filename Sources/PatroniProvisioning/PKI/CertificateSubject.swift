@@ -12,8 +12,8 @@ struct CertificateSubject: Sendable {
     static let joinService = CertificateSubject(
         unit: joinServiceName, usage: "serverAuth", names: ["DNS:\(joinServiceName)"])
 
-    /// The subject name. It has no common name, because etcd's gateway rejects certificates that have one if
-    /// authentication is enabled.
+    /// The X.509 subject name. The common name (CN) is omitted, because etcd's gateway rejects certificates with a CN
+    /// when authentication is enabled.
     let distinguishedName: String
     let extensions: String
 

@@ -7,8 +7,8 @@ import SystemPackage
 
 struct JoinBundle: Sendable, Equatable {
     var scope: String
-    /// The current Patroni configuration of the member that authorizes the join. It is empty if the joining node is a
-    /// witness, which needs no passwords.
+    /// The Patroni configuration of the existing member that sends this bundle. A joining witness needs no passwords
+    /// and receives an empty configuration.
     var peerConfiguration = JSONObject()
     /// The contents of PEM files, keyed by name: the CA certificate, the CA key (not for a witness), and the files of
     /// an external DCS.

@@ -31,10 +31,11 @@ struct JoinClient: Sendable {
         return bundle
     }
 
-    /// Adds a key and a certificate for it to the plan of a witness.
+    /// Generates a private key for a joining witness and has the join service sign a certificate. Returns the witness's
+    /// record with both added to its setup plan.
     func addingCertificate(to witness: NodeRecord) async throws(NodeError) -> NodeRecord {
-        // Nothing needs to be signed if the plan contains the CA key. The join service of an earlier version cannot
-        // sign certificates and sends that key instead. `WitnessCertificateRenewal` deletes the key later.
+        // Skip the request if the plan contains the CA key. An older join service cannot sign certificates and sends
+        // the CA key instead. `WitnessCertificateRenewal` deletes that key later.
         guard var plan = witness.unfinishedSetupPlan, plan.pemFiles[SetupPlan.caKeyFileName] == nil else {
             return witness
         }

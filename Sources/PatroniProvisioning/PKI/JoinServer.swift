@@ -1,4 +1,5 @@
-// The join service, which `patroni join` queries. It changes nothing, and listens only while a token is valid.
+// The HTTPS service that sends cluster credentials to `patroni join`. The service does not modify the cluster, and
+// listens only while a join token is valid.
 
 import Logging
 import PatroniClusterModel
@@ -9,7 +10,7 @@ import PatroniSupport
 import Synchronization
 import SystemPackage
 
-/// The HTTPS server that answers `patroni join`. `GET /authority` requires the public name of a join token. `GET
+/// The HTTPS server that responds to `patroni join`. `GET /authority` requires the public ID of a join token. `GET
 /// /invitation` and `POST /certificate` require the token's secret. Any other request gets an empty 403 response, or
 /// 429 while the client's address is rate-limited.
 final class JoinServer: RequestHandler {

@@ -1,10 +1,12 @@
-// The token that authorizes a node to join: `K1`, the hash of the cluster's CA certificate, a name and a secret.
+// The token that authorizes a node to join. It consists of the prefix `K1`, the hash of the cluster's CA certificate, a
+// public ID and a secret.
 
 /// A join token. Its CA hash authenticates the cluster to the new node, and its secret authenticates the new node to
 /// the cluster.
 struct JoinToken: Sendable, Equatable, CustomStringConvertible {
     var caHash: String
-    /// The public part, which is sent before the join service is verified. It grants access only to the CA certificate.
+    /// The part of the token that is not secret. The client sends this ID to a still unverified join service to fetch
+    /// the CA certificate.
     var publicID: String
     var secret: String
 
@@ -25,8 +27,8 @@ struct JoinToken: Sendable, Equatable, CustomStringConvertible {
         self.init(caHash: parts[0], publicID: parts[1], secret: parts[2])
     }
 
-    /// The prefix of the token's name if the join service has its own certificate. The client decides from this prefix
-    /// how to verify the server, so an impostor server cannot force the weaker verification. Earlier versions treat the
+    /// A prefix of `publicID` that makes the client require the join service's dedicated certificate. Because the token
+    /// carries this requirement, an impostor server cannot force a weaker verification. Earlier versions treat the
     /// prefix as random digits.
     static let verifiedServicePrefix = "000002"
 

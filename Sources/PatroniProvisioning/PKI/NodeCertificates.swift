@@ -30,8 +30,8 @@ struct NodeCertificates: Sendable {
     }
     var latestExpiry: WallTime? { validityPeriods.compactMap { $0?.end }.max() }
 
-    /// Returns whether a certificate is missing, not yet valid or about to expire. A certificate is not renewed if the
-    /// CA's own validity period is the cause, because a renewal cannot exceed that period.
+    /// Returns whether a certificate is missing, not yet valid or about to expire. The result is false if a renewal
+    /// would not help, because no certificate can be valid for longer than the CA certificate.
     func isRenewalDue() throws(NodeError) -> Bool {
         let (limits, now) = (try authority.validity(), host.time.wallTime)
         return validityPeriods.contains { period in

@@ -8,7 +8,8 @@ struct TokenFile: Sendable {
 
     let host: Host
 
-    /// The unexpired tokens, oldest first. An unreadable file yields none, which keeps the join service closed.
+    /// The unexpired tokens, oldest first. If the file is unreadable, the list is empty and the join service does not
+    /// listen.
     var validTokens: [Entry] {
         let rows = (try? JSON.parse(try FileReading.bytes(host.layout.tokensFile)))?.array ?? []
         let now = host.time.wallTime

@@ -19,9 +19,8 @@ struct WitnessCertificateRenewal {
 
     init(_ certificates: NodeCertificates) { self.certificates = certificates }
 
-    /// Performs the next step of the renewal, and returns true if it installed a new certificate. A witness that an
-    /// earlier version set up still holds the CA key. Such a witness deletes the key only after a database node has
-    /// signed a certificate for it.
+    /// Performs the next step of the renewal, and returns true if a new certificate was installed. Earlier versions
+    /// stored the CA key on witnesses. That key is deleted once a database node has signed the new certificate.
     mutating func performNextStep(using keys: MaintenanceKeys) async throws(NodeError) -> Bool {
         let (host, name) = (certificates.host, certificates.node.name)
         let isDue =
@@ -67,7 +66,7 @@ struct WitnessCertificateRenewal {
 /// can use any of the certificates.
 struct WitnessCertificateSigner {
     private let host: Host
-    /// The last rejected request of each member, which is not examined again.
+    /// The last rejected certificate request of each member. The same request is not verified twice.
     private var lastRejectedRequestByMember: [String: String] = [:]
 
     init(_ host: Host) { self.host = host }

@@ -5,11 +5,11 @@ import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 
-/// The settings of the PostgreSQL server that is being adopted. Each setting must either appear unchanged in the new
-/// configuration or be one that the agent is known to replace.
+/// The settings of the PostgreSQL server that is being adopted. The new configuration must preserve every setting,
+/// except those that the agent deliberately overrides.
 struct AdoptedSettings: Sendable {
-    /// Queries the explicit settings and the entries that the server could not load. It excludes two harmless errors: a
-    /// file entry that the command line overrides, and a valid `hostssl` rule while TLS is off.
+    /// SQL that returns the server's explicitly set parameters and any errors in its configuration files. Two harmless
+    /// errors are excluded: a parameter that the command line overrides, and a valid `hostssl` rule while TLS is off.
     static let query = """
         SELECT pg_catalog.json_build_object(
           'values', (SELECT pg_catalog.json_object_agg(name, value) FROM (\(ExplicitSettings.query)) AS settings),
@@ -57,8 +57,8 @@ struct AdoptedSettings: Sendable {
         }
         var changes: [String] = []
         for (name, value) in old.sorted where !Self.settingsNotCarriedOver.contains(name.lowercased()) {
-            // A value that contains the replacement character does not count as preserved, because it had a byte that
-            // is not valid UTF-8.
+            // The Unicode replacement character (U+FFFD) shows that the original value was not valid UTF-8. Such a
+            // value has not been preserved.
             if new[name] == value, !value.unicodeScalars.contains("\u{FFFD}") { continue }
             if name.lowercased() == "synchronous_standby_names" {
                 changes += try describeSynchronousStandbyNamesChange(

@@ -45,9 +45,8 @@ struct ExistingServer: Sendable, Equatable {
         return nil
     }
 
-    /// Returns the existing server in a data directory that Debian's tools do not manage. The systemd unit that it runs
-    /// in counts as its service only if the unit's name contains "postgres", because a manually started server runs in
-    /// the unit of a login session.
+    /// Describes a server that Debian's tools do not manage. The server's systemd unit is recorded only if the unit's
+    /// name contains "postgres". This excludes the login session unit of a manually started server.
     static func unmanaged(in dataDirectory: FilePath) -> ExistingServer {
         let pid = (try? FileReading.text(dataDirectory.appending("postmaster.pid")))?.prefix(while: \.isNumber) ?? ""
         let groups = (try? FileReading.text(FilePath("/proc/\(pid)/cgroup"))) ?? ""
@@ -112,7 +111,8 @@ struct LocalSQLRunner: Sendable {
         "host=/var/run/postgresql port=\(port) user=postgres dbname=\(database)"
     }
 
-    /// Returns whether no object has been created since `initdb`, whose objects have OIDs below 16384.
+    /// Returns whether the server contains only the objects that `initdb` created. User objects have OIDs of 16384 or
+    /// higher.
     func hasNoUserObjects() async throws(NodeError) -> Bool {
         let catalogs = ["database", "authid", "class", "proc", "type", "namespace", "largeobject_metadata"]
         let made = catalogs.map { "EXISTS (SELECT FROM pg_catalog.pg_\($0) WHERE oid >= 16384)" }

@@ -4,7 +4,8 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// Prepares a complete data directory, which the agent then takes over like any existing one.
+/// Prepares the first member's data directory before the agent starts. The agent then treats the directory as an
+/// existing database.
 struct InitialDatabase: Sendable {
     let host: Host
     let plan: SetupPlan
@@ -46,9 +47,9 @@ struct InitialDatabase: Sendable {
         }
     }
 
-    /// Prepares the configuration files of an adopted data directory. Files that the member's configuration supersedes
-    /// are moved aside, unless they were modified after the setup plan was made. Files that the agent requires but that
-    /// Debian keeps outside the data directory are created empty.
+    /// Prepares the configuration files of an adopted data directory. Superseded files get the suffix `.adopted`,
+    /// unless they were modified after the setup was planned. Missing files that the agent requires are created empty,
+    /// because Debian keeps them outside the data directory.
     func prepareAdoptedConfigurationFiles() async throws(NodeError) {
         for (name, planned) in plan.supersededConfigurationFiles where !planned.isEmpty {
             let file = dataDirectory.appending(name)

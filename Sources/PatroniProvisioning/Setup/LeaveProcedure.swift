@@ -13,8 +13,8 @@ struct LeaveProcedure {
 
     /// Whether the node has an agent configuration. A witness has none, and neither does a node early in its setup.
     private var hasAgent: Bool { FileReading.exists(layout.configurationFile) }
-    /// Whether other etcd members might list this node as a member. That is impossible in two cases: a `join` that has
-    /// no certificates yet cannot have changed etcd, and a node with an unfinished `init` is the only etcd member.
+    /// Whether other etcd members might list this node as a member. False during an unfinished `init`, because no other
+    /// members exist, and during a `join` that has no certificates yet, because it cannot have changed etcd.
     private var mightBeListedByOtherEtcdMembers: Bool {
         node.runsEtcd && node.unfinishedSetupPlan?.nextStep != .certificates
             && !(node.role == .initialDatabaseNode && !hasAgent)
@@ -37,8 +37,7 @@ struct LeaveProcedure {
                 + "leaves all the same, and keeps PostgreSQL's data")
     }
 
-    /// Leaves the cluster. If the cluster is not to be contacted, there is no switchover and the node is not removed
-    /// from etcd's membership.
+    /// Leaves the cluster. `withoutContactingCluster` skips the switchover and the removal from etcd's member list.
     mutating func run(withoutContactingCluster: Bool) async throws(NodeError) {
         if !withoutContactingCluster { try await switchOverIfLeader() }
         try await host.services.disableAndStop(Services.maintenance)

@@ -21,8 +21,8 @@ enum LocalConfigurationFile {
                 .joined(separator: "\n")
     }
 
-    /// Renders one entry. The YAML library quotes names and values, so that they remain strings regardless of their
-    /// contents.
+    /// Renders one setting as YAML lines, preceded by its comment. The YAML library adds quotes where a string could
+    /// otherwise be parsed as another type.
     private static func commentedYAMLLines(for value: JSON, at path: [String]) -> [String] {
         let key = path.last ?? ""
         guard let table = value.object, !table.isEmpty else {

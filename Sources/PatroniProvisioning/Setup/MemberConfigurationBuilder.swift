@@ -56,8 +56,8 @@ struct MemberConfigurationBuilder: Sendable {
         return tree
     }
 
-    /// Returns the configuration of a joining member, with the current credentials, authentication rules and DCS of the
-    /// member that authorized the join.
+    /// Returns the configuration of a joining member. The credentials, authentication rules and DCS settings are copied
+    /// from the member that sent `bundle`.
     func joiningMemberConfiguration(_ bundle: JoinBundle, _ database: PostgresInstallation) -> JSONObject {
         let peerSettings = bundle.peerConfiguration
         var tree = JSONObject()
@@ -89,7 +89,8 @@ struct MemberConfigurationBuilder: Sendable {
             || ["ssl_crl_dir", "stats_temp_directory"].contains(parameter)
     }
 
-    /// Returns the settings that refer to DCS certificate files, and the names of their copies on a joining node.
+    /// Returns each DCS setting that refers to a certificate file, together with the name that the file gets on a
+    /// joining node.
     static func dcsCertificateFiles(in tree: JSONObject) -> [(path: [String], name: String)] {
         dcsSectionNames.flatMap { dcs in
             ["cacert", "cert", "key"].filter { tree[dcs]?[$0]?.string != nil }.map {

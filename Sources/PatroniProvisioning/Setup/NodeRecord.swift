@@ -1,4 +1,5 @@
-// The persistent record of this node's role and setup progress, from which a repeated command resumes.
+// The file that records this node's role and setup progress, so that an interrupted `init`, `join` or `leave` can
+// resume.
 
 import PatroniPlatform
 import PatroniSupport

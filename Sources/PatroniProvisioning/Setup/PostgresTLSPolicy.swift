@@ -9,8 +9,8 @@ import SystemPackage
 struct PostgresTLSPolicy: Sendable {
     let layout: NodeLayout
 
-    /// Adds the policy to `settings`. If `wasServerFoundRunning` is true, the server predates the cluster and keeps its socket
-    /// directory and `pg_hba` rules.
+    /// Adds the TLS settings and `pg_hba` rules to `settings`. An adopted server (`isAdopted`) keeps its socket
+    /// directory and existing `pg_hba` rules.
     func apply(to settings: inout JSONObject, isAdopted: Bool) {
         let postgres = settings["postgresql"]
         let superuser = postgres?["authentication"]?["superuser"]?["username"]?.string ?? "postgres"
@@ -28,7 +28,8 @@ struct PostgresTLSPolicy: Sendable {
                     .string("/var/run/postgresql"), at: ["postgresql", "parameters", "unix_socket_directories"])
             }
         } else {
-            // The cluster's CA did not sign this server's certificate. SCRAM with channel binding authenticates it instead.
+            // The cluster's CA did not sign this server's certificate, so authenticate the server through SCRAM channel
+            // binding instead.
             verification = ["sslmode": "require", "channel_binding": "require"]
         }
         // No separate settings are needed for pg_rewind, because it connects with the superuser's settings.

@@ -12,7 +12,7 @@ struct QuorumRecovery: Sendable {
     let node: NodeRecord
     let admin: EtcdAdmin
 
-    /// The state that this node can determine without a quorum.
+    /// The information that this node can gather locally while etcd has no quorum.
     struct State: Sendable {
         var cluster: Cluster?
         var configuration: EffectiveConfiguration
@@ -41,7 +41,8 @@ struct QuorumRecovery: Sendable {
         return State(cluster: cluster, configuration: configuration, dataLossRisk: risk)
     }
 
-    /// Restarts etcd once as a single-member cluster, keeping all of its data.
+    /// Restarts etcd as a single-member cluster and keeps all of its data. `ETCD_FORCE_NEW_CLUSTER` is set for this
+    /// start only.
     func restartEtcdAlone() async throws(NodeError) {
         try await host.services.stop(Services.etcd)
         try await EtcdSnapshots(host: host).copyLocalDatabase(before: "forced-removal")
@@ -54,7 +55,8 @@ struct QuorumRecovery: Sendable {
         }
     }
 
-    /// Returns the reason why the operator's settings prevent a promotion, or nil if they do not.
+    /// Returns the reason why maintenance mode or this member's tags prevent its promotion, or nil if it can be
+    /// promoted.
     func promotionBlocker(_ state: State) -> String? {
         if state.cluster?.leaderName == name { return nil }
         if state.configuration.cluster.isPaused {

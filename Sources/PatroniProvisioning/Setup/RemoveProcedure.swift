@@ -26,8 +26,8 @@ struct RemoveProcedure: Sendable {
                     "etcd has no member \(name), but \(etcdStatus.members.map(\.displayName).joinedAsList("and"))")
             }
             if let obstacle = etcdStatus.blocker(toRemoving: member) { throw NodeError(obstacle) }
-            // Only a voter must be unreachable. A learner is left over from an abandoned join. It is allowed to be
-            // running, because it has no vote and its node has no agent.
+            // A voter must be unreachable before it is removed. A learner, which is left over from an abandoned join,
+            // can still be running, because a learner has no vote and its node has no agent.
             if !member.isLearner {
                 try await requireUnreachable(address: member.address, displayName: member.displayName)
             }
@@ -45,8 +45,8 @@ struct RemoveProcedure: Sendable {
         }
     }
 
-    /// Warns about nodes that might run an earlier release, which does not detect its own removal and could rejoin the
-    /// cluster. Such a node is recognized because it has published no maintenance status.
+    /// Warns about nodes that have published no maintenance status and so might run an earlier release. Earlier
+    /// releases do not detect their removal and could rejoin the cluster.
     func warnOfEarlierReleases(_ nodes: [String], etcd url: String) async {
         let current = (try? await MaintenanceKeys(admin: admin, etcdURL: url).valuesByNode(.status)) ?? [:]
         for node in nodes where current[node] == nil {

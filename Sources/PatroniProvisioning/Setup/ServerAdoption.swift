@@ -6,14 +6,14 @@ import PatroniSupport
 import SystemPackage
 
 struct ServerAdoption: Sendable {
-    /// The agent gets its own roles, so that no existing password changes.
+    /// The superuser role that is created for the agent. Using new roles avoids changing any existing password.
     static let superuser = "patroni"
     static let replicator = "patroni_replicator"
 
     /// The output of `patroni --generate-config`.
     let generatedConfiguration: JSON
-    /// The server's replication slots. The agent would drop slots that are not in its configuration, and their
-    /// consumers would lose their position.
+    /// The names of the server's replication slots. They are added to `ignore_slots`, because the agent would otherwise
+    /// drop them.
     let replicationSlotNames: [String]
     let settings: AdoptedSettings
 
@@ -59,9 +59,8 @@ struct ServerAdoption: Sendable {
         settings = AdoptedSettings(queryResult: try NodeError.catching { try JSON.parse(explicit) })
     }
 
-    /// The configuration files in the data directory that the new configuration supersedes, with their contents. If
-    /// these files were kept, they would override the new configuration or be copied to replicas with this node's
-    /// paths.
+    /// The contents of the old configuration files in the data directory, keyed by file name. These files must be moved
+    /// aside. Otherwise they would override the new configuration, or be copied to replicas with this node's paths.
     var supersededConfigurationFiles: [String: String] {
         var files: [String: String] = [:]
         for name in ["postgresql.conf", "postgresql.base.conf", "postgresql.auto.conf", "patroni.dynamic.json"] {
@@ -88,7 +87,8 @@ struct ServerAdoption: Sendable {
         // A server that already uses TLS keeps the certificate that its clients trust.
         let keepsCertificate = shared["ssl"] == "on" || shared["ssl"] == true
         if keepsCertificate { local.apply(patch: ["ssl_cert_file": "server.crt", "ssl_key_file": "server.key"]) }
-        // Custom parameters belong to the application and stay in the dynamic configuration, regardless of their names.
+        // Keep custom parameters (names with a dot) in the dynamic configuration, even if they look node-specific,
+        // because they belong to the application.
         for (name, value) in shared.pairs where MemberConfigurationBuilder.isNodeSpecific(name) && !name.contains(".") {
             shared[name] = .none
             // Drop these two parameters, because only Debian's service creates and uses their paths.

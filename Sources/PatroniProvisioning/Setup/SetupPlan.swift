@@ -1,11 +1,12 @@
-// Everything that `init` or `join` has decided, including passwords and keys. It is saved before the first change.
+// The plan that `init` or `join` executes, including generated passwords and keys. The plan is saved to disk before the
+// node is modified.
 
 import PatroniClusterModel
 import PatroniSupport
 
 struct SetupPlan: Sendable, Equatable {
-    /// The steps in order. Each is idempotent, because a command can be killed before it has recorded the step's
-    /// completion.
+    /// The setup steps in execution order. Each step is idempotent, because it runs again if the command is killed
+    /// before recording its completion.
     enum Step: String, Sendable, CaseIterable { case certificates, etcd, roles, database, configuration, agent }
 
     static let caCertificateFileName = "ca.crt"
@@ -17,12 +18,12 @@ struct SetupPlan: Sendable, Equatable {
     var pemFiles: [String: String] = [:]
     /// The client URLs of the etcd cluster that this node joins.
     var etcdURLs: [String] = []
-    /// An existing PostgreSQL server that must release its port.
+    /// An existing PostgreSQL server that uses the member's port and must be stopped.
     var existingServer: ExistingServer?
     /// Whether the cluster takes over the existing server's data.
     var adoptsExistingServer = false
-    /// The contents of the configuration files in the adopted data directory at the time that `settings` was derived,
-    /// keyed by name.
+    /// The contents of the adopted server's configuration files when this plan was made, keyed by file name. They are
+    /// used to detect later edits.
     var supersededConfigurationFiles: [String: String] = [:]
     /// Whether to stop the unused etcd that Debian's package has started.
     var stopsUnusedDebianEtcd = false

@@ -10,8 +10,8 @@ struct SetupPreflight: Sendable {
     let host: Host
     private var layout: NodeLayout { host.layout }
 
-    /// Checks that the binaries are installed, no earlier configuration exists and the ports are free. Adds the
-    /// services that must be stopped to the plan.
+    /// Checks that the binaries are installed, no earlier configuration exists and the ports are free. Also records in
+    /// `plan` which existing services must be stopped.
     func check(_ node: NodeRecord, _ plan: inout SetupPlan) async throws(NodeError) {
         try await requireNoExistingMember()
         var ports = node.role == .witness ? [] : [layout.ports.restAPI, layout.ports.joinService]
@@ -120,8 +120,8 @@ struct SetupPreflight: Sendable {
         return server
     }
 
-    /// Returns whether the etcd that Debian's package starts on the loopback address is running and unused, with no
-    /// writes and no peers.
+    /// Returns whether Debian's default `etcd.service` is running but unused, which means that it has never been
+    /// written to and has no peers.
     private func isUnusedDebianEtcdRunning() async throws(NodeError) -> Bool {
         guard try await host.services.isRunning("etcd.service"), let http = try? HTTPTransport(time: host.time) else {
             return false

@@ -115,10 +115,11 @@ struct SetupProcedure {
         try await CertificateAuthority(host: host).installInitialCertificates(for: node)
     }
 
-    /// Returns whether an earlier attempt to set up etcd left data that must be deleted. On the cluster's first node,
-    /// the data is always deleted: no agent has written to etcd yet, and an etcd whose first start was interrupted
-    /// might never elect a leader. On other nodes, the data is deleted if the member has since been removed, because it
-    /// cannot start under its old identity.
+    /// Returns whether an interrupted setup left etcd data that must be deleted.
+    ///
+    /// On the cluster's first node, any data is stale: no agent has written to etcd yet, and an etcd whose first start
+    /// was interrupted might never elect a leader. On other nodes, the data is stale if the etcd member has since been
+    /// removed, because a removed member cannot start again.
     private func hasStaleEtcdData(_ admin: EtcdAdmin) async -> Bool {
         if OwnedFile.isEmptyOrMissing(layout.etcdDataDirectory) { return false }
         if node.role == .initialDatabaseNode { return true }

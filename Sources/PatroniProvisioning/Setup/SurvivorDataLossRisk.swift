@@ -2,19 +2,19 @@
 
 import PatroniClusterModel
 
-/// The risk of data loss if the cluster continues with only this node. It is derived from this node's own copy of the
-/// etcd data. That copy cannot show what the other nodes did during a network partition, so none of the cases proves
-/// that nothing is lost.
+/// The risk of data loss if the cluster continues with only this node. The assessment uses this node's copy of the etcd
+/// data, which cannot show what other nodes did during a network partition. Some data loss is therefore possible in
+/// every case.
 enum SurvivorDataLossRisk: Sendable, Equatable {
     case wasLeader
     /// This node was a synchronous standby, and the other nodes could not form an etcd quorum without it. The primary
     /// therefore had to keep waiting for this standby.
     case wasSynchronousStandby
-    /// This node was a synchronous standby, but the other nodes might have had an etcd quorum without it. They might
-    /// then have removed it from `/sync` and continued to commit.
+    /// This node was a synchronous standby, but the other nodes might have had an etcd quorum without it. The primary
+    /// might then have removed this node from `/sync` and continued to commit.
     case mightHaveLostSynchronousStatus
     case wasAsynchronousReplica
-    /// The local etcd has not been part of a quorum since it started, so the other nodes might have continued for any length of time.
+    /// The local etcd member has not had quorum since it started, so this node's data might be arbitrarily old.
     case hadNoQuorumSinceEtcdStart
 
     /// Assesses the risk. `cluster` is the survivor's copy of the cluster's keys, or nil if its etcd has not had a

@@ -6,21 +6,22 @@ import PatroniSupport
 
 /// Checks that the standby leader becomes the primary after `promote-cluster`.
 ///
-/// The check is skipped in three cases. First, another fault is active, because a frozen or isolated leader can lose
-/// its lock to another member. Second, the leader lock has not been renewed for so long that it expires before the
-/// leader's next HA cycle. Third, the leader's timeline is older than the timeline that the cluster had before it
-/// became a standby cluster, and no other site has that newer timeline.
+/// The check is skipped while another fault is active, because a frozen or isolated leader can lose its lock. It is
+/// also skipped if the leader lock will expire before the leader's next HA cycle, or if the leader's timeline is older
+/// than the one recorded in the DCS. That recorded timeline dates from before the cluster became a standby cluster, and
+/// no other site has it.
 struct ClusterPromotionCheck {
     private var isStandbyCluster = false
     private var currentLeader: (name: MemberName, since: Moment)?
     /// The standby leader that must become the primary.
     private var expectedPrimary: (member: Int, since: Moment)?
 
-    /// How long after acquiring the leader lock a member is certain to have noticed that it is the leader.
+    /// The longest time that a member needs to notice that it has acquired the leader lock.
     private static let leadershipDetectionTime: Duration = .seconds(15)
     /// The longest `loop_wait` that a generated plan uses.
     private static let longestLoopWait: Duration = .seconds(10)
-    /// The time allowed for a few HA cycles and the longest promotion, measured from the end of a long replay.
+    /// The time allowed for the standby leader to become the primary: a few HA cycles plus the slowest promotion. If
+    /// WAL replay is still running, the timeout starts when replay ends.
     private static let promotionTimeout: Duration = .seconds(60)
 
     var leaderSince: Moment? { currentLeader?.since }
@@ -36,7 +37,7 @@ struct ClusterPromotionCheck {
         guard was, !isStandbyCluster, let currentLeader, world.now - currentLeader.since > Self.leadershipDetectionTime,
             let member = world.members.first(where: { $0.name == currentLeader.name }),
             isFreeOfFaultsAndCommands(member, world),
-            // After a reboot the agent has no lease, and it lets the lock in its name expire.
+            // Skip a leader whose host has rebooted. Its agent has no lease and does not renew the old leader lock.
             member.incarnation?.lease != Lease.none, leaderLockOutlastsNextCycle(world),
             !isOnOutdatedTimeline(member, world)
         else { return }

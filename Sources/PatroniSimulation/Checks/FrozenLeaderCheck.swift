@@ -15,7 +15,8 @@ struct FrozenLeaderCheck {
     /// PostgreSQL and a few HA cycles.
     static let stepDownGracePeriod: Duration = .seconds(60)
 
-    /// Returns the leader if it has had enough time to step down.
+    /// Returns the leader's name if its PostgreSQL is frozen and it still holds the leader lock after the time allowed
+    /// for stepping down.
     mutating func leaderOverdueToStepDown(_ world: SimulationWorld) -> MemberName? {
         guard let member = world.members.first(where: { $0.serverFreezeCount > 0 }),
             isFrozenLeader(member, world), isOtherwiseHealthy(member, world), hasPromotableReplica(member, world)
@@ -43,7 +44,8 @@ struct FrozenLeaderCheck {
             if member.isReservedForClone { return true }
             guard let life = member.incarnation, !life.isDead, !life.isFrozen, !life.isInMaintenanceMode,
                 !life.isShutdownRequested,
-                // An operator's request, such as a restart, waits for the server.
+                // A pending operator request, such as a restart, blocks on the frozen server and can delay the
+                // step-down.
                 life.operatorJobCount == 0,
                 !member.isDiskStalled
             else {

@@ -21,11 +21,12 @@ struct InvariantChecker {
     private var unleasedPrimaryCheck: UnleasedPrimaryCheck
     private var frozenLeaderCheck = FrozenLeaderCheck()
     private var clusterPromotionCheck = ClusterPromotionCheck()
-    /// The version of `/sync` when the cluster became a standby cluster.
+    /// The version that the `/sync` key had when the cluster was demoted to a standby cluster.
     private var syncVersionAtClusterDemotion: KeyVersion?
     private var lastSuccessorList = TakeoverList.noSuccessors
 
-    /// A manual failover is allowed to lose commits that the candidate does not have, because the operator chose that.
+    /// An operator's manual failover. Unlike an automatic failover, it is allowed to lose commits that the candidate
+    /// lacks.
     private struct ManualFailover {
         var candidateIndex: Int
         /// The deadline for the candidate's promotion. It is nil while the failover request is still in the DCS.
@@ -61,8 +62,8 @@ struct InvariantChecker {
             let isUnsupervised = isUnsupervisedPrimary(member, world)
             if !member.isKillPending, !isUnsupervised { writers += 1 }
             if member.isFencingDisabledForMaintenance { isSpared = true }
-            // Count a lease only if it stays valid for another 2% of `ttl`. An agent stops writes shortly before its
-            // lease expires, because clocks drift by up to 1%.
+            // Count the member as a lease holder only if its lease lasts at least another 2% of `ttl`. Agents stop
+            // writes shortly before expiry to allow for up to 1% clock drift.
             if !isUnsupervised, let incarnation = member.incarnation,
                 incarnation.lease.isValid(
                     at: member.clock.localTime(atGlobal: world.now) + incarnation.dcsTimings.ttl / 50)
@@ -85,8 +86,8 @@ struct InvariantChecker {
         }
     }
 
-    /// Returns whether the member is a primary without a working agent that is allowed to accept writes until its lease
-    /// expires.
+    /// Returns whether the member is a synchronous primary whose agent is not working. Such a primary is allowed to
+    /// accept writes until its lease expires.
     ///
     /// Replicas do not start a sealed failover when only the leader's agent has failed. If the leader is also isolated
     /// within the same two seconds, they cannot distinguish that from a failed host. The old primary cannot acknowledge
@@ -134,8 +135,8 @@ struct InvariantChecker {
         world.trace.log(
             world.now, .member(promotion.server.index),
             "is a primary on timeline \(promotion.timeline) from \(promotion.position) on")
-        // Skip a promotion that was requested while the member held the lease, but that completed only after another
-        // member was promoted, because the server was frozen. Invariant 1 checks that this late primary is stopped.
+        // Skip this promotion if another member was promoted between its request and its completion. That happens when
+        // a server freezes after the request. Invariant 1 checks that the late primary is stopped.
         let ordered = promotionRequestTimes.removeValue(forKey: promotion.server.index)
         let isOvertaken = world.postgresServers.promotions.contains { other in
             guard let ordered, other.server != promotion.server else { return false }
@@ -250,8 +251,8 @@ struct InvariantChecker {
         let mode = configuration?.values["synchronous_mode"]
         // A standby cluster acknowledges no commits, and the other site's data is authoritative.
         let isOn = mode != nil && mode != false && mode != .null && world.standbyCluster == nil
-        // A `/sync` key that is unchanged since `demote-cluster` guarantees nothing. A former primary that could not be
-        // stopped keeps writing, so only the next primary's commits are guaranteed.
+        // Commits are not guaranteed to survive until `/sync` has been rewritten after `demote-cluster`. A former
+        // primary that could not be stopped keeps writing, so the guarantee applies only to the next primary.
         let isOutdated = sync.version != nil && sync.version == syncVersionAtClusterDemotion
         world.postgresServers.guaranteesDurability = !sync.isEmpty && isOn && !isOutdated
         if !world.postgresServers.guaranteesDurability { world.postgresServers.withdrawDurabilityGuarantees() }

@@ -6,7 +6,7 @@ import PatroniSupport
 /// Checks that a working agent stops a primary that has no lease. The exception is a cluster without a fencer in which
 /// an agent, a server or a disk is frozen: two servers can then accept writes for a while.
 struct UnleasedPrimaryCheck {
-    /// For each member, when its server started accepting writes without a lease while its agent could stop it.
+    /// For each member, the time since which its server has accepted writes without a lease despite a working agent.
     private var unleasedSince: [Moment?]
 
     /// How long a primary is allowed to accept writes without a lease. This exceeds the timeouts of one HA cycle and a
@@ -15,7 +15,8 @@ struct UnleasedPrimaryCheck {
 
     init(members: Int) { unleasedSince = Array(repeating: nil, count: members) }
 
-    /// Returns the members that have had enough time to stop their primary.
+    /// Returns the indexes of the members whose primary has accepted writes without a lease for longer than
+    /// `maximumTimeWithoutLease`.
     mutating func membersOverdueToStopPrimary(_ world: SimulationWorld) -> [Int] {
         var found: [Int] = []
         for index in unleasedSince.indices {

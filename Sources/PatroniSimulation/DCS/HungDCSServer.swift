@@ -10,17 +10,18 @@ struct HungDCSServer {
     /// The contents of the DCS when the disk started to hang.
     var staleContents: ModelDCS
     var raftTerm: Int
-    /// Whether this server was the leader of the DCS cluster and still acts as the leader. If so, it renews sessions
+    /// Whether this server was the Raft leader of the DCS cluster when it hung. If so, it keeps renewing sessions
     /// without informing the other DCS servers.
     var wasRaftLeader: Bool
     /// The fault that caused the hang. The server recovers when this fault ends.
     var fault: Fault
 }
 
-/// Which DCS servers a request requires.
+/// The consistency level of a DCS request, which determines the DCS servers that must take part.
 enum ModelConsistency {
     case quorum
-    /// The request requires the server that the contacted DCS server considers to be the leader of the DCS cluster.
+    /// The request is handled by the Raft leader. A hung server that still considers itself the Raft leader handles the
+    /// request itself.
     case raftLeader
     /// The request requires only the contacted DCS server, whose data might be stale.
     case anyServer
@@ -64,8 +65,8 @@ struct DCSLink {
 extension SimulationWorld {
     func isHung(_ server: Int) -> Bool { dcsFaults.hungServer?.serverIndex == server }
 
-    /// Starts or ends the hang of one DCS server. If `ofLeader` is true, the hung server is the one that the Patroni
-    /// leader uses. Otherwise it is one that a replica uses.
+    /// Starts or ends the hang of one DCS server. `usedByLeader` selects the DCS server that the Patroni leader is
+    /// connected to, instead of a replica's.
     func setDCSServerHung(_ fault: Fault, usedByLeader: Bool, wasRaftLeader: Bool, isOn: Bool) {
         guard isOn else {
             guard dcsFaults.hungServer?.fault == fault else { return }
@@ -80,7 +81,7 @@ extension SimulationWorld {
             serverIndex: number, staleContents: dcs, raftTerm: dcsFaults.raftTerm, wasRaftLeader: wasRaftLeader,
             fault: fault)
         guard wasRaftLeader else { return }
-        // The next DCS leader gives every session its full TTL.
+        // The remaining DCS servers elect a new Raft leader, which resets every session to its full TTL.
         dcsFaults.raftTerm += 1
         dcs.renewAllSessions(at: now)
     }

@@ -153,9 +153,9 @@ struct ModelDCS {
         write(KeyWrite(ClusterKey.leader, if: .valueEquals(name.text), [.delete(ClusterKey.leader)]))
     }
 
-    /// Restores the keys, sessions and revision of a backup without generating events. Session IDs are never reused.
-    /// The dynamic configuration and the failover request keep their values, because restoring those is the operator's
-    /// own decision.
+    /// Restores the keys, sessions and revision from a backup, without generating watch events. Session IDs are never
+    /// reused. The dynamic configuration and the failover request keep their current values, because reverting them is
+    /// a separate decision for the operator.
     mutating func restore(_ backup: ModelDCS) {
         let current = self
         self = backup

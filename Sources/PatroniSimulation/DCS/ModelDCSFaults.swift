@@ -14,7 +14,7 @@ struct ModelDCSFaults {
 
     /// The DCS server that responds without a quorum, if any.
     var hungServer: HungDCSServer?
-    /// The backup of the DCS contents that a later restore reinstates.
+    /// A snapshot of the DCS, saved so that a `dcsRestore` fault can restore it later.
     var backup: ModelDCS?
     /// Increases with each election among the DCS servers.
     var raftTerm = 1

@@ -11,7 +11,7 @@ enum NetworkNode: Hashable {
 /// The directed links between nodes. Members come first by index, followed by the DCS and the remote site.
 struct ModelNetwork {
     private let nodeCount: Int
-    /// For each direction, the number of faults that block it.
+    /// The number of active faults that block each directed link.
     private var blockingFaultCounts: [Int]
     private var delays: [Duration]
 

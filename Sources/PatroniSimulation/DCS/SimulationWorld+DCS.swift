@@ -11,8 +11,8 @@ extension SimulationWorld {
         random.duration(.microseconds(150)...(.microseconds(900))) + network.delay(from: from, to: to)
     }
 
-    /// Simulates sending a request to the DCS. Calls `arrive` with true when the request arrives. Calls `arrive` with
-    /// false, no earlier than the deadline, if the agent cannot determine whether the request arrived.
+    /// Simulates sending a request to the DCS. Calls `arrive(true)` when the request reaches the DCS. Calls
+    /// `arrive(false)` at or after the deadline if the request times out, in which case it might still arrive later.
     func sendToDCS(
         from member: Int, by deadline: Moment, detour: Duration = .zero, _ arrive: @escaping (Bool) -> Void
     ) {
@@ -27,8 +27,8 @@ extension SimulationWorld {
         schedule(at: arrival) {
             guard self.dcsFaults.isDown else { return arrive(true) }
             self.schedule(at: deadline) { arrive(false) }
-            // Sometimes buffer the request until the outage ends. A frozen DCS server that resumes finds requests in
-            // its kernel buffers that the agent has already abandoned.
+            // In 30% of cases, execute the request after the outage. This models a frozen DCS server that resumes and
+            // reads timed-out requests from its socket buffers.
             if self.random.chance(30) { self.dcsFaults.bufferedRequests.append { arrive(true) } }
         }
     }
@@ -76,8 +76,8 @@ extension SimulationWorld {
         }
     }
 
-    /// Schedules the next session expiry, because sessions expire even without requests. One alarm is enough, and it is
-    /// set again if it fires too early.
+    /// Sets a timer for the earliest session expiry, so that sessions expire even if no request arrives. If the session
+    /// has been renewed by then, the timer is set again.
     private func scheduleSessionExpiry() {
         guard let next = dcs.nextSessionExpiry, nextSessionExpiry == nil || next < nextSessionExpiry ?? next else {
             return

@@ -5,8 +5,8 @@ import PatroniSupport
 /// SplitMix64: small, fast, and good enough to choose faults.
 struct RandomSource: RandomNumberGenerator {
     private var state: UInt64
-    /// If true, every random draw returns the middle of its range, so that two runs of a scenario differ only where the
-    /// agents' decisions differ.
+    /// If true, every draw returns the middle of its range instead of a random value. Two runs of a scenario then
+    /// differ only in the agents' decisions.
     var usesTypicalValues = false
 
     init(seed: UInt64) { state = seed }
@@ -19,7 +19,8 @@ struct RandomSource: RandomNumberGenerator {
         return mixed ^ (mixed >> 31)
     }
 
-    /// Returns an independent generator. Drawing from it does not affect this one.
+    /// Returns a new, independent generator seeded from this one. Later draws from either generator do not affect the
+    /// other.
     mutating func fork() -> RandomSource {
         var other = RandomSource(seed: next())
         other.usesTypicalValues = usesTypicalValues

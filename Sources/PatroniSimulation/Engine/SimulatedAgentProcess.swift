@@ -21,7 +21,8 @@ final class SimulatedAgentProcess {
     /// The results and messages that arrived while the agent was frozen. They are delivered when it thaws.
     private var deferredDeliveries: [() -> Void] = []
     private var pendingWaits = PendingWaitTable()
-    /// The fast-forwarded clock that the tasks of a dead agent read while they run to completion.
+    /// The current time as seen by this agent's remaining tasks after the agent has died. It is fast-forwarded so that
+    /// those tasks finish.
     var timeAfterDeath = Moment(nanoseconds: 0)
     var taskYieldsAfterDeath = 0
     let postmasterExits: AsyncStream<Void>
@@ -34,11 +35,11 @@ final class SimulatedAgentProcess {
     var dcsTimings = DCSTimings()
     /// The DCS client. It is closed when the incarnation dies, so that its tasks end.
     private var dcs: (any DCSClient)?
-    /// The lease that the agent considers valid, on its own clock.
+    /// The leader lease as the agent sees it, measured on the member's local clock.
     var lease = Lease.none
     /// Whether the agent last observed the cluster in maintenance mode.
     var isInMaintenanceMode = false
-    /// The time of the agent's first decision, by which it had determined whether a server was running.
+    /// When the agent made its first decision. By then it has checked whether PostgreSQL is running.
     var firstDecisionTime: Moment?
     /// Whether the operator is stopping the agent.
     var isShutdownRequested = false
@@ -67,11 +68,10 @@ final class SimulatedAgentProcess {
 
     func registerWait(ticket number: Int, _ ticket: any AbandonableWait) { pendingWaits.put(ticket, number) }
 
-    /// Removes and returns the pending wait with this ticket number, or returns nil if the wait was already completed
-    /// or abandoned.
+    /// Removes and returns the pending wait that has this ticket number. Returns nil if that wait has already ended.
     func takeWait(ticket number: Int) -> (any AbandonableWait)? { pendingWaits.take(number) }
 
-    /// Runs the action immediately, or when a frozen incarnation thaws.
+    /// Runs the action immediately. If the agent is frozen, defers the action until the agent resumes.
     func runOrDeferWhileFrozen(_ action: @escaping () -> Void) {
         if isFrozen { deferredDeliveries.append(action) } else { action() }
     }
@@ -83,7 +83,7 @@ final class SimulatedAgentProcess {
         for action in waiting { action() }
     }
 
-    /// Marks the incarnation as dead and abandons all of its waits.
+    /// Marks this agent process as dead and ends all of its pending waits without a result.
     func die(at now: Moment) {
         isDead = true
         isFrozen = false
@@ -95,7 +95,7 @@ final class SimulatedAgentProcess {
     }
 }
 
-/// A wait that can be ended without a result.
+/// A pending wait of a simulated agent that can be ended early, for example when the agent dies.
 protocol AbandonableWait {
     func abandon()
 }
@@ -143,10 +143,10 @@ struct SimulatedAlarm: AbandonableWait {
     func abandon() { ring() }
 }
 
-/// One suspended wait of an agent.
+/// A suspended task of an agent that is waiting for the result of simulated I/O or a timer.
 struct PendingWait<Value: Sendable>: AbandonableWait {
     let continuation: UnsafeContinuation<Value, Never>
-    /// The result that a dead agent receives.
+    /// The value that the waiting task receives if the agent dies or the task is cancelled.
     let resultIfAbandoned: Value
 
     func abandon() { continuation.resume(returning: resultIfAbandoned) }

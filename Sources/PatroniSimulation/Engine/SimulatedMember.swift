@@ -6,13 +6,13 @@ import PatroniSupport
 
 struct SimulatedMember {
     let index: Int
-    /// The index of the member whose configuration file this host has. It differs from `index` on a clone.
+    /// The index of the member whose configuration file this host uses. It equals `index`, except on a cloned host.
     var configurationOwnerIndex: Int
     var name: MemberName { Self.name(configurationOwnerIndex) }
     let isReservedForClone: Bool
     /// The number of times that the host has been rebooted.
     var rebootCount = 0
-    /// Whether this member's requests to its peers reach members of another cluster.
+    /// Whether a fault redirects this member's peer requests to the members of a different cluster.
     var reachesOtherCluster = false
     var clock: MemberClock
     var tags: JSONObject
@@ -21,7 +21,8 @@ struct SimulatedMember {
     /// The member's seal, as stored in the data directory. A seal is a replica's promise to receive no more WAL from
     /// the old leader.
     var seal: Seal?
-    /// Whether the cluster has had other members, as stored in the data directory.
+    /// Whether the cluster has ever had a member other than this one. The real agent stores this flag in the data
+    /// directory.
     var hasHadOtherMembers = false
     /// The lease that the previous agent process saved, so that a restarted agent can load it.
     var persistedLease: PersistedLease?
@@ -44,9 +45,9 @@ struct SimulatedMember {
     var processFreezeCount = 0
     var freezesEndedByKillCount = 0
     var diskStallCount = 0
-    /// Whether PostgreSQL has been killed while its processes are still blocked on the disk.
+    /// Whether SIGKILL has been sent to PostgreSQL but its processes cannot exit yet because the disk is stalled.
     var isKillPending = false
-    /// When the fencer kills this member's primary unless the agent extends the deadline first.
+    /// The time at which the fencer will kill this member's primary. The agent can postpone it.
     var fencerDeadline: Moment?
     /// Whether the fencer's deadline was removed because of maintenance mode. This is reset when the member gets a new
     /// lease or is fenced.
@@ -62,7 +63,7 @@ struct SimulatedMember {
     var wasInMaintenanceMode = false
     /// The ID of the base backup that is running in the data directory.
     var baseBackupID: Int?
-    /// The incarnation that started the base backup.
+    /// The ID of the agent process that started the base backup.
     var baseBackupIncarnationID: Int?
     var lastDecisionRuleName = ""
 
@@ -83,10 +84,10 @@ struct SimulatedMember {
 
 /// A member's clocks relative to the simulation's global time.
 struct MemberClock {
-    /// How fast the clock runs ahead, in parts per million.
+    /// The clock's drift in parts per million. A positive value makes the clock run fast.
     var driftPartsPerMillion: Int64 = 0
-    /// The initial value of the monotonic clock. Such a clock starts when its host boots, so the members' clocks are
-    /// unrelated.
+    /// The monotonic clock's reading at the start of the simulation. It differs between members, because a monotonic
+    /// clock counts from the host's boot.
     var initialMonotonicNanoseconds: Int64 = 0
     var wallOffset: Duration = .zero
 

@@ -71,7 +71,7 @@ extension SimulationWorld {
         }
     }
 
-    /// Simulates SIGKILL. The agent's child processes keep running, and nothing that it sends is received any more.
+    /// Simulates SIGKILL of the agent. Its child processes keep running, but the agent can no longer send any messages.
     func kill(_ incarnation: SimulatedAgentProcess) {
         guard !incarnation.isDead else { return }
         trace.addToHash(now, .member(incarnation.memberIndex), "agent dies")

@@ -7,7 +7,8 @@ import PatroniSupport
 import Synchronization
 
 extension SimulationWorld {
-    /// Opens a DCS client for a member. An earlier client of the same member dies without closing its session.
+    /// Opens a DCS client for a member. Any previous client of that member is killed, leaving its DCS session to
+    /// expire.
     func openDCS(_ member: Int, ttl: Duration, loopWait: Duration) -> PathBasedDCSClient {
         if let earlier = members[member].incarnation { earlier.die(at: now) }
         let incarnation = SimulatedAgentProcess(number: incarnations.count, memberIndex: member)
@@ -27,8 +28,8 @@ extension SimulationWorld {
         return dcs
     }
 
-    /// Runs `work` on the calling thread and processes events until it finishes. Returns nil if it waits for an event
-    /// that never occurs.
+    /// Runs `work` on the calling thread, processing simulation events until `work` returns. Returns nil if `work`
+    /// blocks on an event that never occurs.
     func runUntilComplete<Value: Sendable>(_ work: @escaping @Sendable () async -> Value) -> Value? {
         csimulation_enter()
         defer { csimulation_leave() }

@@ -31,8 +31,8 @@ extension SimulationWorld {
         notifyAgentOfPostmasterExit(member)
     }
 
-    /// Simulates SIGKILL. Processes that are blocked on a stalled disk exit only when the disk responds again, but they
-    /// execute no further instruction.
+    /// Simulates SIGKILL of PostgreSQL. If the disk is stalled, the processes stop executing immediately but exit only
+    /// after the disk recovers.
     func sendSIGKILL(_ member: Int) {
         if members[member].isDiskStalled { members[member].isKillPending = true } else { killServer(member) }
     }
@@ -69,7 +69,7 @@ extension SimulationWorld {
         return number
     }
 
-    /// If pg_basebackup fails, it removes what it has written, even if its agent has died.
+    /// Removes the partial copy after a failed base backup. pg_basebackup does this itself, even if the agent has died.
     private func cleanUpFailedBaseBackup(_ member: Int) {
         if case .initialized = postgresServers.directory(of: ServerID(member)) { return }
         try? postgresServers.removeData(on: ServerID(member), at: now)

@@ -24,7 +24,7 @@ final class SimulationWorld: @unchecked Sendable {
     var trace = Trace()
     var statistics = SimulationStatistics()
     var violation: InvariantViolation?
-    /// Whether the simulation run can end early because the rest of it would show nothing new.
+    /// Whether the cluster has been healthy long enough for the simulation run to end before its planned duration.
     var canEndEarly = false
     /// The source of random delays for the network, disks and operators.
     var random: RandomSource
@@ -41,7 +41,8 @@ final class SimulationWorld: @unchecked Sendable {
     /// Pending actions, such as starting a fault. Each action runs once, the next time that its trigger event occurs.
     var triggers: [(on: TriggerEvent, action: () -> Void)] = []
     let startMoment: Moment
-    /// The suspended tasks of dead agents that are running to completion.
+    /// The suspended tasks of dead agents. The simulator resumes these tasks until they finish, to release their
+    /// memory.
     private var deadAgentTasks: [UnsafeContinuation<Void, Never>] = []
     /// The reply handlers of pending requests between members, by request ID. The handlers are not Sendable, so tasks
     /// capture only the request ID.
@@ -183,7 +184,7 @@ final class SimulationWorld: @unchecked Sendable {
         }
     }
 
-    /// Calls `ring` at `moment`. Returns a ticket number, with which the caller can cancel the alarm.
+    /// Schedules a timer that calls `ring` at `moment`. Returns a ticket number for cancelling the timer.
     func setAlarm(_ incarnation: SimulatedAgentProcess, at moment: Moment, _ ring: @escaping @Sendable () -> Void)
         -> Int
     {
@@ -200,7 +201,8 @@ final class SimulationWorld: @unchecked Sendable {
         incarnation.takeWait(ticket: number)?.abandon()
     }
 
-    /// Completes a wait with `value`, unless it has already ended.
+    /// Resumes the agent's task that is waiting on this ticket number, passing it `value`. Does nothing if the wait has
+    /// already ended.
     func completeWait<Value: Sendable>(of incarnation: SimulatedAgentProcess, ticket number: Int, with value: Value) {
         if incarnation.isFrozen {
             return incarnation.runOrDeferWhileFrozen { self.completeWait(of: incarnation, ticket: number, with: value) }
@@ -213,7 +215,8 @@ final class SimulationWorld: @unchecked Sendable {
     func yieldInDeadAgent(_ incarnation: SimulatedAgentProcess) async {
         incarnation.taskYieldsAfterDeath += 1
         if incarnation.taskYieldsAfterDeath > 20_000 {
-            // The agent is waiting for an event that only a live agent would cause, so leave it suspended.
+            // After this many yields the task will never finish, because it depends on a live agent. Leave it suspended
+            // permanently.
             await withUnsafeContinuation { (_: UnsafeContinuation<Void, Never>) in }
         }
         // Yield through a continuation. `Task.yield()` would move the task to another thread, because it bypasses the

@@ -1,5 +1,5 @@
-// How values are printed in the trace of a simulation run. The texts are spelled out, so that renaming a Swift enum
-// case does not change a trace.
+// Formats values for the trace of a simulation run. The strings are hard-coded, so that renaming a Swift enum case does
+// not change a trace.
 
 import PatroniClusterModel
 import PatroniHA

@@ -1,4 +1,4 @@
-// Sequences of faults in which each one starts after an effect of the previous one.
+// Fault chains: sequences of faults in which each fault starts after the previous fault or one of its effects.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -33,7 +33,8 @@ extension FaultChain.Link {
         self.init(startCondition: .afterPreviousFault(delay), fault: fault, duration: span)
     }
 
-    /// Returns the link with member indexes in place of roles.
+    /// Returns a copy of this step of the chain with each role number (0 for the leader, and so on) replaced by a
+    /// member index.
     func resolvingRoles(_ member: (Int) -> Int) -> Self {
         var link = self
         link.fault = fault.resolvingRoles(member)
@@ -160,7 +161,8 @@ extension FaultChain {
                     duration: source.duration(long)),
             ]
         case 1:
-            // The primary chooses a synchronous standby that no longer receives WAL.
+            // In this fault chain, the primary selects a new synchronous standby that is partitioned from it and
+            // receives no WAL.
             return [
                 Link(.peerPartition(2), for: source.duration(.seconds(30)...(.seconds(90)))),
                 Link(
@@ -173,8 +175,8 @@ extension FaultChain {
             ]
         case 2: return randomCrashAndRestartLinks(&source)
         default:
-            // The primary's write that adds a new synchronous standby to `/sync` is delayed, and takes effect long
-            // after that standby has failed too.
+            // In this fault chain, the primary adds a new synchronous standby to `/sync`, but the DCS write is delayed
+            // until long after that standby has failed too.
             return [
                 Link(.nodeCrash(1), for: source.duration(.seconds(60)...(.seconds(150)))),
                 Link(
@@ -204,8 +206,8 @@ extension FaultChain {
                 Link(.nodeCrash(0), after: source.duration(.milliseconds(200)...(.seconds(3))), for: long),
             ]
             : [
-                // The agent cannot suspend the primary, and the primary becomes reachable again just as the other
-                // members declare it failed.
+                // In this fault chain, the primary's agent is frozen or dead and cannot suspend writes. The node is
+                // then isolated, and reconnects just as the replicas declare it failed.
                 Link(source.pick([.agentFreeze(0), .agentCrash(0)]), for: long),
                 Link(
                     .networkIsolation(0), after: source.duration(.zero...(.milliseconds(500))),
@@ -214,9 +216,8 @@ extension FaultChain {
         return FaultChain(start: source.duration(.seconds(40)...latestStart), links: links)
     }
 
-    /// Generates a one-way partition: the primary's messages reach the replicas, but it receives no responses. The
-    /// primary is then fully isolated at about the time when the replicas' heartbeat promises (not to take over)
-    /// expire.
+    /// Generates a one-way partition in which the primary can send to the replicas but receives no responses. Full
+    /// isolation follows at about the time when the replicas become free to take over.
     static func randomOneWayPartition(using source: inout RandomSource, latestStart: Duration) -> FaultChain {
         let span = source.duration(.seconds(2)...(.seconds(8)))
         return FaultChain(
@@ -227,9 +228,8 @@ extension FaultChain {
             ])
     }
 
-    /// Generates a fault chain in which one DCS server keeps responding although it has lost quorum. The chain often
-    /// isolates the primary from the other members too, because they do not take over while they receive its
-    /// heartbeats.
+    /// Generates a fault chain in which one DCS server keeps responding after losing quorum. The chain often also
+    /// isolates the primary from the replicas, because replicas that receive heartbeats do not take over.
     static func randomHungDCSServer(using source: inout RandomSource, latestStart: Duration) -> FaultChain {
         let (isLeaders, span) = (source.chance(80), source.duration(.seconds(40)...(.seconds(200))))
         let hang = Fault.hungDCSServer(ofLeader: isLeaders, led: source.chance(60))
@@ -240,8 +240,8 @@ extension FaultChain {
         return FaultChain(start: source.duration(.seconds(40)...latestStart), links: links)
     }
 
-    /// The DCS is down, the primary continues in failsafe mode with the other members' consent, and then the members
-    /// lose contact.
+    /// Generates a DCS outage during which the primary keeps running in failsafe mode. A second fault then disrupts
+    /// communication between the members.
     private static func randomLinksForFailsafeMode(_ source: inout RandomSource) -> [Link] {
         let outage = source.duration(.seconds(20)...(.seconds(120)))
         let rest = max(.seconds(1), outage - .seconds(10))

@@ -72,8 +72,8 @@ extension SimulationPlan {
         }
     }
 
-    /// Adds a hung DCS server to about one simulation run in seven, using a separate random source. These runs often
-    /// have no application writes, because new LSNs make the leader write to the DCS, which reveals the hung server.
+    /// Adds a hung DCS server to about one simulation run in seven, using a separate random source. The application is
+    /// often idle in these runs. Otherwise the leader would publish new LSNs to the DCS and so detect the hang.
     private mutating func addRandomHungDCSServer(latestStart: Duration) {
         var source = RandomSource(seed: seed &+ 0x1F83_D9AB_FB41_BD6B)
         guard source.chance(15) else { return }

@@ -26,7 +26,7 @@ extension SimulationPlan {
 
     private mutating func planClonedHost(_ source: inout RandomSource) -> [Link] {
         var spare = MemberPlan(isReservedForClone: true)
-        // The clock of a restored snapshot can be far behind.
+        // A host restored from a snapshot can have a wall clock that is far behind.
         if source.chance(30) { spare.clock.wallOffset = .seconds(-3600) }
         members.append(spare)
         let offline = source.chance(50) ? .zero : source.duration(.seconds(1)...(.seconds(30)))

@@ -51,7 +51,8 @@ extension FaultChain {
             switch source.integer(below: 6) {
             // The primary becomes reachable again just as the other members declare it failed.
             case 0: [Link(source.pick([.networkIsolation(0), .nodeFreeze(0), .peerPartition(0)]), for: about)]
-            // The agent cannot suspend writes, and no replica can see that PostgreSQL is still running.
+            // In this fault chain, the primary's agent fails and cannot suspend writes. The node is then isolated, so
+            // the replicas cannot detect that PostgreSQL is still running.
             case 1:
                 [
                     Link(source.pick([.agentFreeze(0), .agentCrash(0)]), for: source.pick([about, long])),
@@ -63,7 +64,8 @@ extension FaultChain {
                     Link(.slowNetwork(1, source.duration(.milliseconds(100)...(.seconds(1)))), for: long),
                     Link(.networkIsolation(0), for: about), Link(.peerPartition(0), for: long),
                 ]
-            // The takeover arrives after another member has been elected.
+            // In this fault chain, a replica's takeover write is delayed and reaches the DCS after another member has
+            // been elected.
             case 3:
                 [
                     Link(.delayedDCSWrites(1, source.duration(.seconds(5)...(.seconds(30)))), for: long),

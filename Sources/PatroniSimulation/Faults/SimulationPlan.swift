@@ -23,9 +23,9 @@ struct SimulationPlan {
     var hasFencer: Bool
     var faults: [PlannedFault]
     var commands: [PlannedCommand]
-    /// Faults that depend on each other.
+    /// A sequence of faults in which each fault starts relative to the previous one.
     var faultChain: FaultChain?
-    /// Faults of the DCS servers that depend on each other.
+    /// A sequence of faults that begins with a hung DCS server.
     var dcsFaultChain: FaultChain?
     /// A cloned host, a reused address, a restored DCS or a restart with unreplayed WAL.
     var incidentFaultChain: FaultChain?
@@ -39,9 +39,9 @@ struct SimulationPlan {
     var usesTypicalDurations = false
     /// Whether all agents start simultaneously.
     var startsAgentsSimultaneously = false
-    /// The time from which there are no faults.
+    /// The time at which all faults have ended, relative to the start of the run.
     var faultsEnd: Duration
-    /// The time from which the cluster must be healthy.
+    /// The time by which the cluster must be healthy again, relative to the start of the run.
     var recoveryDeadline: Duration
     /// The total length of the simulation run. The cluster must stay healthy from `recoveryDeadline` until the end,
     /// which tests the long quiet periods of real clusters.
@@ -49,7 +49,8 @@ struct SimulationPlan {
     /// The simulation run ends early once the cluster has been healthy for this long. If nil, it runs to its full
     /// length.
     var healthyTimeBeforeEarlyExit: Duration?
-    /// The agents' decision rules. Tests remove some of them.
+    /// The decision rules that the agents use. Mutation tests remove rules to check that the simulator detects the
+    /// resulting bug.
     var rules = Rules.tables
     /// A deliberate bug in the agent's I/O, PostgreSQL or the DCS, as opposed to a removed decision rule.
     var injectedBug: InjectedBug?
@@ -73,7 +74,7 @@ enum SimulationMode: String, CaseIterable {
     case quorum
     case failsafe
     case maintenanceMode = "pause"
-    /// The cluster replicates from another site for a while, or from the beginning.
+    /// The cluster is a standby cluster of another site for part or all of the run.
     case standbyCluster = "standby"
     /// Sealed failover is enabled, so replicas can take over before the leader lock expires. Faults are timed to hit
     /// that takeover.
@@ -134,14 +135,15 @@ enum Fault: Hashable {
     case refusedLogin(Int)
     /// A promotion replays WAL for this long before PostgreSQL accepts writes.
     case longReplay(Int, Duration)
-    /// A copy of the member's host boots, and reaches the DCS after `offline`.
+    /// A clone of the member's host boots from a copy of its disk. The clone cannot reach the DCS for the first
+    /// `offline` period.
     case clonedHost(Int, offline: Duration)
     /// The member is isolated, and members of another cluster respond at the addresses of its peers.
     case otherClusterAtPeerAddresses(Int)
     /// A backup of the DCS is taken when the fault begins. When the fault ends, the DCS has an outage and is restored
     /// from that backup.
     case dcsRestore(DCSRestore)
-    /// The replica receives WAL but does not replay it, also after a restart.
+    /// The replica receives WAL but does not replay it, even after a restart.
     case stalledReplay(Int)
     /// No member can reach the other site.
     case remoteSitePartition
@@ -159,7 +161,7 @@ enum OperatorCommand: Hashable {
     case setTags(Int, JSONObject)
     /// The agent is stopped gracefully and restarted after a delay.
     case stopAgent(Int, startAfter: Duration)
-    /// The standby cluster becomes independent.
+    /// Runs `promote-cluster`, which turns the standby cluster into a primary cluster.
     case promoteCluster
     /// The cluster becomes a standby of the other site, or of an archive.
     case demoteCluster(toRemote: Bool)

@@ -1,4 +1,5 @@
-// A spare host boots from a copy of the leader's disk, with its name and its published addresses.
+// Simulates a cloned host: a spare host boots from a copy of the leader's disk and uses the leader's member name and
+// addresses.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -17,9 +18,8 @@ extension SimulationWorld {
         startAgent(spare)
     }
 
-    /// Powers off the cloned host. This happens when the fault ends, and when the original host loses the leader lock.
-    /// A clone that replaced a failed member would amount to a restore from a snapshot, for which no commit is
-    /// guaranteed.
+    /// Powers off the cloned host when the fault ends or the original host loses the leader lock. Letting the clone
+    /// replace a failed member would be a restore from a snapshot, which can lose commits.
     func powerOffClone() {
         guard let spare = members.firstIndex(where: { $0.isReservedForClone && $0.isAgentEnabled }) else { return }
         members[spare].isAgentEnabled = false

@@ -105,8 +105,8 @@ extension SimulationWorld {
         if members[member].agentFreezeCount > 0 { incarnation.isFrozen = true } else { incarnation.thaw() }
     }
 
-    /// Freezes only the current postmaster and its children. Killing them ends the fault, and the next server's
-    /// processes run normally.
+    /// Freezes or unfreezes the running postmaster and its children. If they are killed, the fault ends, and a
+    /// restarted PostgreSQL runs normally.
     private func setProcessesFrozen(_ member: Int, _ isOn: Bool) {
         if !isOn, members[member].freezesEndedByKillCount > 0 {
             members[member].freezesEndedByKillCount -= 1
@@ -239,8 +239,8 @@ extension SimulationWorld {
         // End maintenance mode 1 ms later, because a DCS outage that ends at the same time might be processed after
         // this event.
         schedule(after: .milliseconds(1)) { self.patchConfiguration(["pause": nil]) }
-        // Wait 20 s before removing an abandoned bootstrap claim, so that agents that have just restarted can write
-        // their state to the DCS first.
+        // Wait 20 s before removing a `/initialize` key left by a failed bootstrap, so that restarted agents can first
+        // publish their state.
         schedule(after: .seconds(20)) { self.removeAbandonedInitializeKey() }
         invariantChecker.beginConvergenceChecks(self)
     }

@@ -65,8 +65,8 @@ extension SimulationWorld {
         incarnation.operatorJobCount += 1
         Task { @Sendable [number = incarnation.number] in
             _ = await agent.reinitialize(force: force, fromLeader: false)
-            // The operator's request is complete here, although the base backup continues. Any operation that the agent
-            // starts afterwards is subject to the usual invariant checks.
+            // Stop counting the operator's request as active, although the base backup continues. The invariant checks
+            // then apply again to whatever the agent starts next.
             self.incarnations[number].operatorJobCount -= 1
         }
     }

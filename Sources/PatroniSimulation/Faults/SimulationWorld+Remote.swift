@@ -76,7 +76,8 @@ extension SimulationWorld {
         }
     }
 
-    /// Advances the site switchover every few seconds, until the second site is promoted or the time is up.
+    /// Runs the next step of the site switchover every 3 s. The second site is promoted once this cluster is demoted,
+    /// or at the latest after `faultsEnd`.
     private func advanceSiteSwitchover() {
         schedule(after: .seconds(3)) {
             guard let remote = self.remoteSiteServer, self.remoteSite.role == .replicaAwaitingPromotion else { return }

@@ -13,7 +13,7 @@ struct DCSRestore: Hashable {
 }
 
 extension SimulationWorld {
-    /// How long after a DCS restore the primary must stay in place for invariant 11, provided that no other fault
+    /// The period after a DCS restore during which the primary must not be demoted (invariant 11), unless another fault
     /// occurs.
     private static let stabilityPeriodAfterDCSRestore = Duration.seconds(20)
 

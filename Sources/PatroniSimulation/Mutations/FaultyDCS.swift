@@ -76,8 +76,8 @@ struct FaultyDCS: DCSClient {
         let old = world.dcs.cluster.successors
         let isShrinking = old.isLed(by: name) && list.standbys.count < old.standbys.count
         if bug == .dropsSuccessorWithoutDCSWrite, isShrinking {
-            // Delay the fake response. Otherwise the leader would loop without simulated time passing, because it
-            // repeats the write for as long as the DCS shows the old successor list.
+            // Delay the fake response so that simulated time advances. The leader retries this write until the
+            // successor list changes, and would otherwise loop forever.
             await world.suspend(world.incarnations[incarnationID], .milliseconds(20))
             return .written(nil)
         }

@@ -13,7 +13,8 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
     let inner: SimulatedServer
     let bug: InjectedBug
 
-    /// The simulated server, with this wrapper in place of the affected capabilities.
+    /// A `ManagedServer` that routes monitoring, postmaster and replication calls through this wrapper, and all other
+    /// calls directly to the simulated server.
     var managedServer: ManagedServer {
         var server = ManagedServer(inner)
         (server.monitor, server.postmaster, server.replication, server.synchronous) = (self, self, self, self)

@@ -1,4 +1,5 @@
-// Mutations that only a cloned host, a reused address, a restored DCS or a restart with unreplayed WAL reveals.
+// Deliberate bugs (mutations) that are detected only in operational incidents: a cloned host, a reused address, a
+// restored DCS or a restart with unreplayed WAL.
 
 extension Mutation {
     static let incidentMutations: [Mutation] = [

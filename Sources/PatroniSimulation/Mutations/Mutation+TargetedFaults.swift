@@ -1,15 +1,15 @@
-// Targeted fault sequences for deliberate bugs (mutations) that need a timing that only one in thousands of random
-// simulation runs has.
+// Fixed fault sequences that expose timing-sensitive deliberate bugs (mutations). Only about one in thousands of random
+// simulation runs has the required timing.
 
 extension Mutation {
-    /// The fault chain for each of these mutations, by mutation name. Every simulation run for the mutation uses its
-    /// chain, so that the bug is still detected after the agent's timing changes.
+    /// The fault chain that exposes each timing-sensitive mutation, by mutation name. Every run of that mutation uses
+    /// the chain, so that detection survives changes to the agent's timing.
     static var targetedFaults: [String: [FaultChain.Link]] {
         typealias Link = FaultChain.Link
         let long = Duration.seconds(100)
         return [
-            // The winner of an election freezes until another member is the leader, and again before it can undo its
-            // promotion.
+            // In this fault chain, the election winner's agent freezes until another member is the leader. It then
+            // starts its late promotion and freezes again before it can undo it.
             "promotes-late": [
                 Link(.nodeCrash(0), for: long),
                 Link(

@@ -52,8 +52,8 @@ package struct Mutation: Sendable {
         return plan
     }
 
-    /// The names of rules that this mutation is meant to remove but that do not exist. The set must be empty, because a
-    /// mutation that changes nothing tests nothing.
+    /// The names in `withoutRules` that match no existing rule. This set must be empty, or the mutation would not
+    /// inject its bug.
     var unknownRules: Set<String> {
         guard case .withoutRules(let names) = kind else { return [] }
         return names.subtracting(Rules.tables.flatMap { table in table.rules.map { "\(table.name)/\($0.name)" } })
@@ -72,7 +72,7 @@ enum InjectedBug: Sendable, Equatable {
     case dropsStandbyBeforeSyncKey
     /// A replica is treated as caught up too early.
     case treatsReplicaAsCaughtUpTooEarly
-    /// The new primary leaves `/sync` as its predecessor wrote it.
+    /// A new primary does not update `/sync`, which keeps the old primary's value.
     case keepsOldSyncKey
     /// A restarted primary does not wait for synchronous standbys.
     case restartsWithoutStandbyNames
@@ -82,8 +82,8 @@ enum InjectedBug: Sendable, Equatable {
     case releasesLockBeforeStop
     /// In failsafe mode, a member that does not respond is treated as consenting.
     case timeoutTreatedAsConsent
-    /// In failsafe mode, a member consents to the primary continuing, but does not record its promise to stay out of
-    /// the leader race.
+    /// In failsafe mode, a member allows the primary to keep running but still takes part in the leader race, because
+    /// it does not record its consent.
     case forgetsFailsafePromise
     /// The promotion happens long after the leader key was checked.
     case promotesLate
@@ -95,19 +95,23 @@ enum InjectedBug: Sendable, Equatable {
     case ignoresCancellation
     /// A member that lost the bootstrap race bootstraps a cluster anyway.
     case bootstrapsAfterLosingRace
-    /// The observations that decided an election never expire, so a leader mistakes its own later status reports for
-    /// those of another leader.
+    /// A member keeps using the observations from its election indefinitely. As leader, it then mistakes its own status
+    /// reports for another leader's.
     case reusesStaleElectionObservations
-    /// A release of the leader lock is abandoned in transit, and it deletes the key whenever it arrives.
+    /// A request to release the leader lock times out but arrives later, and deletes a lock that the member has
+    /// acquired since.
     case delayedLockReleaseDeletesNewLock
     /// A standby continues to receive WAL after it has sealed, that is, promised to receive no more WAL from the old
     /// leader.
     case receivesWALAfterSealing
-    /// A standby that has sealed follows the old leader again without a newer `/sync`.
+    /// A sealed standby (one that promised to receive no more WAL from the old leader) reconnects to the old leader
+    /// although `/sync` has not changed.
     case followsOldLeaderAfterSealing
-    /// A primary continues to accept writes after its replicas' heartbeat promises (not to take over) have expired.
+    /// A primary that has lost contact with its replicas is never suspended, so it still accepts writes when they are
+    /// allowed to take over.
     case neverSuspendsPrimary
-    /// Replicas start a sealed failover based on a version of `/sync` that the leader does not rely on.
+    /// Replicas start a sealed failover using the latest version of `/sync`, instead of the version named in the
+    /// leader's heartbeats.
     case sealsOnAnySyncVersion
     /// A leader stops waiting for an unreachable successor (a replica that is allowed to take over early) before the
     /// DCS has accepted the updated successor list.
@@ -115,8 +119,7 @@ enum InjectedBug: Sendable, Equatable {
     /// A replica takes over although the leader has written a newer successor list since the replica stopped receiving
     /// WAL.
     case takesOverOnOutdatedSuccessorList
-    /// The fencer's deadline reflects only the lease. It ignores that replicas can take over earlier, when their
-    /// heartbeat promises expire.
+    /// The fencer's deadline is based only on the lease, although replicas can take over earlier when heartbeats stop.
     case fencerIgnoresHeartbeatPromises
     /// A new agent mistakes a running server for a stopped one.
     case missesRunningServer
@@ -134,9 +137,8 @@ extension Mutation {
         + asyncSealedFailoverMutations + maintenanceModeMutations + rejoinMutations + dcsServerMutations
         + incidentMutations
 
-    /// The names of the mutations that no known simulation run detects, either because another mechanism compensates
-    /// for the bug or because no run has the harmful timing. These mutations are no evidence of the simulator's
-    /// coverage.
+    /// The names of the mutations that the simulator does not detect. Either another safeguard masks the bug, or no
+    /// known run has the required timing. They do not count towards the simulator's coverage.
     package static let undetected: Set<String> = [
         "acts-unasked",
         // This mutation is masked by the cancellation checks in the agent's jobs and by the final step of each

@@ -21,8 +21,8 @@ package struct MutationResult: Sendable {
 }
 
 extension Mutation {
-    /// Runs simulations with this mutation until one of the expected invariants is violated. `known` is a seed that has
-    /// revealed the bug before, and is tried first. No other seed is started after `end`.
+    /// Runs this mutation with successive seeds until one of the expected invariants is violated. `knownSeed`, a seed
+    /// that revealed the bug before, is tried first. No further seed is started after `end`.
     package func findRevealingSeed(limit: Int? = nil, knownSeed: UInt64? = nil, until end: Moment? = nil)
         -> MutationResult
     {

@@ -45,8 +45,8 @@ struct SimulatedGuard: LeaseGuard {
 
 extension SimulationWorld {
     fileprivate func allowWrites(_ member: Int, until end: Moment?, byLease: Bool) {
-        // In maintenance mode a primary is never fenced. The invariant checks do not count this primary as a second
-        // writer until it gets a new lease, or until the end of the one HA cycle in which it can renew an expired
+        // Maintenance mode disables fencing, so exempt this primary from the split-brain check. The exemption lasts
+        // until the member gets a new lease, or until the end of the one HA cycle that it has to renew an expired
         // lease.
         if end == nil, members[member].wasInMaintenanceMode { members[member].isFencingDisabledForMaintenance = true }
         if end != nil, byLease { members[member].isFencingDisabledForMaintenance = false }
@@ -55,7 +55,7 @@ extension SimulationWorld {
         if let end { schedule(at: end) { self.handleFencerDeadline(member, end) } }
     }
 
-    /// Runs the fencer after the whole host was frozen. If writes should have been suspended in the meantime, another
+    /// Fences the member if its deadline for suspending writes passed while the whole host was frozen, because another
     /// member might be the leader by now.
     func runFencerAfterHostFreeze(_ member: Int) {
         guard plan.hasFencer, let moment = members[member].suspensionDueAt, now > moment + .milliseconds(500) else {

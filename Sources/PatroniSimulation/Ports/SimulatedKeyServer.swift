@@ -51,7 +51,7 @@ struct SimulatedKeyServer: KeyServer {
         return response
     }
 
-    /// Waits for a quorum response that never arrives, and then switches to another server.
+    /// Simulates a request to a hung DCS server: waits until the attempt times out, then switches to the next server.
     private func timeOutAndSwitchServer(_ own: SimulatedAgentProcess, by end: Moment) async {
         let server = own.dcsLink.serverIndex
         let attemptDeadline = min(end, world.now + max(.seconds(1), (end - world.now) / DCSLink.serverCount))
@@ -153,8 +153,8 @@ struct SimulatedWatchStream {
     private(set) var isOpen = false
     /// The DCS server that serves the stream.
     private(set) var dcsServerIndex = 0
-    /// Whether a watch message could not be sent. Later messages cannot overtake it, so the connection hangs until it
-    /// breaks.
+    /// Whether the stream is blocked because a watch message could not be delivered. No further messages arrive until
+    /// the connection is closed.
     var isStuck = false
     /// When the last message in transit arrives.
     var lastArrival = Moment(nanoseconds: 0)
@@ -217,7 +217,7 @@ extension SimulationWorld {
         return nil
     }
 
-    /// Closes hanging watch connections that can be re-established, so that their clients reconnect.
+    /// Closes each blocked watch stream whose DCS server is reachable again, so that the client reconnects.
     func closeStuckWatches() {
         for member in members {
             guard let life = member.incarnation, !life.isDead, life.watchStream.isStuck, !dcsFaults.isDown,

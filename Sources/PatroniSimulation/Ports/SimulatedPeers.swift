@@ -124,7 +124,8 @@ struct SimulatedPeers: PeerClient {
     /// Simulated members serve no REST pages.
     func fetchJSON(_ path: String, from member: Member, by deadline: Moment) async -> JSON? { nil }
 
-    /// Returns whether replicas of another cluster, with the same member names, receive the requests and respond.
+    /// Returns whether the requests are misrouted to another cluster with the same member names, and that cluster
+    /// accepts them.
     private func isAnsweredByOtherCluster(_ names: [MemberName]) async -> Bool {
         guard world.members[incarnation.memberIndex].reachesOtherCluster,
             let sender = incarnation.agent?.ports.status.current.identity
@@ -156,7 +157,7 @@ struct SimulatedPeers: PeerClient {
 }
 
 extension SimulationWorld {
-    /// Sends a request to another member's agent. It is dropped unless that agent is running when it arrives.
+    /// Sends a request to another member's agent. The request is dropped if that agent is dead or frozen on arrival.
     private func sendToAgent(
         from: Int, to name: MemberName, onArrival arrive: @escaping (_ to: Int, _ life: Int, Agent) -> Void
     ) {
@@ -278,7 +279,7 @@ extension SimulationWorld {
         var isAnswered = false
     }
 
-    /// Sends a message between members. A lost message has no effect.
+    /// Calls `arrive` after the network delay between two members. Does nothing if the link is blocked.
     private func send(from: Int, to: Int, _ arrive: @escaping () -> Void) {
         guard network.isOpen(from: .member(from), to: .member(to)) else { return }
         let delay = random.duration(.microseconds(200)...(.milliseconds(2)))

@@ -48,7 +48,7 @@ extension SimulatedServer {
         try await takeBaseBackup(from: from)
     }
 
-    /// Takes a base backup. It continues if the agent dies, and it ends if it is cancelled.
+    /// Takes a base backup and waits for it. Cancelling the task aborts the backup, but an agent crash does not.
     private func takeBaseBackup(from: ServerID) async throws(JobFailure) {
         if isDiskStalled { throw JobFailure("nothing can be written") }
         try withFleet { fleet throws(ModelFailure) in try fleet.beginBaseBackup(on: id, at: world.now) }

@@ -143,8 +143,8 @@ extension SimulatedServer {
         }
     }
 
-    /// Suspends the PostgreSQL processes in two steps. The real agent signals each process separately, so a concurrent
-    /// suspend and resume can interleave.
+    /// Suspends the PostgreSQL processes twice, with a short delay in between. This models the real agent, which
+    /// signals one process at a time, so a concurrent resume can interleave.
     func suspend() async {
         setSuspended(true)
         await uninterruptibleDelay(.microseconds(100)...(.milliseconds(5)))
@@ -176,7 +176,8 @@ extension SimulatedServer {
         await uninterruptibleDelay(.microseconds(300)...(.milliseconds(3)))
         world.postgresServers.advance(to: world.now)
         if world.postgresServers.isReachable(server, from: id) { return true }
-        // A closed port fails immediately. Otherwise the attempt lasts until the deadline.
+        // Return immediately if the port is closed. If the server is frozen, not accepting connections or unreachable,
+        // wait until the deadline.
         if world.postgresServers[server].hasPostmaster
             || !world.network.isOpen(from: .member(member), to: .member(server.index))
         {

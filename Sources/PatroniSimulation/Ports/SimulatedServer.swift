@@ -39,8 +39,8 @@ struct SimulatedServer: AllServerCapabilities {
         while isDiskStalled, !incarnation.isDead { await world.suspend(incarnation, .milliseconds(500)) }
     }
 
-    /// Throws if the agent is dead or the current job's token no longer permits changes. It is called immediately
-    /// before each change.
+    /// Throws if the agent is dead or the current job was cancelled. If `asPrimary` is true, also throws if the lease
+    /// has expired. Call it immediately before each change to the server.
     func checkJobToken(asPrimary: Bool = false) throws(JobFailure) {
         if incarnation.isDead { throw JobFailure("the agent is gone") }
         if let refusal = JobToken.current.reasonToAbort(at: time.now, asPrimary: asPrimary) {
@@ -188,8 +188,8 @@ struct SimulatedServer: AllServerCapabilities {
     // MARK: Operations with little effect on the model
 
     func apply(_ settings: PostgresSettings, cluster: ClusterSettings, force: Bool) async {
-        // Record the start of maintenance mode now, because the real agent notifies the fencer and the watchdog before
-        // it writes the configuration files. They are notified of the end of maintenance mode during an HA cycle.
+        // Record the start of maintenance mode before the simulated disk write, because the real agent notifies the
+        // fencer and the watchdog first. The end of maintenance mode is recorded during an HA cycle instead.
         if cluster.isPaused {
             (incarnation.isInMaintenanceMode, world.members[incarnation.memberIndex].wasInMaintenanceMode) = (
                 true, true

@@ -1,4 +1,5 @@
-// The recent end LSNs of a server's WAL. They let other servers see the LSN from one network delay ago.
+// The recent history of a server's end-of-WAL LSN. To model network latency, other servers read the LSN as it was one
+// network delay earlier.
 
 import PatroniClusterModel
 
@@ -17,15 +18,15 @@ struct ModelLSNHistory: Sendable {
 
     init(at: Int64, _ position: LSN) { reset(at: at, position) }
 
-    /// Discards all samples, after the WAL was replaced or interrupted.
+    /// Replaces all samples with one new sample. Call it when the WAL is replaced or the server restarts.
     mutating func reset(at: Int64, _ position: LSN) {
         samples.removeAll(keepingCapacity: true)
         oldestSampleIndex = 0
         samples.append(Sample(at: at, position: position.rawValue))
     }
 
-    /// Keeps the LSN constant until the given time, so that the next change is a step and is not interpolated from the
-    /// last sample.
+    /// Repeats the last LSN as a sample at time `until`, so that the next change appears as a jump instead of a gradual
+    /// increase.
     mutating func keepLSNConstant(until: Int64) {
         guard let last = samples.last, last.at < until else { return }
         record(at: until, LSN(last.position))

@@ -64,7 +64,7 @@ extension ModelPostgresServers {
         servers[index].lsnHistory.reset(at: now, files.wal.end)
     }
 
-    /// Removes the contents of the data directory unconditionally.
+    /// Empties the data directory, whatever it contains. Throws if the server is running.
     package mutating func removeData(on id: ServerID, at moment: Moment) throws(ModelFailure) {
         advance(to: moment)
         guard servers[id.index].phase == .stopped else { throw ModelFailure("the server is running") }
@@ -73,7 +73,7 @@ extension ModelPostgresServers {
         servers[id.index].slots = []
     }
 
-    /// Returns whether a connection from the host of `other` reaches `server` and is accepted by it.
+    /// Returns whether `server` is accepting connections and can be reached from the host of `other`.
     package func isReachable(_ server: ServerID, from other: ServerID) -> Bool {
         servers[server.index].phase.acceptsConnections && !servers[server.index].isFrozen
             && (server == other || areLinked(server.index, other.index))
@@ -126,7 +126,7 @@ extension ModelPostgresServers {
         return ownState.commonEnd(with: otherState) >= part.end ? .equal : .different(at: part.begin)
     }
 
-    /// Removes WAL that was received but not replayed, unless the leader has it too.
+    /// Discards a stopped replica's received but unreplayed WAL if that WAL has diverged from the leader's.
     private mutating func removeUnreplayedDivergedWAL(after local: LocalWALEnd, on index: Int, leader: Int) {
         guard let ownState = servers[index].files?.wal, let otherState = servers[leader].files?.wal,
             ownState.timeline > local.timeline
@@ -155,8 +155,8 @@ extension ModelPostgresServers {
         return servers[index].files.flatMap { LocalWALEnd(controlData(of: $0)) }
     }
 
-    /// Runs crash recovery in single-user mode. Recovery ends with a checkpoint even on a former replica, so the server
-    /// then has a WAL record that no other server has.
+    /// Runs crash recovery in single-user mode. Recovery writes a checkpoint record, even on a former replica, so this
+    /// server's WAL then diverges from every other server's.
     private mutating func recoverInSingleUserMode(_ index: Int) -> Bool {
         guard let files = servers[index].files, servers[index].canWriteToDisk, !files.hasBackupLabel else {
             return false
@@ -209,11 +209,13 @@ extension ModelPostgresServers {
                 : .postponed("leader has not run a checkpoint yet")
         }
         if otherState.checkpointTimeline != otherState.wal.timeline {
-            // The leader's control file predates its promotion, so pg_rewind finds no difference.
+            // The leader has not run a checkpoint since its promotion, so pg_rewind detects no divergence and succeeds
+            // without changing anything.
             return .rewound
         }
         if ownState.wal.commonEndByTimelineIDs(with: otherState.wal) > ownState.wal.commonEnd(with: otherState.wal) {
-            // pg_rewind would have kept data that the leader never had.
+            // Record a violation: pg_rewind compares only timeline IDs and LSNs, so it would keep WAL that the leader
+            // never had.
             mixedWALEvents.append(ModelWALMixingEvent(standby: id, upstream: leader))
         }
         var files = otherState

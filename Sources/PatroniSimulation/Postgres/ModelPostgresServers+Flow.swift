@@ -78,7 +78,7 @@ extension ModelPostgresServers {
         var target = servers.span[source].lsnHistory.position(
             at: now - link(from: source, to: index).latencyNanoseconds)
         if !link(from: index, to: source).isOpen {
-            // Without acknowledgements the connection's buffers fill up.
+            // While the return link is blocked, the replica receives only as much WAL as fits in the TCP buffers.
             target = min(
                 target, LSN(servers[source].senders[place].flushed.rawValue + settings.maximumUnconfirmedBytes))
         }
@@ -146,15 +146,15 @@ extension ModelPostgresServers {
         }
     }
 
-    /// Acknowledges the commits that satisfy the synchronous replication rule. An acknowledgement is final.
+    /// Acknowledges the commits that enough synchronous standbys have flushed. The acknowledged LSN never decreases.
     mutating func acknowledgeCommits(on index: Int) {
         guard servers[index].canWriteToDisk, let branch = servers.span[index].files?.wal.currentBranch,
             let found = confirmedLSN(index, { $0.flushed })
         else { return }
         let position = min(found, branch.end)
         let writer = branch.promotionID.number
-        // Acknowledge only LSNs beyond the start of this timeline. A standby might still report an earlier LSN, and the
-        // start of a timeline contains no commit.
+        // Ignore LSNs at or before the start of this timeline. A standby can still report such an LSN, but it confirms
+        // none of this primary's commits.
         guard position > commitProgressByPromotion[writer].acknowledgedLSN, position > branch.start else { return }
         commitProgressByPromotion[writer].acknowledgedLSN = position
         if guaranteesDurability, servers[index].hasDurabilityGuarantee,

@@ -10,8 +10,8 @@ extension ModelPostgresServers {
 
     // MARK: Starting
 
-    /// Starts the postmaster. It accepts connections after `takes`, and a replica additionally waits until it is
-    /// consistent.
+    /// Starts the postmaster. Startup lasts for the duration `takes`. A replica accepts connections only after it has
+    /// also reached a consistent state.
     package mutating func start(
         _ id: ServerID, as role: ServerRole, takes: Duration, at moment: Moment
     ) throws(ModelFailure) {
@@ -74,13 +74,13 @@ extension ModelPostgresServers {
 
     // MARK: Promoting
 
-    /// Starts a promotion to `timeline`. If `timeline` is nil, or if the server has already seen an equal or newer
-    /// timeline, the server uses its newest known timeline ID plus one.
+    /// Starts a promotion. The new timeline ID is the server's newest known ID plus one, or `timeline` if that is
+    /// higher.
     package mutating func promote(
         _ id: ServerID, to timeline: Timeline? = nil, takes: Duration, at moment: Moment
     ) throws(ModelFailure) {
         advance(to: moment)
-        // A second request has no further effect.
+        // Ignore the request if a promotion is already in progress.
         if case .promoting = servers[id.index].phase { return }
         guard servers[id.index].phase == .standby else { throw ModelFailure("only a running standby can be promoted") }
         servers[id.index].phase = .promoting(until: now + takes.inNanoseconds)
@@ -162,7 +162,7 @@ extension ModelPostgresServers {
         }
     }
 
-    /// Terminates the process in any state and leaves its files unchanged.
+    /// Terminates the server immediately, whatever its phase, without modifying its data directory.
     mutating func terminate(_ index: Int) {
         servers[index].phase = .stopped
         servers[index].pendingStop = nil
@@ -188,7 +188,7 @@ extension ModelPostgresServers {
         resumePendingWork(id.index)
     }
 
-    /// While the disk is stalled, nothing is written or flushed.
+    /// Starts or ends a disk stall, during which the server cannot write or flush anything.
     package mutating func setDiskStalled(_ isStalled: Bool, _ id: ServerID, at moment: Moment) {
         advance(to: moment)
         servers[id.index].isDiskStalled = isStalled

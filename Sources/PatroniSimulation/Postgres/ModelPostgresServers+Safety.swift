@@ -17,14 +17,16 @@ extension ModelPostgresServers {
         return confirmedLSN(id.index) { isWALReceivedAndConfirmed($0, from: id.index) ? LSN(.max) : .zero } == LSN(.max)
     }
 
-    /// Returns whether commits wait for synchronous standbys, even if none is named.
+    /// Returns whether commits on this server wait for synchronous standbys. This can be true even if no standby is
+    /// currently named.
     package func commitsWaitForStandbys(on id: ServerID) -> Bool { servers[id.index].commitsWaitForStandbys }
 
     /// Returns whether the server accepts writes. Their commits might still block while waiting for a synchronous
     /// standby.
     package func acceptsWrites(on id: ServerID) -> Bool { servers[id.index].phase == .primary }
 
-    /// Returns the guaranteed commits that `id` does not have, which would be lost if it became the leader.
+    /// Returns the commits that must survive a failover but are missing on server `id`. Promoting that server would
+    /// lose them.
     package func lostCommits(on id: ServerID) -> [LostCommits] {
         servers[id.index].files.map { lostCommits(in: $0.wal) } ?? []
     }
@@ -40,7 +42,7 @@ extension ModelPostgresServers {
         return lost
     }
 
-    /// Withdraws the durability guarantee for all commits acknowledged so far, as when the operator abandons members or
+    /// Stops requiring that the commits acknowledged so far survive a failover, for example after the operator disables
     /// synchronous mode.
     package mutating func withdrawDurabilityGuarantees() {
         for number in commitProgressByPromotion.indices {
@@ -70,7 +72,8 @@ extension ModelPostgresServers {
 
     // MARK: Individual commits
 
-    /// Makes one commit, which is either waiting or acknowledged. Returns nil if the server does not accept it.
+    /// Writes one commit record and returns the commit, which might not be acknowledged yet. Returns nil if the server
+    /// cannot accept writes.
     package mutating func commit(on id: ServerID, bytes: UInt64 = 200, at moment: Moment) -> ModelCommit? {
         advance(to: moment)
         guard servers[id.index].phase == .primary, servers[id.index].canWriteToDisk,

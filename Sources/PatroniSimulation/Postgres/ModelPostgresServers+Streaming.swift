@@ -41,9 +41,8 @@ extension ModelPostgresServers {
         return source
     }
 
-    /// Returns the upstream's timeline if it is newer than any that the replica has seen. A WAL receiver fetches
-    /// history files before it requests WAL, even if it then receives no WAL. A later promotion of the replica
-    /// therefore does not reuse that timeline ID.
+    /// Returns the upstream's timeline if the replica does not have its history file yet. A WAL receiver fetches
+    /// history files even if it cannot stream, so a later promotion of the replica does not reuse that timeline ID.
     func unseenUpstreamTimeline(for index: Int) -> Timeline? {
         guard let source = reachableUpstream(index), let mine = servers[index].files,
             let theirs = servers[source].files,
@@ -72,8 +71,8 @@ extension ModelPostgresServers {
         if !mine.wal.isPrefix(of: theirs.wal),
             mine.wal.differsOnlyInFirstRecord(from: theirs.wal, firstRecord: Self.endOfRecoveryRecordSize)
         {
-            // The replica's newest timeline has only its first record, which contains no data, so the upstream's WAL
-            // replaces it.
+            // Replace the replica's WAL with the upstream's. They differ only in the end-of-recovery record of the
+            // newest timeline, which contains no data.
             mine.wal = theirs.wal.upTo(mine.wal.end)
             servers[index].files?.wal = mine.wal
         }

@@ -21,11 +21,11 @@ package struct ModelPostgresServers: Sendable {
     package internal(set) var now: Int64 = 0
     /// The LSN up to which each primary's commits are acknowledged, indexed by the number of its promotion ID.
     var commitProgressByPromotion: [CommitProgress] = []
-    /// Whether newly acknowledged commits are guaranteed to survive, as in synchronous mode.
+    /// Whether commits acknowledged from now on must survive a failover, as in synchronous mode.
     package var guaranteesDurability = false
     package internal(set) var promotions: [ModelPromotion] = []
-    /// The cases in which a replica streamed WAL whose timeline IDs and LSNs matched its own WAL but whose contents had
-    /// diverged. Real PostgreSQL would have mixed the two.
+    /// The violations in which a replica would have appended diverged WAL to its own, because the timeline IDs and LSNs
+    /// matched.
     package internal(set) var mixedWALEvents: [ModelWALMixingEvent] = []
     var connectionCount = 0
     var databaseCount = 0
@@ -88,7 +88,7 @@ package struct ModelPostgresServers: Sendable {
         advanceWAL(to: target)
     }
 
-    /// The events that occur without a request from the agent.
+    /// The state changes that a model server makes by itself as simulated time passes.
     enum InternalEvent {
         case startupFinished
         case promoted
@@ -220,7 +220,7 @@ package struct ModelPromotion: Sendable, Hashable {
     package var promotionID: ModelPromotionID
     /// The previous promotion in the cluster, if the promoted server's WAL does not contain it. Otherwise nil.
     package var previousPromotionMissingFromWAL: ModelPromotionID?
-    /// The guaranteed commits that the new primary does not have.
+    /// The acknowledged commits that had to survive the failover but are missing on the new primary.
     package var lostCommits: [LostCommits]
 }
 

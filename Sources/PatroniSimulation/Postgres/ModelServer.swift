@@ -25,7 +25,8 @@ package struct ModelSettings: Sendable {
     /// wal_keep_size.
     package var walKeepSize: UInt64 = 128 << 20
     package var serverVersionNumber = 150_018
-    /// Whether a replica that has no received LSN reports the end of the WAL in its `pg_wal` directory.
+    /// Whether a restarted replica reports the end of its local WAL while it has no received LSN yet. Only an injected
+    /// bug disables this.
     package var reportsEndOfLocalWAL = true
 
     package init() {}
@@ -45,8 +46,8 @@ package struct ModelDataDirectory: Sendable, Hashable {
     package var replayed: LSN
     /// The highest timeline with a history file.
     package var newestTimelineWithHistoryFile: Timeline
-    /// Whether this is a base backup with a backup label. Only a normal start can determine where its replay must
-    /// begin.
+    /// Whether the directory has a `backup_label` file. Such a directory needs a normal start and cannot be recovered
+    /// in single-user mode.
     package var hasBackupLabel = false
 }
 
@@ -152,7 +153,8 @@ package struct ModelServer: Sendable {
     /// The timeline ID that the agent reserved for the promotion in progress.
     var claimedTimeline: Timeline?
     package internal(set) var upstream: ServerID?
-    /// A stop request that takes effect when the server resumes.
+    /// A stop request that arrived while the server was frozen or its disk was stalled. It takes effect when the server
+    /// can run again.
     var pendingStop: StopMode?
     /// The ID of the promotion that made this server a primary, or nil if its WAL came from another server.
     var ownPromotionID: ModelPromotionID?
@@ -171,7 +173,8 @@ package struct ModelServer: Sendable {
     var commitsWaitForStandbys = false
     var checkpointerReloadAt: Int64?
 
-    /// Whether this is a current or former synchronous leader, whose acknowledged commits are guaranteed.
+    /// Whether the commits that this server acknowledges must survive a failover. It is set when the server becomes the
+    /// leader in synchronous mode.
     var hasDurabilityGuarantee = false
 
     var receiver = ModelWALReceiver()

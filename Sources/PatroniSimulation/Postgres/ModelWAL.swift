@@ -1,9 +1,9 @@
-// The model of a server's WAL: which promotion produced each LSN range, and where the ranges meet.
+// The model of a server's WAL, which records the promotion that produced each LSN range.
 
 import PatroniClusterModel
 
-/// Identifies the promotion after which a range of WAL was written. Unlike a timeline ID, it distinguishes two
-/// promotions that chose the same timeline ID.
+/// The unique ID of a promotion, used to label the WAL that the new primary writes. Timeline IDs are not unique,
+/// because two promotions can choose the same one.
 package struct ModelPromotionID: Sendable, Hashable {
     package let number: Int
     package init(_ number: Int) { self.number = number }

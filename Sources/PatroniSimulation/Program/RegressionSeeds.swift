@@ -10,8 +10,8 @@ struct SimulationID: Sendable, Hashable {
     var replayCommand: String { "patroni-simulator \(replayArguments)" }
 }
 
-/// The seeds that once revealed a bug, each with a comment that describes the bug. Code changes alter the simulation
-/// run of a seed, so a seed might no longer reproduce its bug, but running it is cheap.
+/// The seeds that once revealed a bug, each with a comment that describes the bug. After code changes a seed might no
+/// longer reproduce its bug, but the seeds are cheap to run.
 enum RegressionSeeds {
     static let runs: [SimulationID] = [
         // A replica wrote `/initialize` into a re-created, empty DCS, so the leader did not detect that the DCS had
@@ -19,17 +19,18 @@ enum RegressionSeeds {
         SimulationID(seed: 21_003_474, mode: .operationalIncidents),
         // Invariant 8 expected a rebooted standby leader to keep its lock.
         SimulationID(seed: 24_001_499, mode: .mixedInShorterTime),
-        // An agent that had been frozen requested a promotion.
+        // Past bug: an agent requested a promotion after resuming from a freeze.
         SimulationID(seed: 38), SimulationID(seed: 3160),
-        // A primary whose agent had stopped managing it kept running.
+        // Past bug: a primary kept running after its agent had stopped managing it.
         SimulationID(seed: 995), SimulationID(seed: 1096),
         // The host that was bootstrapping the cluster failed, and its `/initialize` key remained in the DCS.
         SimulationID(seed: 23517), SimulationID(seed: 25713),
-        // A newly started agent waited for its unresponsive primary while there was already a new leader.
+        // Past bug: a newly started agent kept waiting for its unresponsive primary although another member was already
+        // the leader.
         SimulationID(seed: 27010),
-        // A server was frozen while its agent exited.
+        // Past failure: PostgreSQL was frozen while its agent was exiting.
         SimulationID(seed: 16902),
-        // A failed stop was not retried.
+        // Past bug: the agent did not retry after it had failed to stop PostgreSQL.
         SimulationID(seed: 34049), SimulationID(seed: 35623), SimulationID(seed: 44575), SimulationID(seed: 46001),
         // An agent that had been frozen renewed its lease and thereby took the leader lock again, although another
         // member had held the lock in the meantime.
@@ -38,7 +39,7 @@ enum RegressionSeeds {
         SimulationID(seed: 76682), SimulationID(seed: 79974),
         // The simulator's check lost track of a manual failover that was waiting for the end of maintenance mode.
         SimulationID(seed: 83234),
-        // A leader released its lock while a promotion was in progress.
+        // Past bug: a leader released its lock while a promotion was in progress.
         SimulationID(seed: 97714),
         // A newly started agent did not detect that its server's timeline differed from the timeline with the same ID
         // in the cluster history.
@@ -48,11 +49,12 @@ enum RegressionSeeds {
         SimulationID(seed: 3_000_008_424),
         // A replica streamed a newer timeline that was not a continuation of the replica's own WAL.
         SimulationID(seed: 3_000_000_414),
-        // WAL that a stopped server had received but not replayed came from another promotion.
+        // Past failure: a stopped replica had unreplayed WAL from a different promotion than the leader's.
         SimulationID(seed: 4_000_006_645),
         // pg_rewind would have kept WAL from another timeline that started at the same LSN.
         SimulationID(seed: 4_000_007_695),
-        // A member of a standby cluster that needed reinitializing waited for the operator, who had already allowed it.
+        // Past bug: a standby cluster member waited for the operator to reinitialize it, although automatic
+        // reinitialization was allowed.
         SimulationID(seed: 4_000_000_356),
         // Bugs in the model: a jump in LSNs was interpolated as a slope, and the first record of a timeline was treated
         // as data.
@@ -62,7 +64,7 @@ enum RegressionSeeds {
         // A newly started agent stopped a running primary. That server then streamed a different timeline with the same
         // ID on top of its own WAL.
         SimulationID(seed: 175, mode: .failsafe),
-        // Only part of a standby cluster's `/sync` was adopted.
+        // Past bug: only part of a standby cluster's `/sync` key was applied.
         SimulationID(seed: 50_123, mode: .synchronous),
         // A standby completed a sealed failover although maintenance mode had started in the meantime.
         SimulationID(seed: 302_046, mode: .mixedInShorterTime),
@@ -72,7 +74,7 @@ enum RegressionSeeds {
         // The fencer was configured as if no member could take over, because all others had been down when the agent
         // started.
         SimulationID(seed: 303_455, mode: .mixedInShorterTime),
-        // A leader stopped its heartbeats for a reason that a replica could not observe.
+        // Past bug: a leader stopped sending heartbeats, and a replica had no way to detect why.
         SimulationID(seed: 302_634, mode: .mixedInShorterTime),
         // A late promotion created a second primary after the other members had stopped waiting for it.
         SimulationID(seed: 302_072, mode: .mixedInShorterTime),
@@ -90,25 +92,26 @@ enum RegressionSeeds {
         // A standby reported its LSN in an election but kept receiving WAL. The old leader's host resumed briefly and
         // had a commit acknowledged.
         SimulationID(seed: 433_801, mode: .mixedInShorterTime),
-        // A standby that had sealed and then hung reported no LSN, which was treated as the start of the WAL.
+        // Past bug: a hung standby in a sealed failover reported no LSN, and the missing LSN was treated as the start
+        // of the WAL.
         SimulationID(seed: 435_232, mode: .mixedInShorterTime),
         // Maintenance mode started while a cluster was becoming a standby cluster. Its leader released the lock and
         // started anyway.
         SimulationID(seed: 425_065, mode: .mixedInShorterTime),
-        // A bug in the model: a WAL receiver fetches history files even if it receives no WAL, so no promotion reuses a
-        // timeline ID.
+        // Past bug in the model: a WAL receiver that received no WAL did not fetch history files, so a promotion could
+        // reuse a timeline ID.
         SimulationID(seed: 427_828, mode: .mixedInShorterTime),
         // While the DCS was unreachable, a replica kept an upstream whose host had failed. It later streamed from the
         // server that restarted on that host.
         SimulationID(seed: 450_624, mode: .mixedInShorterTime),
-        // A suspended primary that its replicas had declared failed was restarted by the operator and accepted writes
-        // again.
+        // Past bug: an operator's restart let a suspended primary accept writes again after its replicas had declared
+        // it failed.
         SimulationID(seed: 460_702, mode: .mixedInShorterTime),
         // In maintenance mode, a primary that had been replaced took the leader lock back and stayed suspended while
         // holding it.
         SimulationID(seed: 453_169, mode: .mixedInShorterTime),
-        // An agent was frozen during its promotion and never observed its server as a primary. It then mistook a
-        // different timeline with the same ID for the one it had created.
+        // Past bug: an agent was frozen during its promotion and missed its completion. It later mistook another
+        // timeline with the same ID for its own.
         SimulationID(seed: 466_270, mode: .mixedInShorterTime),
         // A bug in the model: a server with a pending immediate stop counted as a writer, because its disk was stalled.
         SimulationID(seed: 508_481, mode: .mixedInShorterTime),
@@ -118,22 +121,22 @@ enum RegressionSeeds {
         // Both sites had started a timeline with the same ID, and the standby leader waited forever to be
         // reinitialized.
         SimulationID(seed: 634_349, mode: .mixedInShorterTime),
-        // An operator's candidate crashed before it became the leader. It was too far behind to try again, and no other
-        // member was allowed to take over.
+        // Past bug: the candidate of a manual failover crashed before it became the leader. It then lagged too much for
+        // a retry, and no other member was eligible.
         SimulationID(seed: 743_631, mode: .mixedInShorterTime),
         // The member with more WAL was not listed in `/failsafe`, so each of the two members waited for the other to
         // take the leader lock.
         SimulationID(seed: 909_863, mode: .mixedInShorterTime),
-        // An operator reinitialized a member that had just taken over and had not noticed yet, which deleted the newest
-        // data.
+        // Past bug: an operator reinitialized a member before its agent had noticed its own takeover, which deleted the
+        // newest data.
         SimulationID(seed: 1_004_316, mode: .mixedInShorterTime),
         // A leader whose host had been frozen overwrote the timeline history with its older one, so that an outdated
         // member could become the leader again.
         SimulationID(seed: 1_309_749, mode: .mixedInShorterTime),
         // With sealed_failover disabled, voters kept following a leader whose host had been frozen beyond its lease.
         SimulationID(seed: 1_142_479, mode: .mixedInShorterTime),
-        // A write of the synchronous standby list that had received no response took effect after the primary had been
-        // started without those standbys.
+        // Past bug: a timed-out write of the synchronous standby list took effect after the primary had started without
+        // those standbys.
         SimulationID(seed: 1_556_997, mode: .mixedInShorterTime),
         // The leader of a promoted standby cluster had no agent. Its replicas kept receiving WAL, so in each election
         // every replica found another one ahead of it.
@@ -154,13 +157,14 @@ enum RegressionSeeds {
         SimulationID(seed: 30, mode: .asyncSealedFailover),
         // A manual failover promoted a member outside /failsafe while the primary continued without the DCS.
         SimulationID(seed: 10_016_105, mode: .mixedInShorterTime),
-        // A primary that had been replaced in /sync took the free leader lock after synchronous mode had ended, and it
+        // Past bug: a replaced primary acquired the free leader lock after synchronous mode was disabled, and then
         // stayed suspended forever.
         SimulationID(seed: 10_057_824, mode: .mixedInShorterTime),
         // In maintenance mode, a promotion with a long replay outlasted its lease and completed while another member
         // was the leader.
         SimulationID(seed: 10_090_247, mode: .mixedInShorterTime),
-        // A new agent released the leader lock of a replica whose promotion the previous agent had already requested.
+        // Past bug: a restarted agent released the leader lock while a promotion requested by the previous agent
+        // process was pending.
         SimulationID(seed: 10_133_307, mode: .mixedInShorterTime),
         // These seeds revealed two bugs in the invariant checks. The one HA cycle that a primary gets after maintenance
         // mode ends is not a new lease. A manual failover takes effect before its timeline is recorded.
@@ -168,7 +172,7 @@ enum RegressionSeeds {
         SimulationID(seed: 10_130_938, mode: .mixedInShorterTime),
     ]
 
-    /// Seeds that still violate an invariant because their bug is not fixed. The simulator reports them, but they do
-    /// not make it fail.
+    /// Seeds that still violate an invariant because their bug is not fixed. The simulator prints these violations but
+    /// exits successfully.
     static let knownFailures: Set<SimulationID> = []
 }

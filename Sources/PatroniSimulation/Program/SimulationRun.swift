@@ -2,7 +2,7 @@
 
 import PatroniSupport
 
-/// The result of one seed.
+/// The result of one simulation run.
 package struct SimulationResult {
     var plan: SimulationPlan
     var violation: InvariantViolation?

@@ -1,4 +1,4 @@
-// A scenario in text form: what happens to a cluster and how the agents react. Each one answers an operator's question.
+// Parses and runs scenario files. A scenario lists faults and commands, and its trace shows how the agents react.
 
 import PatroniClusterModel
 import PatroniConfiguration

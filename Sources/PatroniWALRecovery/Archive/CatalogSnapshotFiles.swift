@@ -1,12 +1,12 @@
-// The files that store the table definitions needed to decode the diverged WAL that was preserved before a rewind.
+// Stores the table definitions next to preserved diverged WAL, so that the WAL can be decoded after a rewind.
 
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// Reads and writes `catalog.json`, and also `tables.json`, the format of earlier releases. `tables.json` does not
-/// record whether a definition was valid when the timelines diverged, so changes to its tables are output only as SQL
-/// comments. All methods block.
+/// Reads and writes table definitions in `catalog.json` and in the legacy file `tables.json`. The legacy format does
+/// not record whether a definition was valid when the timelines diverged, so changes to such tables are output only as
+/// SQL comments. All methods block.
 struct CatalogSnapshotFiles: Sendable {
     static let catalogFile = "catalog.json"
     private static let legacyFile = "tables.json"

@@ -8,8 +8,8 @@ import PatroniWAL
 import SystemPackage
 
 enum DivergedWALDecoder {
-    /// Decodes the WAL into events. Every failure becomes a `gap` event, and the last event is always `end`. This call
-    /// blocks.
+    /// Decodes the WAL in `directory` and passes the resulting events to `emit`. Failures are reported as
+    /// `missingChanges` events, and the last event is always `end`. This call blocks.
     static func decode(_ directory: FilePath, emit: @escaping (LostTransactionStreamEvent) -> Void) {
         do { try decodeRecords(in: directory, emit: emit) } catch {
             emit(.missingChanges("could not decode the WAL in \"\(directory)\": \(error)"))

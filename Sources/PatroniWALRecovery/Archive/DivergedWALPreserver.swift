@@ -16,7 +16,7 @@ package struct DivergedWALPreserver: Sendable {
     let server: LocalServer
     let logger: Logger
     let time: any TimeSource
-    /// The time limit for reading the WAL. Copying it has no limit.
+    /// The time limit for scanning the WAL. The limit does not apply to copying the segment files.
     var readTimeout: Duration = .seconds(60)
 
     package init(server: LocalServer, logger: Logger, time: any TimeSource, timeout: Duration = .seconds(60)) {
@@ -32,8 +32,8 @@ package struct DivergedWALPreserver: Sendable {
             directory: server.settings.lostWAL.directory)
     }
 
-    /// Analyzes and preserves the WAL that the local server wrote after it diverged at `fork`. The connection string
-    /// identifies a server whose catalogs supply the table names. The local server must be stopped.
+    /// Analyzes and preserves the WAL that the local server wrote after it diverged at `fork`. Table names are looked
+    /// up on `catalogServer`. The local server must be stopped.
     package func preserveWAL(after fork: DivergencePoint, catalogServer: ConnectionString) async -> DivergedWAL {
         var divergedWAL = DivergedWAL(
             member: server.name, discardedAt: time.wallTime, commonTimeline: fork.timeline, forkLSN: fork.lsn)
@@ -60,8 +60,8 @@ package struct DivergedWALPreserver: Sendable {
             let known = await TableNames.fetch(catalogServer, for: rows, by: time.now + .seconds(10), time: time)
             divergedWAL.problems += known.problems
             divergedWAL.hasTableNames = known.problems.isEmpty
-            // Count the rows again if any relation files turned out to be rewritten system catalogs. Before their names
-            // were resolved, those files were indistinguishable from user tables.
+            // Count the rows again if the name lookup revealed rewritten system catalogs, because the first scan
+            // mistook their files for user tables.
             let catalogFiles = known.rewrittenCatalogFiles
             if !catalogFiles.isEmpty, let better = try? await scan(fork, catalogFiles: catalogFiles) {
                 rows = better.rows
@@ -71,13 +71,12 @@ package struct DivergedWALPreserver: Sendable {
         } else if found.problems.isEmpty {
             divergedWAL.lossSummary = LossSummary()
         }
-        // Copy the WAL unless it is certain that nothing was lost. If no transactions were found but the WAL was not
-        // read to its end, the loss is unknown, so the WAL is also copied.
+        // Copy the WAL unless a complete scan has shown that no transaction was lost.
         return await write(divergedWAL, divergedWAL.lossSummary?.isEmpty == true ? nil : found, tables)
     }
 
-    /// Records that no transactions were lost when the primary of timeline 1 restarted and was itself promoted to the
-    /// next timeline. Does nothing if the timeline history shows any other case.
+    /// Stores a record stating that no transactions were lost, for a primary of timeline 1 that restarted and was
+    /// promoted again. Does nothing if the timeline history does not match that case.
     func recordLosslessRestart() async {
         let wal = server.files.walDirectory
         guard let rows = await offPool({ HistoryFile.newest(in: wal)?.history.rows }), let first = rows.first,
@@ -91,9 +90,9 @@ package struct DivergedWALPreserver: Sendable {
         _ = await write(divergedWAL, nil)
     }
 
-    /// Adds table names to the records of diverged WAL for which the names could not be fetched from the leader.
-    /// `names` is the connection string for the local server, which has the cluster's catalogs after it has rejoined.
-    /// This method also adds table definitions to WAL that an earlier release preserved.
+    /// Completes stored records of diverged WAL that lack table names or table definitions. These are missing if the
+    /// lookup on the leader failed or if an earlier release wrote the record. `names` is the connection string of the
+    /// local server, which must have rejoined the cluster.
     func resolveMissingTableNames(using names: ConnectionString) async {
         let kept = repository
         let pending = await offPool {

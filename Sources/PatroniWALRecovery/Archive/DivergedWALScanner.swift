@@ -20,8 +20,8 @@ struct DivergedWALScanner: Sendable {
 
     private var shouldStop: Bool { jobToken.isCancelled || time.now >= deadline }
 
-    /// Returns the known end of the WAL, from the control file and the last valid record. A scan that stops earlier is
-    /// incomplete.
+    /// Returns the highest LSN that the WAL is known to reach, based on the control file and the last valid record. A
+    /// scan that stops before this LSN is incomplete.
     private func knownEndOfWAL() -> LSN {
         max(divergenceLSN, minimumEndLSN, wal.endOfLastRecord(from: divergenceLSN) ?? divergenceLSN)
     }
@@ -42,8 +42,8 @@ struct DivergedWALScanner: Sendable {
     func findScanStart(limit: Int = 64) -> LSN {
         var segment = wal.segment(of: divergenceLSN)
         var oldest: UInt32?
-        // Limit the search to 15 seconds, so that it does not delay the member from rejoining the cluster. It can take
-        // long under heavy write load, when running-transactions records are far apart.
+        // Limit the search to 15 seconds, so that the member can rejoin the cluster promptly. The search is slow under
+        // heavy write load, when running-transactions records are far apart.
         let end = time.now + .seconds(15)
         for _ in 0..<limit where time.now < end {
             let (first, last) = runningTransactions(in: segment)
@@ -68,11 +68,11 @@ struct DivergedWALScanner: Sendable {
         return (first, last)
     }
 
-    /// Counts the transactions committed after the timelines diverged and the rows that they changed, skipping WAL that
-    /// cannot be read. `rewrittenCatalogFiles` lists the files of system catalogs that were rewritten after initdb.
+    /// Counts the transactions committed after the timelines diverged and the rows that they changed. Unreadable WAL is
+    /// skipped. `catalogFiles` lists the files of system catalogs that were rewritten after initdb.
     ///
-    /// Returns the counts in `rows`, and in `problems` the reasons why the counts might be too low. `rows.endOfWAL` is
-    /// the known end of the WAL.
+    /// In the result, `problems` explains why the counts might be too low, and `rows.endOfWAL` is the known end of the
+    /// WAL.
     func countRows(
         from begin: LSN, catalogFiles: Set<RelationFile> = []
     ) throws(WALReadError) -> (rows: CommittedChangesSummary, problems: [String]) {

@@ -16,7 +16,8 @@ package struct LossDecoderProgram {
     }
 
     package func start() -> Never {
-        // The decoder has a lower priority for CPU and memory than PostgreSQL and the agent.
+        // Lower this process's CPU priority and make it the OOM killer's first target, to protect PostgreSQL and the
+        // agent.
         _ = nice(10)
         let score = open("/proc/self/oom_score_adj", O_WRONLY)
         if score >= 0 { Output.write("1000", to: score) }

@@ -1,4 +1,4 @@
-// Preserves the WAL that only this member has before its data are discarded, and reports it.
+// Saves this member's diverged WAL before a rewind or reinitialization, and reports the lost transactions.
 
 import Logging
 import PatroniClusterModel
@@ -17,7 +17,7 @@ package final class LostWALKeeper {
     private let time: any TimeSource
     private let log: Logger
 
-    /// The most recent loss, if it could not be written to disk.
+    /// The latest record of diverged WAL if it could not be written to disk, and otherwise nil.
     private var unwrittenLoss: DivergedWAL?
     /// Whether the server was the primary of timeline 1 before it was last started as a replica.
     private var wasPrimaryOfFirstTimeline = false
@@ -68,8 +68,9 @@ package final class LostWALKeeper {
         wasPrimaryOfFirstTimeline = await isPrimaryOfFirstTimeline(server) && asReplica
     }
 
-    /// Records that the primary of timeline 1 was restarted and promoted again. The cluster history identifies the primary of
-    /// every other timeline, so without this record such a restart would look like a failover whose old primary is missing.
+    /// Call after a promotion. If this server was already the primary of timeline 1, records that no transactions were
+    /// lost. The cluster history does not name the primary of timeline 1, so the restart would otherwise look like a
+    /// failover whose old primary is missing.
     package func serverWasPromoted() {
         guard wasPrimaryOfFirstTimeline else { return }
         Task {
@@ -79,8 +80,8 @@ package final class LostWALKeeper {
         }
     }
 
-    /// Returns whether the stopped server was the primary of timeline 1. A base backup also has a primary's control file, and is
-    /// recognized by its `backup_label`.
+    /// Returns whether the stopped server was the primary of timeline 1. A fresh base backup has a primary's control
+    /// file too, so the result is false if `backup_label` exists.
     private func isPrimaryOfFirstTimeline(_ server: LocalServer) async -> Bool {
         guard let control = try? await instance.controlDataReader.read(by: time.now + .seconds(1)),
             control.timeline == Timeline(1), control.state == .shutDown || control.state == .inProduction
@@ -119,7 +120,8 @@ package final class LostWALKeeper {
         return [unwrittenLoss].compactMap { $0 } + (written ?? [])
     }
 
-    /// The response is built in memory, so it is limited to 4 MB. `GET /lost?stream=ID` has no limit.
+    /// Decodes the lost transactions of all diverged WAL. The result is built in memory and is therefore limited to 4
+    /// MB. `GET /lost?stream=ID` has no limit.
     package func lostChanges(by deadline: Moment) async -> [LostChanges] {
         var all: [LostChanges] = []
         var remainingBytes = 4 << 20

@@ -1,5 +1,5 @@
-// Stores diverged WAL, which a rewind or reinitialization would destroy, together with its metadata. Each divergence
-// has its own directory, which is created atomically. All functions block.
+// Stores diverged WAL and its metadata where a rewind or reinitialization cannot destroy them. Each divergence has its
+// own directory, which is created atomically. All functions block.
 
 import Glibc
 import PatroniClusterModel
@@ -14,9 +14,8 @@ struct LostWALRepository: Sendable {
     static let metadataFileName = "lost.json"
     private static let unfinishedSuffix = ".unfinished"
 
-    /// Uses `directory` if it is given, and otherwise a `.lost` directory next to the data directory. If `wal` is a
-    /// symbolic link, a `.lost` directory next to its target is the fallback, because the parent of the data directory
-    /// might not be writable.
+    /// Chooses the storage location: `directory` if given, and otherwise `<data>.lost`. If that default is not writable
+    /// and `wal` is a symbolic link, `<link target>.lost` is used instead.
     init(data: FilePath, wal: FilePath, directory: FilePath?) {
         if let directory {
             candidateRootDirectories = [directory]
@@ -129,10 +128,10 @@ struct LostWALRepository: Sendable {
         try AtomicFile.write(directory.appending(metadataFileName), divergedWAL.json.text(.spaceAfterSeparators) + "\n")
     }
 
-    // MARK: limits
+    // MARK: Retention
 
-    /// Removes the directories that are older than `days`. Then removes the oldest stored WAL until another `room`
-    /// bytes fit within `limit`. Returns log messages about what was removed.
+    /// Deletes records that are older than `days`. Then deletes the oldest stored WAL until `reservingBytes` more bytes
+    /// fit within the size limit. Returns a log message for each deletion.
     func enforceRetention(sizeLimit limit: Int, days: Int, reservingBytes: Int = 0, now: WallTime) -> [String] {
         var messages: [String] = []
         var remaining = max(0, limit - reservingBytes)

@@ -41,7 +41,7 @@ struct TableNames: Sendable, Hashable {
             }.keys)
     }
 
-    /// Queries a server for all names that `rows` refers to.
+    /// Queries `server` for the names of all databases, schemas and tables that occur in `rows`.
     static func fetch(
         _ server: ConnectionString, for rows: CommittedChangesSummary, by deadline: Moment, time: any TimeSource
     ) async -> TableNames {

@@ -14,8 +14,8 @@ struct EtcdRestore: Sendable {
     let node: NodeRecord
     /// The addresses of all voters, sorted.
     let voterAddresses: [String]
-    /// The ID of this restore. It is the same on every node that restores the same file with the same voters and
-    /// attempt number.
+    /// The ID of this restore: a hash of the snapshot file, the voters and the attempt number. All nodes therefore
+    /// compute the same ID.
     let id: String
 
     private var host: Host { snapshot.host }
@@ -38,8 +38,8 @@ struct EtcdRestore: Sendable {
         (self.snapshot, self.node, self.voterAddresses) = (snapshot, node, voters)
     }
 
-    /// Returns whether the local etcd member already has the data of this restore. Throws if the same restore was
-    /// applied earlier and its data has since been replaced or lost, because a restore ID cannot be used twice.
+    /// Returns whether this restore has already been applied to the local etcd member. Throws if the restored data was
+    /// later replaced or lost, because a restore ID cannot be used twice.
     func isComplete() throws(NodeError) -> Bool {
         let journal = try RestoreJournal.read(layout)
         guard journal.completedRestoreIDs.contains(id) else { return false }
@@ -67,10 +67,11 @@ struct EtcdRestore: Sendable {
         }
     }
 
-    /// Replaces the data and returns the directory in which any previous data is kept. etcd must be stopped. This can
-    /// be repeated after an interruption.
+    /// Replaces etcd's data with the snapshot. Returns the directory to which the previous data was moved, if there was
+    /// any. etcd must be stopped. An interrupted call can be repeated.
     func replaceData() async throws(NodeError) -> FilePath? {
-        // Both renames stay inside the data directory, which might be a mount point.
+        // Stage the restored data inside etcd's data directory. That directory might be a mount point, and a rename
+        // cannot cross file systems.
         if !FileReading.exists(layout.etcdDataDirectory) {
             try OwnedFile.createDirectory(layout.etcdDataDirectory, ownedBy: layout.etcdUser, mode: 0o700)
         }

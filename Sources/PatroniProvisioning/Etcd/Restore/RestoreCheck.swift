@@ -13,11 +13,12 @@ struct RestoreCheck: Sendable {
     var hasRunningPrimary = false
     /// The names of the agents that respond.
     var respondingMemberNames: Set<String> = []
-    /// The addresses of nodes whose agent does not respond. This includes other witnesses.
+    /// The addresses at which no agent responds. Witnesses other than this node are included, because they run no
+    /// agent.
     var unreachableAddresses: [String] = []
 
-    /// Returns the reason why the snapshot cannot be restored, or nil if it can. `force` overrides only one kind of
-    /// reason: that some nodes might not take part in the next leader election.
+    /// Returns the reason why the snapshot cannot be restored, or nil if it can. `force` skips only the checks that all
+    /// nodes will take part in the next leader election.
     func blocker(toRestoring snapshot: SnapshotFile.Contents, scope: String, force: Bool) -> String? {
         guard let identifier = snapshot.systemIdentifier, SystemIdentifier(identifier) != nil else {
             return "the snapshot does not contain cluster \"\(scope)\""

@@ -10,8 +10,8 @@ import SystemPackage
 struct RestoreJournal: Sendable, Equatable {
     /// The IDs of the completed restores, oldest first.
     var completedRestoreIDs: [String] = []
-    /// Whether a restore is replacing the etcd data. While this is true, etcd is not allowed to start, because its data
-    /// directory might be empty and it could bootstrap a second cluster.
+    /// Whether a restore is replacing the etcd data. etcd is not allowed to start during that time, because an empty
+    /// data directory would make it bootstrap a second cluster.
     var isReplacingData = false
 
     private static func file(_ layout: NodeLayout) -> FilePath {

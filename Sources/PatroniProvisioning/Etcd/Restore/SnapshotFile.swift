@@ -1,4 +1,4 @@
-// An etcd snapshot that is about to be restored, and a trial start of etcd on it.
+// Restores an etcd snapshot file, and tests the file beforehand in a temporary etcd server.
 
 import Glibc
 import PatroniClusterModel
