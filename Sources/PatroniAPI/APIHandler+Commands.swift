@@ -145,7 +145,7 @@ extension APIHandler {
     }
 
     private func isPaused() async -> Bool {
-        guard let cluster = try? await backend.readCluster() else { return status.current.settings.isPaused }
+        guard let cluster = try? await backend.readCluster() else { return publishedStatus.current.settings.isPaused }
         return settings(of: cluster).isPaused
     }
 
@@ -196,7 +196,7 @@ extension APIHandler {
     }
 
     func handleFailsafeRequest(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
-        guard status.current.settings.isFailsafeModeEnabled else { return .errorPage(502) }
+        guard publishedStatus.current.settings.isFailsafeModeEnabled else { return .errorPage(502) }
         guard let notice = FailsafeRequest(body: try body(of: request)) else { return .errorPage(400) }
         switch await backend.handleFailsafe(notice) {
         case .accepted(let position, let promise):

@@ -14,7 +14,7 @@ extension APIHandler {
 
     /// Reports only whether the HA loop is running. PostgreSQL is not queried.
     func liveness(_ request: ServerRequest) -> ServerResponse {
-        .bareStatus(HealthCheck(status.current, now: time.now).isLoopAlive ? 200 : 503)
+        .bareStatus(HealthCheck(publishedStatus.current, now: time.now).isLoopAlive ? 200 : 503)
     }
 
     func readiness(_ request: ServerRequest, _ rendered: RenderedStatus) -> ServerResponse {
@@ -46,8 +46,8 @@ extension APIHandler {
     }
 
     func whyPage(_ request: ServerRequest) async -> ServerResponse {
-        let etcd = await EtcdReport.read(scope: status.current.scope, by: status.current.name, time: time)
-        let page = WhyPage(snapshot: status.current, log: await backend.flightLog(), now: time.wallTime, etcd: etcd)
+        let etcd = await EtcdReport.read(scope: publishedStatus.current.scope, by: publishedStatus.current.name, time: time)
+        let page = WhyPage(snapshot: publishedStatus.current, flightLog: await backend.flightLog(), now: time.wallTime, etcdReport: etcd)
         guard request.prefersPlainText else { return .json(200, .object(page.json)) }
         return .page(200, "text/plain; charset=utf-8", Array(page.text(zone: LocalTimeZone.offset).utf8))
     }
@@ -82,7 +82,7 @@ extension APIHandler {
     func clusterPage(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         let cluster = try await readCluster()
         let page = ClusterOverview(cluster: cluster, settings: settings(of: cluster))
-        return .json(200, .object(page.json(scope: status.current.scope)))
+        return .json(200, .object(page.json(scope: publishedStatus.current.scope)))
     }
 
     func timelineHistoryPage(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
@@ -95,14 +95,14 @@ extension APIHandler {
     }
 
     func failsafeMembers(_ request: ServerRequest) throws(APIError) -> ServerResponse {
-        guard let members = status.current.failsafeMembers else { throw .errorPage(502) }
+        guard let members = publishedStatus.current.failsafeMembers else { throw .errorPage(502) }
         return .json(200, .object(FailsafeMap.json(members)))
     }
 
     /// Returns the current cluster state, or the last one read if the DCS is unreachable (API-062, API-063).
     private func currentOrCachedCluster() async throws(APIError) -> Cluster {
         do throws(APIError) { return try await readCluster() } catch {
-            if let last = status.current.cluster { return last }
+            if let last = publishedStatus.current.cluster { return last }
             throw error
         }
     }

@@ -11,31 +11,31 @@ import Synchronization
 
 /// The state that all route handlers share. Routes.swift maps each request to a method.
 final class APIHandler: RequestHandler {
-    let status: StatusHolder
+    let publishedStatus: StatusHolder
     let backend: any APIBackend
     let time: any TimeSource
     let log: Logger
     let writeProbeCache: WriteProbeCache
     let dashboard: Dashboard
     private let liveStatus: LiveStatusCache
-    private let access: Mutex<AccessControl>
+    private let accessControl: Mutex<AccessControl>
 
     init(
-        status: StatusHolder, backend: any APIBackend, settings: RestAPISettings, log: Logger, time: any TimeSource
+        publishedStatus: StatusHolder, backend: any APIBackend, settings: RestAPISettings, log: Logger, time: any TimeSource
     ) {
-        self.status = status
+        self.publishedStatus = publishedStatus
         self.backend = backend
         self.log = log
         self.time = time
-        liveStatus = LiveStatusCache(status, backend, time: time)
+        liveStatus = LiveStatusCache(publishedStatus, backend, time: time)
         writeProbeCache = WriteProbeCache(backend, time: time)
-        dashboard = Dashboard(status, liveStatus, writeProbeCache, backend, time: time)
-        access = Mutex(AccessControl(settings, time: time))
+        dashboard = Dashboard(publishedStatus, liveStatus, writeProbeCache, backend, time: time)
+        accessControl = Mutex(AccessControl(settings, time: time))
     }
 
     func updateAccessControl(_ settings: RestAPISettings) {
         let new = AccessControl(settings, time: time)
-        access.withLock { $0 = new }
+        accessControl.withLock { $0 = new }
     }
 
     /// Responds from memory if the cached status is recent enough. Returns nil if the request needs asynchronous work.
@@ -57,7 +57,7 @@ final class APIHandler: RequestHandler {
     /// recipient, the request is rejected with status 421.
     func respond(_ request: ServerRequest) async -> ServerResponse {
         guard let recipient = request.header(PeerIdentity.recipientHeader) else { return await route(request) }
-        if let mismatch = PeerIdentity(headerValue: recipient).mismatch(with: status.current.identity) {
+        if let mismatch = PeerIdentity(headerValue: recipient).mismatch(with: publishedStatus.current.identity) {
             return .text(421, "the address belongs to \(mismatch)")
         }
         var response = await route(request)
@@ -92,8 +92,8 @@ final class APIHandler: RequestHandler {
     private func accessDeniedResponse(_ request: ServerRequest, _ requiredAccess: Route.Access) async -> ServerResponse?
     {
         if requiredAccess == .anybody { return nil }
-        let access = access.withLock { $0 }
-        let picture = status.current
+        let access = accessControl.withLock { $0 }
+        let picture = publishedStatus.current
         return await access.accessDeniedResponse(
             request, members: (picture.cluster?.members ?? []) + picture.otherCitusGroupMembers,
             countsMembers: requiredAccess == .authorizedClients)
@@ -112,7 +112,7 @@ final class APIHandler: RequestHandler {
     }
 
     /// Whether administrative requests require a password or a client certificate.
-    var authenticatesClients: Bool { access.withLock { $0.authenticatesClients } }
+    var authenticatesClients: Bool { accessControl.withLock { $0.authenticatesClients } }
 
     func readCluster() async throws(APIError) -> Cluster {
         do throws(DCSError) { return try await backend.readCluster() } catch { throw .dcs(error) }
@@ -121,7 +121,7 @@ final class APIHandler: RequestHandler {
     /// Returns the settings from the dynamic configuration of `cluster`. If that configuration is missing or invalid,
     /// it returns the settings that this member is currently using.
     func settings(of cluster: Cluster) -> ClusterSettings {
-        cluster.configuration.flatMap { try? DynamicSettings($0.values).settings } ?? status.current.settings
+        cluster.configuration.flatMap { try? DynamicSettings($0.values).settings } ?? publishedStatus.current.settings
     }
 }
 

@@ -17,9 +17,9 @@ package final class APIServer: ReconfigurableRESTAPI {
     /// Creates the server. It does not listen until ``apply(_:)`` is called.
     package init(
         status: StatusHolder, backend: any APIBackend, settings: RestAPISettings, log: Logger,
-        time: any TimeSource = SystemTime()
+        time: any TimeSource = SystemClock()
     ) {
-        handler = APIHandler(status: status, backend: backend, settings: settings, log: log, time: time)
+        handler = APIHandler(publishedStatus: status, backend: backend, settings: settings, log: log, time: time)
         server = HTTPServer(handler: handler, log: log, time: time)
         version = status.current.patroniVersion
         self.log = log
@@ -31,7 +31,7 @@ package final class APIServer: ReconfigurableRESTAPI {
         var options = ServerOptions(listen: settings.listen, tls: settings.tls)
         options.backlog = settings.requestQueueSize
         options.serverHeaderValue = serverHeaderValue(settings.serverTokens)
-        options.extraHeaders = settings.extraHeaders + (settings.tls == nil ? [] : settings.extraHeadersTLS)
+        options.extraHeaders = settings.extraHeaders + (settings.tls == nil ? [] : settings.extraHTTPSHeaders)
         try await server.apply(options)
         for problem in AccessControl.allowlistErrors(settings.allowlist) { log.error("\(problem)") }
         handler.updateAccessControl(settings)

@@ -90,7 +90,7 @@ struct Route: Sendable {
     private static let healthCheckFallback = Route(
         "GET", "", .anybody, isHealthCheck: true, .needsLiveStatus(APIHandler.healthCheck))
 
-    private static let byMethod = Dictionary(grouping: table, by: \.method).mapValues { routes in
+    private static let routesByMethodAndPathSegment = Dictionary(grouping: table, by: \.method).mapValues { routes in
         Dictionary(routes.map { ($0.firstPathSegment, $0) }, uniquingKeysWith: { first, _ in first })
     }
 
@@ -102,9 +102,9 @@ struct Route: Sendable {
         let slash = UInt8(ascii: "/")
         let name = String(Substring(path.utf8.drop { $0 == slash }.prefix { $0 != slash }))
         if isStatusOnly(method) {
-            guard let route = byMethod["GET"]?[name], route.isHealthCheck else { return healthCheckFallback }
+            guard let route = routesByMethodAndPathSegment["GET"]?[name], route.isHealthCheck else { return healthCheckFallback }
             return route
         }
-        return byMethod[method]?[name] ?? (method == "GET" ? healthCheckFallback : nil)
+        return routesByMethodAndPathSegment[method]?[name] ?? (method == "GET" ? healthCheckFallback : nil)
     }
 }

@@ -78,7 +78,7 @@ package struct RestAPISettings: Sendable, Equatable {
     package var allowlist: [String] = []
     package var allowlistIncludesMembers = false
     package var extraHeaders: [(name: String, value: String)] = []
-    package var extraHeadersTLS: [(name: String, value: String)] = []
+    package var extraHTTPSHeaders: [(name: String, value: String)] = []
     /// The listen backlog, or nil for the system maximum.
     package var requestQueueSize: Int?
     /// How much the HTTP `Server` header reveals: `original`, `minimal` or `productonly`, in lowercase.
@@ -103,7 +103,7 @@ package struct RestAPISettings: Sendable, Equatable {
             && left.credentials == right.credentials && left.tls == right.tls && left.allowlist == right.allowlist
             && left.allowlistIncludesMembers == right.allowlistIncludesMembers
             && left.extraHeaders.elementsEqual(right.extraHeaders, by: ==)
-            && left.extraHeadersTLS.elementsEqual(right.extraHeadersTLS, by: ==)
+            && left.extraHTTPSHeaders.elementsEqual(right.extraHTTPSHeaders, by: ==)
             && left.requestQueueSize == right.requestQueueSize && left.serverTokens == right.serverTokens
     }
 }

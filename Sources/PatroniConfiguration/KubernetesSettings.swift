@@ -39,7 +39,7 @@ package struct KubernetesSettings: Sendable, Equatable {
     package var bypassesAPIService = false
     /// The path of the CA bundle, or nil to use the service account's CA bundle.
     package var caFile: FilePath?
-    package var retriableStatuses: Set<Int> = [500, 503, 504]
+    package var retriableHTTPStatusCodes: Set<Int> = [500, 503, 504]
 
     package init(labels: [KubernetesLabel]) { self.labels = labels }
 }
@@ -87,7 +87,7 @@ extension KubernetesSettings {
                 throw ConfigurationError(
                     "kubernetes.retriable_http_codes: '\(code)' is not allowed, expected whole numbers")
             }
-            retriableStatuses.insert(number)
+            retriableHTTPStatusCodes.insert(number)
         }
         if let value = reader.value("kubernetes.ports"), !value.isNull { ports = try Self.ports(value) }
     }

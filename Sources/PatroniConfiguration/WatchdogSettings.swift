@@ -22,7 +22,7 @@ package struct WatchdogSettings: Sendable, Equatable {
     package var device: FilePath = "/dev/watchdog"
     /// The number of seconds subtracted from `ttl` to get the device timeout. If nil, the device timeout is half of
     /// `ttl`.
-    package var safetyMargin: Int? = 5
+    package var safetyMarginSeconds: Int? = 5
     package var driver = Driver.linux
     /// The text of `watchdog.mode` if it is not a valid mode, for use in the warning.
     private var unknownMode: String?
@@ -40,7 +40,7 @@ package struct WatchdogSettings: Sendable, Equatable {
         }
         device = reader.path("watchdog.device") ?? device
         let margin = reader.integer("watchdog.safety_margin") ?? 5
-        safetyMargin = margin < 0 ? nil : margin
+        safetyMarginSeconds = margin < 0 ? nil : margin
         switch reader.text("watchdog.driver") {
         case "default", "", nil: driver = .linux
         case "testing": driver = .testing

@@ -22,7 +22,7 @@ package struct AlternateLocationScanner: Sendable {
     private let time: any TimeSource
 
     package init(
-        _ configuration: AgentConfiguration, time: any TimeSource = SystemTime(),
+        _ configuration: AgentConfiguration, time: any TimeSource = SystemClock(),
         environment: [String: String] = ProcessEnvironment.read()
     ) {
         self.configuration = configuration
@@ -79,7 +79,7 @@ package struct AlternateLocationScanner: Sendable {
     private func read(_ place: AgentConfiguration) async -> AlternateDCSLocation.SearchResult {
         do throws(DCSError) {
             let dcs = try DCSFactory.make(
-                configuration: place, isControl: true, time: time, logger: .silent, environment: environment)
+                configuration: place, isControlClient: true, time: time, logger: .silent, environment: environment)
             let response = await Result.of { () async throws(DCSError) in
                 try await dcs.readLatestCluster(by: time.now + Self.timeout)
             }

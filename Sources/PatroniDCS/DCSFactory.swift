@@ -12,9 +12,9 @@ import PatroniSupport
 extension Etcd3Settings {
     /// Returns the settings with two adjustments. If no CA file is configured, etcd server certificates are not
     /// verified (DCS-084). patronictl uses only the configured servers, because it reads once and exits.
-    fileprivate func withImplicitRulesApplied(isControl: Bool = false) -> Etcd3Settings {
+    fileprivate func withTLSAndEndpointDefaults(isControlClient: Bool = false) -> Etcd3Settings {
         var settings = self
-        if isControl { settings.usesOnlyConfiguredEndpoints = true }
+        if isControlClient { settings.usesOnlyConfiguredEndpoints = true }
         if tls.caFile == nil { settings.tls.verifiesServer = false }
         return settings
     }
@@ -28,17 +28,17 @@ package enum DCSFactory {
     /// Creates a DCS client without contacting any server. A control client (patronictl) has no session and no watch,
     /// and always reads the latest state from the servers (DCS-056).
     package static func make(
-        configuration: AgentConfiguration, isControl: Bool, time: any TimeSource = SystemTime(), logger: Logger,
+        configuration: AgentConfiguration, isControlClient: Bool, time: any TimeSource = SystemClock(), logger: Logger,
         environment: [String: String] = ProcessEnvironment.read()
     ) throws(DCSError) -> any DCSClient {
         try makeClient(
-            configuration, configuration.clusterID, isControl: isControl, time: time, logger: logger,
+            configuration, configuration.clusterID, isControl: isControlClient, time: time, logger: logger,
             environment: environment)
     }
 
     /// Creates a client for all groups of the Citus cluster that `configuration` belongs to.
     package static func makeCitusGroupReader(
-        configuration: AgentConfiguration, time: any TimeSource = SystemTime(), logger: Logger,
+        configuration: AgentConfiguration, time: any TimeSource = SystemClock(), logger: Logger,
         environment: [String: String] = ProcessEnvironment.read()
     ) throws(DCSError) -> any CitusGroupReader {
         var whole = configuration.clusterID
@@ -74,8 +74,8 @@ package enum DCSFactory {
         case .kubernetes(let settings):
             let access = try KubernetesConnectionSettings.find(settings, environment: environment)
             let gateway = try KubernetesGateway(
-                access: access, bypasses: settings.bypassesAPIService && !isControl,
-                retriableStatuses: settings.retriableStatuses, serverSelectionSeed: seed, time: time, logger: logger)
+                connectionSettings: access, bypasses: settings.bypassesAPIService && !isControl,
+                retriableStatuses: settings.retriableHTTPStatusCodes, serverSelectionSeed: seed, time: time, logger: logger)
             return KubernetesDCS(
                 gateway: gateway, settings: settings, cluster: cluster,
                 namespace: access.namespace(settings), member: configuration.name, isControlClient: isControl,
@@ -95,13 +95,13 @@ package enum DCSFactory {
         case .etcd(let settings):
             return try leased { () throws(HTTPFailure) in
                 let gateway = try Etcd2Gateway(
-                    settings.withImplicitRulesApplied(isControl: isControl), seed: seed, time: time, logger: logger)
+                    settings.withTLSAndEndpointDefaults(isControlClient: isControl), seed: seed, time: time, logger: logger)
                 return Etcd2Server(gateway, path: path, time: time)
             }
         case .etcd3(let settings):
             return try leased { () throws(HTTPFailure) in
                 let gateway = try EtcdGateway(
-                    settings: settings.withImplicitRulesApplied(isControl: isControl), seed: seed, time: time,
+                    settings: settings.withTLSAndEndpointDefaults(isControlClient: isControl), seed: seed, time: time,
                     logger: logger,
                     membershipFile: isControl ? nil : EtcdMembership.path(scope: cluster.scope))
                 return EtcdServer(gateway: gateway, path: path, logger: logger)
@@ -131,9 +131,9 @@ package enum DCSFactory {
         guard let keys = dcs?.backend as? SessionKeyBackend else { return nil }
         switch (settings, keys.server) {
         case (.etcd3(let settings), let server as EtcdServer):
-            return await server.gateway.reload(settings.withImplicitRulesApplied(), by: deadline)
+            return await server.gateway.reload(settings.withTLSAndEndpointDefaults(), by: deadline)
         case (.etcd(let settings), let server as Etcd2Server):
-            return await server.gateway.reload(settings.withImplicitRulesApplied())
+            return await server.gateway.reload(settings.withTLSAndEndpointDefaults())
         case (.consul(let settings), let server as ConsulServer):
             let problem = await server.gateway.reload(settings)
             if problem == nil { server.service?.reregister() }

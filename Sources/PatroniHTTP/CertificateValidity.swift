@@ -19,7 +19,7 @@ package struct CertificateProblem: Sendable, Hashable, CustomStringConvertible {
     /// skipped, because they are reported when they are loaded. This call blocks.
     package static func find(in local: AgentConfiguration, at now: WallTime) -> [CertificateProblem] {
         var found: [CertificateProblem] = []
-        for (setting, file, isBundle) in files(local) where !found.contains(where: { $0.file == file }) {
+        for (setting, file, isBundle) in certificateFiles(in: local) where !found.contains(where: { $0.file == file }) {
             guard let all = try? NIOSSLCertificate.fromPEMFile(file.string) else { continue }
             // For a CA bundle, check only the certificate that expires last, because a bundle can contain expired
             // certificates that are no longer needed.
@@ -34,7 +34,7 @@ package struct CertificateProblem: Sendable, Hashable, CustomStringConvertible {
         return found
     }
 
-    private static func files(_ local: AgentConfiguration) -> [(setting: String, file: FilePath, isBundle: Bool)] {
+    private static func certificateFiles(in local: AgentConfiguration) -> [(setting: String, file: FilePath, isBundle: Bool)] {
         var files: [(String, FilePath?, Bool)] = [
             ("restapi.certfile", local.restAPI.tls?.identity.certificateFile, false),
             ("restapi.cafile", local.restAPI.tls?.clientCAFile, true),

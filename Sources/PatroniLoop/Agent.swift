@@ -40,10 +40,10 @@ package actor Agent {
         defer { for watcher in watchers { watcher.cancel() } }
         await control.startup.restoreState()
         while !requests.isShuttingDown {
-            await control.drill.waitUntilFinished()
+            await control.failoverDrill.waitUntilFinished()
             let start = ports.time.now
-            if requests.isReloadRequested { await loop.services.applier.reload() }
-            loop.status.board.recordCycleStart(at: start)
+            if requests.isReloadRequested { await loop.services.configApplier.reload() }
+            loop.status.statusBoard.recordCycleStart(at: start)
             switch await loop.cycle.haCycle.run() {
             case .completed(let delay):
                 await control.requestExecutor.handlePending()
@@ -77,7 +77,7 @@ package actor Agent {
     package func attach(_ service: any ReconfigurableRESTAPI) { ports.status.attach(service) }
 
     /// Starts a periodic check that logs recovery advice if no member has the cluster's data.
-    package func watchForMissingData() { loop.control.missingDataWarning.startChecking() }
+    package func startCheckingForMissingClusterData() { loop.control.missingDataWarning.startChecking() }
 
     // MARK: State
 

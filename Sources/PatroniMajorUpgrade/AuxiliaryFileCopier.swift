@@ -38,7 +38,7 @@ struct AuxiliaryFileCopier: Sendable {
     /// Copies the files. This is idempotent. Symbolic links are re-created and never followed.
     func copy() throws(FileError) {
         for name in Self.initdbFiles { try DurableFile.remove(newDirectory.appending(name)) }
-        for name in try FileReading.names(in: oldDirectory)
+        for name in try FileReading.entryNames(in: oldDirectory)
         where !Self.postgresOwnedDirectories.contains(name) && !Self.excludedStateFiles.contains(name)
             && !name.hasPrefix(".s.PGSQL.")
         {
@@ -56,11 +56,11 @@ struct AuxiliaryFileCopier: Sendable {
         guard let owner = try FileOwnership.of(source) else { return }
         // Remove group and world access from copies of files that another user owns. PostgreSQL accepts a
         // group-readable private key only if root owns it, and the copy belongs to this user.
-        let mode = owner.user == SystemInfo.userID ? owner.mode : owner.mode & 0o700
+        let mode = owner.userID == SystemInfo.userID ? owner.mode : owner.mode & 0o700
         switch try FileReading.kind(source) {
         case .directory:
             try FileTree.create(target)
-            for name in logDirectories.contains(source) ? [] : try FileReading.names(in: source) {
+            for name in logDirectories.contains(source) ? [] : try FileReading.entryNames(in: source) {
                 try copy(source.appending(name), to: target.appending(name))
             }
             try FileOwnership.setMode(mode | 0o700, of: target)
@@ -84,6 +84,6 @@ struct AuxiliaryFileCopier: Sendable {
         var status = stat()
         guard lstat(path.string, &status) == 0 else { return 0 }
         guard status.st_mode & S_IFMT == S_IFDIR else { return UInt64(status.st_size) }
-        return ((try? FileReading.names(in: path)) ?? []).reduce(0) { $0 + size(of: path.appending($1)) }
+        return ((try? FileReading.entryNames(in: path)) ?? []).reduce(0) { $0 + size(of: path.appending($1)) }
     }
 }

@@ -43,7 +43,7 @@ struct ExternalWALDirectory: Sendable {
         let new = layout.newClusterStagingDirectory.appending("pg_wal")
         if try FileReading.kind(new, followsLinks: false) == .directory {
             let folder = ExternalDirectory(kind: .wal, path: directory)
-            for name in try FileReading.names(in: directory) where folder.isClusterFile(name, version: nil) {
+            for name in try FileReading.entryNames(in: directory) where folder.isClusterFile(name, version: nil) {
                 try FileTree.remove(directory.appending(name))
             }
             try Self.copy(from: new, to: directory) { _ in true }
@@ -59,7 +59,7 @@ struct ExternalWALDirectory: Sendable {
         from source: FilePath, to target: FilePath, where isDesired: (String) -> Bool
     ) throws(FileError) {
         try FileTree.create(target, mode: try FileOwnership.of(source)?.mode ?? 0o700)
-        for name in try FileReading.names(in: source) where name != "lost+found" && isDesired(name) {
+        for name in try FileReading.entryNames(in: source) where name != "lost+found" && isDesired(name) {
             let (from, to) = (source.appending(name), target.appending(name))
             switch try FileReading.kind(from, followsLinks: false) {
             case .directory: try copy(from: from, to: to, where: isDesired)

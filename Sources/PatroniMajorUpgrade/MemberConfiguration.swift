@@ -17,7 +17,7 @@ struct MemberConfiguration: Sendable {
     /// The file that the agent's `postgresql.conf` includes.
     private var baseFile: FilePath {
         server.files.configurationDirectory
-            .pushing(server.settings.customConfigurationFile ?? server.files.baseConfiguration)
+            .pushing(server.settings.customConfigurationFile ?? server.files.baseConfigurationFile)
     }
 
     /// Reads the operator's configuration files in `directory`. This call blocks.
@@ -66,7 +66,7 @@ struct MemberConfiguration: Sendable {
         target.version = version * 10000
         target.settings.customConfigurationFile = layout.relocating(baseFile, to: directory)
         var desired = ServerParameters.desired(target)
-        let access = ["hba_file": server.files.hostBasedAuthentication, "ident_file": server.files.identityMap]
+        let access = ["hba_file": server.files.hbaFile, "ident_file": server.files.identFile]
         for (name, path) in access {
             desired[name] = layout.relocating(desired[name].map { FilePath($0) } ?? path, to: directory).string
         }

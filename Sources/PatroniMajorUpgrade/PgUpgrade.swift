@@ -80,7 +80,7 @@ struct PgUpgrade: Sendable {
     /// which deletes those files. Before version 15, pg_upgrade writes them to its working directory. This call blocks.
     private func errorDetails() -> [String] {
         func entries(_ directory: FilePath) -> [FilePath] {
-            ((try? FileReading.names(in: directory)) ?? []).map { directory.appending($0) }
+            ((try? FileReading.entryNames(in: directory)) ?? []).map { directory.appending($0) }
         }
         let run = entries(new.dataDirectory.appending("pg_upgrade_output.d")).last ?? new.workspace.path
         return (entries(run) + entries(run.appending("log"))).flatMap { file -> [String] in

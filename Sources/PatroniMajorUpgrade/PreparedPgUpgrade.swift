@@ -144,7 +144,7 @@ struct PreparedPgUpgrade: Sendable {
         try FileTree.remove(report)
         try FileTree.create(report)
         try AtomicFile.write(report.appending("pg_upgrade.log"), output)
-        for name in try FileReading.names(in: workspace) where name.hasSuffix(".sql") {
+        for name in try FileReading.entryNames(in: workspace) where name.hasSuffix(".sql") {
             try DurableFile.move(workspace.appending(name), to: report.appending(name))
         }
     }

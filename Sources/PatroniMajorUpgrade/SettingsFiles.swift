@@ -34,7 +34,7 @@ struct SettingsFiles: Sendable {
             switch setting.name {
             case "include", "include_if_exists": read(target, depth: depth + 1)
             case "include_dir":
-                let names = (try? FileReading.names(in: target)) ?? []
+                let names = (try? FileReading.entryNames(in: target)) ?? []
                 for name in names where name.hasSuffix(".conf") && !name.hasPrefix(".") {
                     read(target.appending(name), depth: depth + 1)
                 }

@@ -41,7 +41,7 @@ struct StagedTablespaces: Sendable {
             // Move only the files of the new version. The base backup can also contain files of the source server's old
             // cluster.
             let version = DataDirectoryVersion.read(layout.newClusterStagingDirectory)
-            for name in try FileReading.names(in: staging) where folder.isClusterFile(name, version: version) {
+            for name in try FileReading.entryNames(in: staging) where folder.isClusterFile(name, version: version) {
                 try DurableFile.move(staging.appending(name), to: directory.appending(name))
             }
         }

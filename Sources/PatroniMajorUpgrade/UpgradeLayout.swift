@@ -141,7 +141,7 @@ extension UpgradeLayout {
             }
         }
         for directory in tablespaces {
-            for name in try FileReading.names(in: directory) where name.hasPrefix("PG_\(version)_") {
+            for name in try FileReading.entryNames(in: directory) where name.hasPrefix("PG_\(version)_") {
                 found.append("\"\(directory.appending(name))\" exists already. Remove it if no cluster uses it")
             }
         }

@@ -146,7 +146,7 @@ struct UpgradeRehearsal: Sendable {
         try await runFileOperation { () throws(FileError) in
             let (parent, stem) = (layout.dataDirectory.removingLastComponent(), layout.dataDirectory.fileName)
             let suffixes = ["", ".wal", ".bin_dir", ".retired", ".upgrade-report", ".upgrade-data"]
-            for name in (try? FileReading.names(in: parent)) ?? []
+            for name in (try? FileReading.entryNames(in: parent)) ?? []
             where suffixes.contains(where: { name == stem + $0 }) || name.hasPrefix(stem + "-old-") {
                 try FileTree.remove(parent.appending(name))
             }

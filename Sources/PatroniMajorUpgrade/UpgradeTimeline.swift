@@ -40,7 +40,7 @@ struct UpgradeTimeline: Sendable {
         let line = ArchiveCommand.expand(command, path: copy, file: timeline.rawValue.walFileNameComponent + ".history")
         let result = try? await binaries.run(
             "/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "restore", data.string, line],
-            by: min(deadline, SystemTime().now + .seconds(120)))
+            by: min(deadline, SystemClock().now + .seconds(120)))
         return await offPool {
             defer { try? FileTree.remove(data.appending(copy)) }
             return result?.isSuccess == true && AuxiliaryFileCopier.size(of: data.appending(copy)) > 0

@@ -103,7 +103,7 @@ struct UpgradeWorkspace: Sendable, Hashable {
         // Also find postmasters through `postmaster.pid`, in case their environment variables cannot be read.
         let postmasters = directories.compactMap { directory -> Int32? in
             guard let file = PostmasterFile.read(directory), file.socketDirectory == socketDirectory.string,
-                case .postmaster(let pid) = file.identifyPIDOwner(in: directory, programName: name)
+                case .postmaster(let pid) = file.pidStatus(in: directory, programName: name)
             else { return nil }
             return pid
         }

@@ -12,9 +12,9 @@ extension MemberClient {
     /// `memberURLs` maps member names to REST API URLs. A request is retried until the member responds or the deadline
     /// passes (HA-213, HA-214). The replies are sorted by member name.
     package func requestFailsafeConsent(
-        _ notice: FailsafeRequest, to circle: [MemberName: String], by deadline: Moment
+        _ notice: FailsafeRequest, to memberURLs: [MemberName: String], by deadline: Moment
     ) async -> [FailsafeReply] {
-        let members = circle.map { name, address in
+        let members = memberURLs.map { name, address in
             var member = Member(name: name)
             member.apiURL = address
             return member

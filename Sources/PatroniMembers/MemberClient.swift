@@ -23,7 +23,7 @@ package final class MemberClient: PeerClient {
     /// Creates the client. Throws if a certificate is unusable. The agent always passes settings with
     /// `relaxesCertificateChecks` enabled (API-205).
     package init(
-        _ control: APIClientSettings, time: any TimeSource = SystemTime(), logger: Logger? = nil,
+        _ control: APIClientSettings, time: any TimeSource = SystemClock(), logger: Logger? = nil,
         senderIdentity: @escaping @Sendable () -> PeerIdentity? = { nil }
     ) throws(HTTPFailure) {
         self.senderIdentity = senderIdentity

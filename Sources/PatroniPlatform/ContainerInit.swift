@@ -21,7 +21,7 @@ package struct ContainerInit: Sendable {
     private let time: any TimeSource
 
     /// Uses this process's executable and command line.
-    package init(time: any TimeSource = SystemTime()) {
+    package init(time: any TimeSource = SystemClock()) {
         let this: FilePath = "/proc/self/exe"
         // Prefer the resolved path of the executable, because it gives the child the correct process name. Use
         // /proc/self/exe if the resolved path is inaccessible or deleted.
@@ -32,7 +32,7 @@ package struct ContainerInit: Sendable {
 
     private struct Agent {
         var pid: Int32
-        var started: Moment
+        var startedAt: Moment
     }
 
     private enum State {
@@ -85,7 +85,7 @@ package struct ContainerInit: Sendable {
             } ?? EINVAL
         }
         if code != 0 { throw Errno(code) }
-        return Agent(pid: pid, started: time.now)
+        return Agent(pid: pid, startedAt: time.now)
     }
 
     /// Reaps all exited children. Returns the container's exit status once the agent and PostgreSQL have both exited,
@@ -106,7 +106,7 @@ package struct ContainerInit: Sendable {
     }
 
     private func handleAgentExit(_ agent: Agent, signal: Int32, code: Int32, _ state: State) -> State {
-        if signal != 0, case .running = state, time.now - agent.started >= Self.minimumAgentUptimeForRestart {
+        if signal != 0, case .running = state, time.now - agent.startedAt >= Self.minimumAgentUptimeForRestart {
             Self.log("the agent was ended by signal \(signal); it is started again and finds PostgreSQL as it is")
             do throws(Errno) { return .running(try startAgent()) } catch {
                 Self.log("the agent can't be started: \(error)")

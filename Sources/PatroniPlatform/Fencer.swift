@@ -13,8 +13,8 @@ import SystemPackage
 package final class Fencer: Sendable {
     /// A record that the fencer killed PostgreSQL because the agent had not stopped it.
     package struct KillRecord: Sendable, Hashable {
-        package var at: Moment
-        package var processCount: Int
+        package var killedAt: Moment
+        package var killedProcessCount: Int
     }
 
     package let pid: Int32
@@ -40,7 +40,7 @@ package final class Fencer: Sendable {
         }
         if let inherited = earlier.compactMap(\.page.unenforcedDeadline).min() { fencer.setDeadline(inherited) }
         for old in earlier { _ = try? old.process.send(SIGKILL) }
-        return (fencer, earlier.compactMap(\.page.lastKill).max { $0.at < $1.at })
+        return (fencer, earlier.compactMap(\.page.lastKill).max { $0.killedAt < $1.killedAt })
     }
 
     private init(_ directory: FilePath) throws(Errno) {
@@ -73,7 +73,7 @@ package final class Fencer: Sendable {
         sharedMemory.expectPostgresSuspended(from: moment)
         // Signal the fencer only if the new time is earlier than the old time or no wake-up is pending. Otherwise the
         // fencer wakes up at the old time and reads the new time by itself.
-        if let moment, before.map({ $0 <= SystemTime().now || moment < $0 }) ?? true, moment != before {
+        if let moment, before.map({ $0 <= SystemClock().now || moment < $0 }) ?? true, moment != before {
             _ = try? process.send(cfencer_wake_signal())
         }
     }
@@ -84,7 +84,7 @@ package final class Fencer: Sendable {
         // If /proc hides the postmaster's start time, pass 0. That value matches no process, so ``canKillPostmaster``
         // becomes false.
         setPostmaster(
-            FencerSharedMemory.PostmasterIdentity(pid: postmaster.pid, startTicks: postmaster.startTicksSinceBoot ?? 0))
+            FencerSharedMemory.PostmasterIdentity(pid: postmaster.pid, startTicksSinceBoot: postmaster.startTicksSinceBoot ?? 0))
     }
 
     func setPostmaster(_ server: FencerSharedMemory.PostmasterIdentity) {
@@ -157,16 +157,16 @@ final class FencerSharedMemory: Sendable {
 
     struct PostmasterIdentity: Equatable {
         var pid: Int32
-        var startTicks: UInt64
+        var startTicksSinceBoot: UInt64
     }
 
     var postmaster: PostmasterIdentity? {
         var ticks: UInt64 = 0
         let pid = cfencer_server(page, &ticks)
-        return pid == 0 ? nil : PostmasterIdentity(pid: pid, startTicks: ticks)
+        return pid == 0 ? nil : PostmasterIdentity(pid: pid, startTicksSinceBoot: ticks)
     }
 
-    func setPostmaster(_ server: PostmasterIdentity) { cfencer_set_server(page, server.pid, server.startTicks) }
+    func setPostmaster(_ server: PostmasterIdentity) { cfencer_set_server(page, server.pid, server.startTicksSinceBoot) }
 
     var canKillPostmaster: Bool? {
         let response = cfencer_can_signal_server(page)
@@ -185,7 +185,7 @@ final class FencerSharedMemory: Sendable {
     var lastKill: Fencer.KillRecord? {
         var processes: Int32 = 0
         let at = cfencer_fenced_at(page, &processes)
-        return processes == 0 ? nil : Fencer.KillRecord(at: Moment(nanoseconds: at), processCount: Int(processes))
+        return processes == 0 ? nil : Fencer.KillRecord(killedAt: Moment(nanoseconds: at), killedProcessCount: Int(processes))
     }
 
     func clearLastKill() { cfencer_acknowledge(page) }

@@ -6,15 +6,15 @@ import SystemPackage
 
 /// The owner and mode of a file or directory. Symbolic links are followed.
 package struct FileOwnership: Sendable, Hashable {
-    package var user: UInt32
-    package var group: UInt32
+    package var userID: UInt32
+    package var groupID: UInt32
     /// The permission bits, including setuid, setgid and sticky, such as `0o2770`.
     package var mode: UInt32
 
     /// Returns nil if the path does not exist.
     package static func of(_ path: FilePath) throws(FileError) -> FileOwnership? {
         guard let info = try FileReading.status(path, followsLinks: true) else { return nil }
-        return FileOwnership(user: info.st_uid, group: info.st_gid, mode: info.st_mode & 0o7777)
+        return FileOwnership(userID: info.st_uid, groupID: info.st_gid, mode: info.st_mode & 0o7777)
     }
 
     package static func setMode(_ mode: UInt32, of path: FilePath) throws(FileError) {

@@ -73,14 +73,14 @@ package enum FileReading {
         defer { close(fd) }
         let size = lseek(fd, 0, SEEK_END)
         guard size >= 0 else { throw FileError("read", path, .last) }
-        return try part(of: fd, named: path, from: max(0, Int(size) - limit), count: limit)
+        return try readRange(of: fd, named: path, from: max(0, Int(size) - limit), count: limit)
     }
 
     /// Reads up to `count` bytes starting at `offset`.
-    package static func part(of path: FilePath, from offset: Int, count: Int) throws(FileError) -> [UInt8] {
+    package static func readRange(of path: FilePath, from offset: Int, count: Int) throws(FileError) -> [UInt8] {
         let fd = try openForReading(path)
         defer { close(fd) }
-        return try part(of: fd, named: path, from: offset, count: count)
+        return try readRange(of: fd, named: path, from: offset, count: count)
     }
 
     /// Opens a file for reading. The caller must close the descriptor.
@@ -90,7 +90,7 @@ package enum FileReading {
         return fd
     }
 
-    private static func part(of fd: Int32, named path: FilePath, from offset: Int, count: Int) throws(FileError)
+    private static func readRange(of fd: Int32, named path: FilePath, from offset: Int, count: Int) throws(FileError)
         -> [UInt8]
     {
         var contents = [UInt8](repeating: 0, count: count)
@@ -108,7 +108,7 @@ package enum FileReading {
     }
 
     /// Returns the sorted entries of a directory, without `.` and `..`.
-    package static func names(in directory: FilePath) throws(FileError) -> [String] {
+    package static func entryNames(in directory: FilePath) throws(FileError) -> [String] {
         guard let stream = opendir(directory.string) else { throw FileError("open directory", directory, .last) }
         defer { closedir(stream) }
         var names: [String] = []

@@ -31,5 +31,5 @@ package struct FileStamp: Sendable, Hashable {
     }
 
     /// Returns a stamp for each path, or nil for a missing file. This call blocks.
-    package static func all(_ paths: [FilePath]) -> [FileStamp?] { paths.map { FileStamp($0) } }
+    package static func stamps(of paths: [FilePath]) -> [FileStamp?] { paths.map { FileStamp($0) } }
 }

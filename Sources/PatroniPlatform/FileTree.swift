@@ -27,6 +27,6 @@ package enum FileTree {
     /// Removes the contents of a directory but not the directory itself.
     package static func removeContents(_ path: FilePath) throws(FileError) {
         // `remove` never follows links, so nothing outside `path` is affected.
-        for name in try FileReading.names(in: path) { try remove(path.appending(name)) }
+        for name in try FileReading.entryNames(in: path) { try remove(path.appending(name)) }
     }
 }

@@ -7,7 +7,7 @@ import SystemPackage
 /// --allow-group-access`, backup tools read every file as a member of the owner's group. PostgreSQL gives all of its
 /// directories the same mode, so a file's mode is derived from the mode of its parent directory.
 package enum GroupAccess {
-    package static func fileMode(in directory: FilePath) -> UInt32 { isAllowed(in: directory) ? 0o640 : 0o600 }
+    package static func fileMode(in directory: FilePath) -> UInt32 { allowsGroupAccess(directory) ? 0o640 : 0o600 }
 
     package static func fileMode(for path: FilePath) -> UInt32 { fileMode(in: path.parent) }
 
@@ -27,12 +27,12 @@ package enum GroupAccess {
     package static func createDirectory(_ path: FilePath) throws(FileError) {
         if FileReading.exists(path) { return }
         try FileTree.create(path)
-        if isAllowed(in: path.parent), let created = try FileOwnership.of(path) {
+        if allowsGroupAccess(path.parent), let created = try FileOwnership.of(path) {
             try FileOwnership.setMode(created.mode | 0o050, of: path)
         }
     }
 
-    private static func isAllowed(in directory: FilePath) -> Bool {
+    private static func allowsGroupAccess(_ directory: FilePath) -> Bool {
         ((try? FileOwnership.of(directory))?.mode ?? 0) & 0o050 == 0o050
     }
 }

@@ -8,7 +8,7 @@ package enum HostResolver {
     /// Returns the IP addresses of a host name or address literal. The result is empty if resolution fails or the
     /// deadline passes.
     package static func addresses(
-        of host: String, by deadline: Moment, time: any TimeSource = SystemTime()
+        of host: String, by deadline: Moment, time: any TimeSource = SystemClock()
     ) async -> [String] {
         let pending = PendingValue<[String]>()
         // Bypass `offPool`, which limits the number of concurrent calls. Otherwise lookups that hang on an unresponsive

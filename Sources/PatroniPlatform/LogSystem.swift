@@ -50,7 +50,7 @@ package enum LogSystem {
     package static var backlog: LogBacklog { shared.writer.backlog }
 
     /// Waits until the queued lines are written. This runs automatically when the process calls `exit`.
-    package static func flush(within limit: Duration) { shared.writer.flush(by: SystemTime().now + limit) }
+    package static func flush(within limit: Duration) { shared.writer.flush(by: SystemClock().now + limit) }
 
 }
 
@@ -134,7 +134,7 @@ struct PatroniLogHandler: LogHandler {
         for (key, value) in all.sorted(by: { $0.key < $1.key }) { text += " \(key)=\(value)" }
         log.write(
             LogRecord(
-                time: SystemTime().wallTime, level: event.level, logger: label, file: event.file, line: event.line,
+                time: SystemClock().wallTime, level: event.level, logger: label, file: event.file, line: event.line,
                 function: event.function, thread: UInt(pthread_self()), message: Redaction.redactText(text)))
     }
 }

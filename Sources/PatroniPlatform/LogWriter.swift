@@ -35,7 +35,7 @@ final class LogWriter: Sendable {
     private struct State {
         var lines: [String] = []
         var target = LogTarget()
-        var isTargetNew = false
+        var hasTargetChanged = false
         var maximumQueuedLines = 1000
         var droppedLineCount = 0
         /// Whether a thread is writing the queued lines.
@@ -51,7 +51,7 @@ final class LogWriter: Sendable {
             state.maximumQueuedLines = limit
             if state.target != target {
                 state.target = target
-                state.isTargetNew = true
+                state.hasTargetChanged = true
             }
         }
     }
@@ -76,7 +76,7 @@ final class LogWriter: Sendable {
 
     /// Waits until all queued lines are written or the deadline passes.
     func flush(by deadline: Moment) {
-        while SystemTime().now < deadline {
+        while SystemClock().now < deadline {
             if state.withLock({ !$0.isWriting }) { return }
             DedicatedThread.pause(.milliseconds(1))
         }
@@ -88,10 +88,10 @@ final class LogWriter: Sendable {
                 defer {
                     state.lines = []
                     state.droppedLineCount = 0
-                    state.isTargetNew = false
+                    state.hasTargetChanged = false
                 }
                 if state.lines.isEmpty { state.isWriting = false }
-                return (state.lines, state.isTargetNew ? state.target : nil, state.droppedLineCount)
+                return (state.lines, state.hasTargetChanged ? state.target : nil, state.droppedLineCount)
             }
             sink.withLock { sink in
                 if let target { sink.open(target) }

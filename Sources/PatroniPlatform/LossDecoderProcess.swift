@@ -12,7 +12,7 @@ package final class LossDecoderProcess: Sendable {
     /// The command-line argument that makes this executable run as the WAL decoder. It is followed by the directory
     /// that contains the saved WAL.
     package static let decoderModeArgument = "--decode-lost-wal"
-    private static let concurrencyLimit = 4
+    private static let maximumConcurrentDecoders = 4
     private static let runningDecoderCount = Atomic(0)
 
     private let process: ProcessHandle
@@ -37,8 +37,8 @@ package final class LossDecoderProcess: Sendable {
     private struct Failure: Error { var reason: String }
 
     private init(_ directory: FilePath) throws(Failure) {
-        guard Self.runningDecoderCount.load(ordering: .relaxed) < Self.concurrencyLimit else {
-            throw Failure(reason: "could not start the decoder: \(Self.concurrencyLimit) decoders are already running")
+        guard Self.runningDecoderCount.load(ordering: .relaxed) < Self.maximumConcurrentDecoders else {
+            throw Failure(reason: "could not start the decoder: \(Self.maximumConcurrentDecoders) decoders are already running")
         }
         guard let pipe = Pipe() else { throw Failure(reason: "could not start the decoder: \(Errno.last)") }
         let environment = getenv("LD_LIBRARY_PATH").map { ["LD_LIBRARY_PATH": String(cString: $0)] } ?? [:]
@@ -46,10 +46,10 @@ package final class LossDecoderProcess: Sendable {
             // /proc/self/exe refers to the running version even after the package has been upgraded.
             process = try DetachedProcess.start(
                 "/proc/self/exe", [Self.decoderModeArgument, directory.string], environment: environment,
-                output: pipe.writing.descriptor)
+                output: pipe.writeEnd.descriptor)
         } catch { throw Failure(reason: "\(error)") }
-        pipe.writing.close()
-        output = pipe.reading
+        pipe.writeEnd.close()
+        output = pipe.readEnd
         Self.runningDecoderCount.add(1, ordering: .relaxed)
     }
 

@@ -15,13 +15,13 @@ package struct OptionNames: Sendable {
     /// Replaces each `--option=` with `--option` followed by an empty argument. `helpDump` is evaluated only if some
     /// argument looks like `--option=`.
     package static func separatingEmptyValues(_ arguments: [String], helpDump: @autoclosure () -> String) -> [String] {
-        guard arguments.contains(where: { emptyOption($0) != nil }) else { return arguments }
+        guard arguments.contains(where: { nameOfOptionWithEmptyValue($0) != nil }) else { return arguments }
         let options = OptionNames(helpDump: helpDump()).namesTakingValue
         var result: [String] = []
         var isValue = false
         for (index, argument) in arguments.enumerated() {
             if argument == "--" { return result + arguments[index...] }
-            if !isValue, let name = emptyOption(argument), options.contains(name) {
+            if !isValue, let name = nameOfOptionWithEmptyValue(argument), options.contains(name) {
                 result += [name, ""]
             } else {
                 result.append(argument)
@@ -31,7 +31,7 @@ package struct OptionNames: Sendable {
         return result
     }
 
-    private static func emptyOption(_ argument: String) -> String? {
+    private static func nameOfOptionWithEmptyValue(_ argument: String) -> String? {
         argument.hasPrefix("-") && argument.hasSuffix("=") ? String(argument.dropLast()) : nil
     }
 

@@ -21,13 +21,13 @@ package struct Pipe: Sendable {
         }
     }
 
-    package let reading: End
-    package let writing: End
+    package let readEnd: End
+    package let writeEnd: End
 
     /// Returns nil and sets errno if no file descriptors are available.
     package init?() {
         var ends: [Int32] = [-1, -1]
         guard cplatform_pipe(&ends) == 0 else { return nil }
-        (reading, writing) = (End(ends[0]), End(ends[1]))
+        (readEnd, writeEnd) = (End(ends[0]), End(ends[1]))
     }
 }

@@ -18,7 +18,7 @@ package final class ProcessHandle: Sendable {
 
     private struct State {
         var hasExited = false
-        var exitStatus: Int32?
+        var waitStatus: Int32?
         var lastWaiterID = 0
         var waiters: [Int: CheckedContinuation<Void, Never>] = [:]
         /// The ID of the registration with ``DescriptorMonitor``.
@@ -67,7 +67,7 @@ package final class ProcessHandle: Sendable {
     }
 
     /// The wait status from waitpid(2). It is available only for child processes that have exited.
-    package var exitStatus: Int32? { hasExited ? state.withLock { $0.exitStatus } : nil }
+    package var waitStatus: Int32? { hasExited ? state.withLock { $0.waitStatus } : nil }
 
     private var kernelReportsExit: Bool {
         if let descriptor {
@@ -101,7 +101,7 @@ package final class ProcessHandle: Sendable {
     }
 
     /// Waits for the exit until the deadline. Returns whether the process has exited.
-    package func waitForExit(by deadline: Moment, time: any TimeSource = SystemTime()) async -> Bool {
+    package func waitForExit(by deadline: Moment, time: any TimeSource = SystemClock()) async -> Bool {
         if hasExited { return true }
         await withTaskGroup(of: Void.self) { group in
             group.addTask { await self.waitForExit() }
@@ -131,7 +131,7 @@ package final class ProcessHandle: Sendable {
         let (waiters, watch) = state.withLock { state in
             if isOurChild, !state.hasExited {
                 var status: Int32 = 0
-                if waitpid(pid, &status, WNOHANG) == pid { state.exitStatus = status }
+                if waitpid(pid, &status, WNOHANG) == pid { state.waitStatus = status }
             }
             state.hasExited = true
             defer {
@@ -145,7 +145,7 @@ package final class ProcessHandle: Sendable {
     }
 
     private func pollForExit() async {
-        let time = SystemTime()
+        let time = SystemClock()
         while !hasExited, !Task.isCancelled { await time.sleep(until: time.now + .milliseconds(50)) }
     }
 }

@@ -36,7 +36,7 @@ package enum ProcessTable {
 
     /// Returns all processes except zombies.
     package static func all() -> [ProcessEntry] {
-        guard let names = try? FileReading.names(in: "/proc") else { return [] }
+        guard let names = try? FileReading.entryNames(in: "/proc") else { return [] }
         return names.compactMap { Int32($0) }.compactMap(entry).filter(\.isAlive)
     }
 

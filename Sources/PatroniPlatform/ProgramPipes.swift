@@ -6,42 +6,42 @@ import Glibc
 /// stored.
 final class ProgramPipes: Sendable {
     private let input: (ours: Pipe.End, theirs: Pipe.End, text: [UInt8])?
-    private let output: Pipe?
-    private let errors: Pipe?
+    private let stdoutPipe: Pipe?
+    private let stderrPipe: Pipe?
     private let maximumCapturedBytes: Int
     private let copiesOutputToAgentStreams: Bool
     private let cancellationEvent: PollWakeUpEvent
 
     /// Returns nil and sets errno if no file descriptors are available.
-    init?(input: String?, output: ProgramOutput) {
+    init?(input: String?, stdoutPipe: ProgramOutput) {
         guard let stop = PollWakeUpEvent() else { return nil }
         self.cancellationEvent = stop
         if let input {
             guard let pipe = Pipe() else { return nil }
-            self.input = (pipe.writing, pipe.reading, Array(input.utf8))
+            self.input = (pipe.writeEnd, pipe.readEnd, Array(input.utf8))
         } else {
             self.input = nil
         }
-        switch output {
+        switch stdoutPipe {
         case .captured(let limit): (self.maximumCapturedBytes, copiesOutputToAgentStreams) = (limit, false)
         case .capturedAndForwarded(let limit): (self.maximumCapturedBytes, copiesOutputToAgentStreams) = (limit, true)
         case .inherited:
-            (self.output, errors, maximumCapturedBytes, copiesOutputToAgentStreams) = (nil, nil, 0, false)
+            (self.stdoutPipe, stderrPipe, maximumCapturedBytes, copiesOutputToAgentStreams) = (nil, nil, 0, false)
             return
         }
         guard let output = Pipe(), let errors = Pipe() else { return nil }
-        (self.output, self.errors) = (output, errors)
+        (self.stdoutPipe, self.stderrPipe) = (output, errors)
     }
 
-    var childInput: Int32? { input?.theirs.descriptor }
-    var childOutput: Int32? { output?.writing.descriptor }
-    var childErrors: Int32? { errors?.writing.descriptor }
+    var childStdinDescriptor: Int32? { input?.theirs.descriptor }
+    var childStdoutDescriptor: Int32? { stdoutPipe?.writeEnd.descriptor }
+    var childStderrDescriptor: Int32? { stderrPipe?.writeEnd.descriptor }
 
     /// Closes the parent's copies of the pipe ends that the child uses. Otherwise the pipes would never reach EOF.
     func closeChildEnds() {
         input?.theirs.close()
-        output?.writing.close()
-        errors?.writing.close()
+        stdoutPipe?.writeEnd.close()
+        stderrPipe?.writeEnd.close()
     }
 
     /// Stops the transfer and discards the remaining output.
@@ -63,7 +63,7 @@ final class ProgramPipes: Sendable {
     private func communicateBlocking(input inputEnd: Pipe.End?, until stop: Int32) -> (output: String, errors: String) {
         var kept: [[UInt8]] = [[], []]
         var rest = input?.text[...] ?? []
-        var open = [output?.reading, errors?.reading, inputEnd]
+        var open = [stdoutPipe?.readEnd, stderrPipe?.readEnd, inputEnd]
         var buffer = [UInt8](repeating: 0, count: 32 * 1024)
         while open.contains(where: { $0 != nil }) {
             if rest.isEmpty {

@@ -23,7 +23,7 @@ extension ProgramRun {
         defer { posix_spawn_file_actions_destroy(&actions) }
         let pipe = input == nil ? nil : Pipe()
         if input != nil, pipe == nil { throw .last }
-        if let pipe { posix_spawn_file_actions_adddup2(&actions, pipe.reading.descriptor, STDIN_FILENO) }
+        if let pipe { posix_spawn_file_actions_adddup2(&actions, pipe.readEnd.descriptor, STDIN_FILENO) }
         var child = pid_t()
         let code = DetachedProcess.withCStrings([executable.string] + arguments) { arguments in
             DetachedProcess.withCStrings(DetachedProcess.environmentStrings(environment)) {
@@ -31,9 +31,9 @@ extension ProgramRun {
             }
         }
         if let input, let pipe {
-            pipe.reading.close()
-            if code == 0 { Output.write(input, to: pipe.writing.descriptor) }
-            pipe.writing.close()
+            pipe.readEnd.close()
+            if code == 0 { Output.write(input, to: pipe.writeEnd.descriptor) }
+            pipe.writeEnd.close()
         }
         if code != 0 { throw Errno(code) }
         var status: Int32 = 0

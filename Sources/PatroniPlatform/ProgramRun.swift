@@ -35,20 +35,20 @@ package struct ProgramRun: Sendable {
         // Do not start the process if the task is already cancelled. The process would be terminated immediately, and
         // an interrupted pg_rewind would corrupt the data directory.
         if Task.isCancelled { throw .cancelled(executable: executable) }
-        guard let pipes = ProgramPipes(input: input, output: output) else {
+        guard let pipes = ProgramPipes(input: input, stdoutPipe: output) else {
             throw .notStarted(executable: executable, reason: "\(Errno.last)")
         }
         let process = try start(path, with: pipes)
         pipes.closeChildEnds()
         let reading = Task { await pipes.communicate() }
         if await process.waitForExit(by: deadline), !Task.isCancelled {
-            let ending = ProgramResult.Termination(waitStatus: process.exitStatus ?? Self.unknownWaitStatus)
+            let ending = ProgramResult.Termination(waitStatus: process.waitStatus ?? Self.unknownWaitStatus)
             // If a signal killed the process, kill the other processes in its session too, because its children would
             // otherwise keep running. For example, the child of pg_basebackup would keep writing WAL files.
             if case .signalled = ending { await killSession(process.pid) }
             // Wait at most 5 seconds for the remaining output, because processes that were deliberately left running
             // can keep the pipes open indefinitely.
-            let drainDeadline = min(deadline, SystemTime().now + .seconds(5))
+            let drainDeadline = min(deadline, SystemClock().now + .seconds(5))
             if await withDeadline(drainDeadline, { await reading.value }) == nil { pipes.cancel() }
             let texts = await reading.value
             return ProgramResult(termination: ending, output: texts.output, errorOutput: texts.errors)
@@ -74,8 +74,8 @@ package struct ProgramRun: Sendable {
         do throws(SpawnError) {
             return try DetachedProcess.start(
                 path, Array(commandLine.dropFirst()),
-                environment: EnvironmentVariables.current.merging(environment) { $1 }, input: pipes.childInput,
-                output: pipes.childOutput, errorOutput: pipes.childErrors)
+                environment: EnvironmentVariables.current.merging(environment) { $1 }, input: pipes.childStdinDescriptor,
+                output: pipes.childStdoutDescriptor, errorOutput: pipes.childStderrDescriptor)
         } catch { throw .notStarted(executable: executable, reason: "\(error.cause)") }
     }
 
@@ -83,7 +83,7 @@ package struct ProgramRun: Sendable {
     private func terminate(_ process: ProcessHandle) async {
         if !process.hasExited {
             kill(-process.pid, SIGTERM)
-            _ = await process.waitForExit(by: SystemTime().now + Self.sigtermGracePeriod)
+            _ = await process.waitForExit(by: SystemClock().now + Self.sigtermGracePeriod)
         }
         await killSession(process.pid)
     }
@@ -95,7 +95,7 @@ package struct ProgramRun: Sendable {
             ProcessTable.processes(inSession: session).compactMap { ProcessHandle(pid: $0.pid) }
         }
         for member in members { _ = try? member.send(SIGKILL) }
-        let end = SystemTime().now + .seconds(5)
+        let end = SystemClock().now + .seconds(5)
         for member in members { _ = await member.waitForExit(by: end) }
     }
 }

@@ -65,7 +65,7 @@ package final class RotatingLineFile: Sendable {
 
     /// Waits until all queued lines are written or the deadline passes.
     package func flush(by deadline: Moment) {
-        while SystemTime().now < deadline {
+        while SystemClock().now < deadline {
             if state.withLock({ !$0.isWriting }) { return }
             DedicatedThread.pause(.milliseconds(1))
         }

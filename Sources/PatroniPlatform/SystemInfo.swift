@@ -8,7 +8,7 @@ import SystemPackage
 package struct SystemUser: Sendable, Hashable {
     package var id: UInt32
     package var name: String
-    package var home: FilePath
+    package var homeDirectory: FilePath
 
     /// The effective user, or nil if the user database has no entry for it.
     package static var current: SystemUser? { lookUp { getpwuid_r(geteuid(), $0, $1, $2, $3) } }
@@ -28,7 +28,7 @@ package struct SystemUser: Sendable, Hashable {
         defer { buffer.deallocate() }
         guard call(&entry, buffer, size, &result) == 0, let found = result?.pointee else { return nil }
         return SystemUser(
-            id: found.pw_uid, name: String(cString: found.pw_name), home: FilePath(String(cString: found.pw_dir)))
+            id: found.pw_uid, name: String(cString: found.pw_name), homeDirectory: FilePath(String(cString: found.pw_dir)))
     }
 }
 
@@ -45,8 +45,8 @@ package enum SystemInfo {
     package static var threadID: Int32 { cplatform_gettid() }
 
     /// The home directory from `HOME`, or otherwise from the user database.
-    package static var home: FilePath {
-        EnvironmentVariables.value("HOME").map { FilePath($0) } ?? SystemUser.current?.home ?? "/"
+    package static var homeDirectory: FilePath {
+        EnvironmentVariables.value("HOME").map { FilePath($0) } ?? SystemUser.current?.homeDirectory ?? "/"
     }
 
     package static var workingDirectory: FilePath { FileReading.linkTarget("/proc/self/cwd") ?? "/" }

@@ -43,7 +43,7 @@ extension TimeSource {
 }
 
 /// The system clocks.
-package struct SystemTime: TimeSource {
+package struct SystemClock: TimeSource {
     package init() {}
 
     /// The time from `CLOCK_BOOTTIME`, which keeps running while the host is suspended, so that an expired lease never

@@ -42,7 +42,7 @@ package final class ThreadExecutor: SerialExecutor {
 
     private let queue = Mutex(Queue())
     /// The ID of the thread that is currently running jobs.
-    private let thread = Atomic<Int32>(0)
+    private let currentThreadID = Atomic<Int32>(0)
 
     package init() {}
 
@@ -59,12 +59,12 @@ package final class ThreadExecutor: SerialExecutor {
     /// Crashes unless it is called on this executor's thread. This ensures that blocking work never runs on Swift's
     /// cooperative thread pool.
     package func preconditionOnThread() {
-        let executorThread = thread.load(ordering: .relaxed)
+        let executorThread = currentThreadID.load(ordering: .relaxed)
         precondition(executorThread == SystemInfo.threadID, "blocking work has left its own thread")
     }
 
     private func run() {
-        thread.store(SystemInfo.threadID, ordering: .relaxed)
+        currentThreadID.store(SystemInfo.threadID, ordering: .relaxed)
         while true {
             let jobs = queue.withLock { queue in
                 defer { queue.jobs.removeAll(keepingCapacity: true) }
@@ -83,7 +83,7 @@ package func offPool<Value: Sendable, Failure: Error>(
     _ body: @escaping @Sendable () throws(Failure) -> Value
 ) async throws(Failure) -> Value {
     let result: Result<Value, Failure> = await withCheckedContinuation { continuation in
-        blockingCalls.run {
+        blockingCallLimiter.run {
             do throws(Failure) { continuation.resume(returning: .success(try body())) } catch {
                 continuation.resume(returning: .failure(error))
             }
@@ -96,12 +96,12 @@ package func offPool<Value: Sendable, Failure: Error>(
 /// deadline. The call then keeps running, and its result is discarded. Use this for calls that can hang on a failed
 /// disk.
 package func offPool<Value: Sendable>(
-    by deadline: Moment, time: any TimeSource = SystemTime(), _ body: @escaping @Sendable () -> Value
+    by deadline: Moment, time: any TimeSource = SystemClock(), _ body: @escaping @Sendable () -> Value
 ) async -> Value? {
     let pending = PendingValue<Value>()
-    blockingCalls.run { pending.resolve(body()) }
+    blockingCallLimiter.run { pending.resolve(body()) }
     return await pending.value(by: deadline, time: time)
 }
 
 /// Allows at most 64 concurrent `offPool` calls, so that a failed disk cannot tie up all threads.
-private let blockingCalls = BlockingCallLimiter(limit: 64)
+private let blockingCallLimiter = BlockingCallLimiter(limit: 64)

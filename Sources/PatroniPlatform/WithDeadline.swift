@@ -6,7 +6,7 @@ import Synchronization
 /// Runs `work` in a separate task and waits for it until the deadline. At the deadline, this cancels the task and
 /// returns nil, but the work might continue. Use it for work that can hang on a failed disk, DNS or C code.
 package func withDeadline<Value: Sendable>(
-    _ deadline: Moment, time: any TimeSource = SystemTime(), _ work: @escaping @Sendable () async -> Value
+    _ deadline: Moment, time: any TimeSource = SystemClock(), _ work: @escaping @Sendable () async -> Value
 ) async -> Value? {
     let pending = PendingValue<Value>()
     let task = Task { pending.resolve(await work()) }

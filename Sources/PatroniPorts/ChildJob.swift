@@ -1,7 +1,7 @@
 // Runs part of a job in a separate task.
 
 /// A part of a job that runs in a task of its own, so that it can be cancelled independently of the job.
-package struct ChildJob: Sendable {
+package struct JobSubtask: Sendable {
     private let task: Task<JobFailure?, Never>
 
     package init(_ work: @escaping @Sendable () async throws(JobFailure) -> Void) {

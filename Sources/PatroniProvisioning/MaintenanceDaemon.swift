@@ -19,7 +19,7 @@ struct MaintenanceDaemon {
     private let log = Logger(label: "patroni.care")
     private var witnessRenewal: WitnessCertificateRenewal
     private var witnessSigner: WitnessCertificateSigner
-    private var retryTimes: [Job: Moment] = [:]
+    private var nextRetryTimeByJob: [Job: Moment] = [:]
     /// The most recent error of each failing job. The entry is removed when the job succeeds.
     private var lastErrorByJob: [Job: String] = [:]
     private var loggedProblems: [String] = []
@@ -50,7 +50,7 @@ struct MaintenanceDaemon {
     /// Runs a job, or skips it if a `patroni` command holds the node's lock. A job that fails is retried after a
     /// minute.
     private mutating func attempt(_ job: Job, _ work: (inout Self) async throws(NodeError) -> Void) async {
-        guard retryTimes[job].map({ host.time.now >= $0 }) ?? true, let lock = NodeLock(host.layout.lockFile) else {
+        guard nextRetryTimeByJob[job].map({ host.time.now >= $0 }) ?? true, let lock = NodeLock(host.layout.lockFile) else {
             return
         }
         defer { lock.release() }
@@ -60,7 +60,7 @@ struct MaintenanceDaemon {
         } catch {
             log.error("\(error)")
             lastErrorByJob[job] = "A patroni-care job on \(node.name) failed, and is retried every minute: \(error)"
-            retryTimes[job] = host.time.now + .seconds(60)
+            nextRetryTimeByJob[job] = host.time.now + .seconds(60)
         }
     }
 
@@ -114,7 +114,7 @@ struct MaintenanceDaemon {
         }
         let health = EtcdHealth(
             clusterStatus: etcdStatus, localAddress: node.address,
-            quota: EtcdSettings(layout: host.layout).backendQuotaBytes,
+            backendQuotaBytes: EtcdSettings(layout: host.layout).backendQuotaBytes,
             newlyInstalledBinaryVersion: await installedVersionIfEtcdBinaryReplaced(),
             freeDiskBytesByMember: statuses.mapValues(\.etcdFreeDiskBytes))
         (report.summary, report.problems) = (health.summary, health.problems)

@@ -24,7 +24,7 @@ struct NodeError: Error, Sendable, Equatable, CustomStringConvertible {
 func retrying<Value>(
     within limit: Duration, _ attempt: () async throws(NodeError) -> Value
 ) async throws(NodeError) -> Value {
-    let time = SystemTime()
+    let time = SystemClock()
     let deadline = time.now + limit
     while true {
         do throws(NodeError) { return try await attempt() } catch {

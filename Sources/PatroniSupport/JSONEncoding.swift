@@ -39,17 +39,17 @@ extension Set: UnorderedCollection { fileprivate var jsonItemsPerElement: Int { 
 /// A node of the tree that is being encoded. All containers for one value share the same node.
 private final class EncodingNode {
     private enum Content {
-        case nothing
+        case unset
         case value(JSON)
         case array([EncodingNode])
         case object([(String, EncodingNode)])
     }
 
-    private var content = Content.nothing
+    private var content = Content.unset
 
     var json: JSON {
         switch content {
-        case .nothing: [:]
+        case .unset: [:]
         case .value(let json): json
         case .array(let nodes): .array(nodes.map(\.json))
         case .object(let pairs): .object(JSONObject(pairs.map { ($0.0, $0.1.json) }))
@@ -70,7 +70,7 @@ private final class EncodingNode {
     /// Sorts the elements, so that equal values always have the same encoding.
     private func sortElements(itemsPerElement stride: Int) {
         switch content {
-        case .nothing, .value: break
+        case .unset, .value: break
         case .object(let pairs): content = .object(pairs.sorted { $0.0 < $1.0 })
         case .array(let nodes):
             let groups = Swift.stride(from: 0, to: nodes.count, by: stride).map { start in
@@ -82,8 +82,8 @@ private final class EncodingNode {
 
     func set(_ json: JSON) { content = .value(json) }
 
-    func becomeObject() { if case .nothing = content { content = .object([]) } }
-    func becomeArray() { if case .nothing = content { content = .array([]) } }
+    func becomeObject() { if case .unset = content { content = .object([]) } }
+    func becomeArray() { if case .unset = content { content = .array([]) } }
 
     var count: Int { if case .array(let nodes) = content { nodes.count } else { 0 } }
 

@@ -32,7 +32,7 @@ private struct DateTimeParser {
     private static let weekdays = ["thursday", "friday", "saturday", "sunday", "monday", "tuesday", "wednesday"]
 
     private var tokens: ArraySlice<Token>
-    private var previousToken = Token.blank
+    private var previousToken = Token.space
     private var year, month, day, weekday: Int?
     private(set) var timeOfDay: TimeOfDay?
     private(set) var utcOffsetSeconds: Int?
@@ -44,7 +44,7 @@ private struct DateTimeParser {
         while let token = tokens.popFirst() {
             let isUnderstood =
                 switch token {
-                case .blank: true
+                case .space: true
                 case .number(let value, let digits): readNumber(value, digitCount: digits)
                 case .word(let word): readWord(word)
                 case .punctuation(let mark): readPunctuation(mark)
@@ -243,7 +243,7 @@ private enum Token: Equatable {
     /// A word, converted to lowercase.
     case word(String)
     case punctuation(UInt8)
-    case blank
+    case space
 
     var isNumber: Bool { if case .number = self { true } else { false } }
 
@@ -260,8 +260,8 @@ private enum Token: Equatable {
             case (_, .word(let before)) where isLetter:
                 tokens[tokens.count - 1] = .word(before + String(UnicodeScalar(byte | 0x20)))
             case _ where isLetter: tokens.append(.word(String(UnicodeScalar(byte | 0x20))))
-            case (UInt8(ascii: " "), .blank): break
-            case (UInt8(ascii: " "), _): tokens.append(.blank)
+            case (UInt8(ascii: " "), .space): break
+            case (UInt8(ascii: " "), _): tokens.append(.space)
             default: tokens.append(.punctuation(byte))
             }
         }

@@ -23,7 +23,7 @@ struct PendingRowCounts {
 
     mutating func add(_ counts: RowCounts, in file: RelationFile, by xid: UInt32) {
         if xid != activeTransaction.xid {
-            dcsActiveTransactionCounts()
+            saveActiveTransactionCounts()
             activeTransaction = (xid, takeStoredCounts(of: xid))
         }
         activeTransaction.counts[file, default: RowCounts()] += counts
@@ -40,7 +40,7 @@ struct PendingRowCounts {
         return total
     }
 
-    private mutating func dcsActiveTransactionCounts() {
+    private mutating func saveActiveTransactionCounts() {
         if activeTransaction.counts.isEmpty { return }
         let index = indexByCounts[activeTransaction.counts] ?? freeIndices.popLast() ?? UInt32(sharedCounts.count)
         if index == sharedCounts.count { sharedCounts.append(SharedCounts(counts: [:])) }

@@ -22,13 +22,13 @@ struct TupleCache {
     /// place.
     private static let evictionThresholdBytes = 8 << 20
 
-    private var recent: [PageID: Page] = [:]
-    private var older: [PageID: Page] = [:]
+    private var recentPages: [PageID: Page] = [:]
+    private var olderPages: [PageID: Page] = [:]
     private var recentSize = 0
 
     subscript(id: TupleID) -> HeapTuple? {
         let key = PageID(file: id.file, block: id.block)
-        guard let page = recent[key] ?? older[key] else { return nil }
+        guard let page = recentPages[key] ?? olderPages[key] else { return nil }
         return page.tuples[id.offset] ?? HeapTuple(page: page.image, number: id.offset)
     }
 
@@ -50,14 +50,14 @@ struct TupleCache {
     }
 
     private mutating func remove(_ key: PageID) -> Page? {
-        guard let page = recent.removeValue(forKey: key) else { return older.removeValue(forKey: key) }
+        guard let page = recentPages.removeValue(forKey: key) else { return olderPages.removeValue(forKey: key) }
         recentSize -= page.size
         return page
     }
 
     private mutating func insert(_ page: Page, at key: PageID) {
-        if recentSize > Self.evictionThresholdBytes { (older, recent, recentSize) = (recent, [:], 0) }
-        recent[key] = page
+        if recentSize > Self.evictionThresholdBytes { (olderPages, recentPages, recentSize) = (recentPages, [:], 0) }
+        recentPages[key] = page
         recentSize += page.size
     }
 }

@@ -33,9 +33,9 @@ import Testing
                 listenAddresses: "", port: 1, connectAddress: local, dataDirectory: "", passfile: ""),
             dcs: .embedded(EmbeddedStoreSettings(path: FilePath(path))))
         let dcs = try DCSFactory.make(
-            configuration: configuration, isControl: false, time: SystemTime(), logger: Logger(label: "test"),
+            configuration: configuration, isControlClient: false, time: SystemClock(), logger: Logger(label: "test"),
             environment: [:])
-        let cluster = try await dcs.readCluster(by: SystemTime().now + .seconds(60))
+        let cluster = try await dcs.readCluster(by: SystemClock().now + .seconds(60))
         await dcs.close()
         #expect(cluster.configuration?.values["ttl"] == 60)
         #expect(cluster.upgrade?.step == .done)

@@ -28,7 +28,7 @@ final class RealKubernetes: KubernetesAPI {
         guard let file = Self.kubeconfig else { throw Missing(what: "kubeconfig") }
         self.cluster = cluster
         self.folder = "\(folder)/kubernetes"
-        namespace = "t\(SystemTime().now.nanoseconds)"
+        namespace = "t\(SystemClock().now.nanoseconds)"
         let text = try JSON.parse(try await Shell.check("cat \(Shell.quoted(file))"))
         let place = text["clusters"]?.array?.first?["cluster"]
         let user = text["users"]?.array?.first?["user"]

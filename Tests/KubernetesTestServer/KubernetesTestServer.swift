@@ -68,7 +68,7 @@ package final class KubernetesTestServer: Sendable {
         let hosts = (0..<options.nodes).map { "127.0.0.\($0 + 2)" }
         let certificates = try await Certificates(
             in: folder, addresses: ["127.0.0.1"] + (options.namesNodes ? hosts : []))
-        let core = ServerCore(namespace: options.namespace, time: SystemTime())
+        let core = ServerCore(namespace: options.namespace, time: SystemClock())
         core.state.withLock { $0.hasEndpointSlices = options.hasEndpointSlices }
         let servers = hosts.enumerated().map {
             Node(number: $0.offset, host: $0.element, core: core, certificates: certificates)

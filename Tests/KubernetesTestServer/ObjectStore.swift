@@ -23,7 +23,7 @@ struct ObjectStore: Sendable {
     private let time: any TimeSource
     private var uidCount = 0
 
-    init(time: any TimeSource = SystemTime()) { self.time = time }
+    init(time: any TimeSource = SystemClock()) { self.time = time }
 
     // MARK: reading
 

@@ -35,14 +35,14 @@ struct TestClient: Sendable {
     ) async throws -> HTTPClientResponse {
         let type = type ?? (body == nil ? nil : method == .patch ? Self.strategic : "application/json")
         return try await http.send(
-            request(method, path, body, type), by: SystemTime().now + .seconds(seconds), maximumBody: 4 << 20)
+            request(method, path, body, type), by: SystemClock().now + .seconds(seconds), maximumBody: 4 << 20)
     }
 
     static let strategic = "application/strategic-merge-patch+json"
 
     /// Opens a watch; its lines are collected until it ends or the returned object is let go.
     func watch(_ path: String) async throws -> OpenWatch {
-        let stream = try await http.stream(request(.get, path, nil, nil), headBy: SystemTime().now + .seconds(100))
+        let stream = try await http.stream(request(.get, path, nil, nil), headBy: SystemClock().now + .seconds(100))
         return OpenWatch(stream)
     }
 }

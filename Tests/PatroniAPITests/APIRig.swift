@@ -64,10 +64,10 @@ final class NotingBackend: APIBackend {
     }
 
     func readPostgresStatus() async -> ServerStatusQueryResult {
-        let asked = SystemTime().now
+        let asked = SystemClock().now
         change { $0.questions += 1 }
         while notes.withLock({ $0.isServerHung }) {
-            await SystemTime().sleep(until: SystemTime().now + .milliseconds(20))
+            await SystemClock().sleep(until: SystemClock().now + .milliseconds(20))
         }
         let snapshot = status.current
         let notes = notes.withLock { $0 }
@@ -173,7 +173,7 @@ final class APIRig: Sendable {
     /// Snapshots are dated by the real clock here.
     init(_ snapshot: StatusSnapshot, _ change: (inout RestAPISettings) -> Void = { _ in }) async throws {
         var snapshot = snapshot
-        let now = SystemTime().now
+        let now = SystemClock().now
         snapshot.serverObservedAt = now
         snapshot.nextCycleDueAt = now + .seconds(600)
         if snapshot.leadershipExpiresAt != nil { snapshot.leadershipExpiresAt = now + .seconds(600) }
@@ -194,7 +194,7 @@ final class APIRig: Sendable {
     ) async throws -> HTTPClientResponse {
         let request = HTTPRequest(
             method, "http://127.0.0.1:\(port)\(path)", headers: headers, body: body.map { Array($0.utf8) })
-        return try await http.send(request, by: SystemTime().now + .seconds(100))
+        return try await http.send(request, by: SystemClock().now + .seconds(100))
     }
 
     func ask(_ method: HTTPRequest.Method, _ path: String, _ body: String? = nil) async throws -> Answer {
@@ -210,10 +210,10 @@ func withAPI(
     let rig = try await APIRig(snapshot, change)
     defer { rig.backend.change { $0.isServerHung = false } }
     do { try await body(rig) } catch {
-        await rig.server.stop(by: SystemTime().now + .seconds(1))
+        await rig.server.stop(by: SystemClock().now + .seconds(1))
         throw error
     }
-    await rig.server.stop(by: SystemTime().now + .seconds(1))
+    await rig.server.stop(by: SystemClock().now + .seconds(1))
     await rig.http.shutdown()
 }
 

@@ -134,7 +134,7 @@ import Testing
         var settings = RestAPISettings(listen: endpoint, connectAddress: endpoint)
         settings.tls = ServerTLSSettings(identity: TLSIdentity(certificateFile: "server.crt"))
         settings.tls?.verifyClient = verify
-        let access = AccessControl(settings, time: SystemTime())
+        let access = AccessControl(settings, time: SystemClock())
         let request = ServerRequest(method: "POST", target: "/reload", isTLS: true, hasClientCertificate: shown)
         let refusal = await access.accessDeniedResponse(request, members: [])
         #expect(refusal?.status == (allowed ? nil : 403))
@@ -170,7 +170,7 @@ import Testing
             let client = try MemberClient(control)
             func status() async throws -> Int {
                 try await client.send(
-                    .post, to: member("a", rig.port), "reload", by: SystemTime().now + .seconds(20)
+                    .post, to: member("a", rig.port), "reload", by: SystemClock().now + .seconds(20)
                 ).status
             }
             let before = try await status()
@@ -191,7 +191,7 @@ import Testing
                         of: [
                             member("p1", replica.port), member("gone", 1), member("p0", primary.port),
                             Member(name: "silent"), member("stopped", stopped.port),
-                        ], by: SystemTime().now + .seconds(100))
+                        ], by: SystemClock().now + .seconds(100))
                     #expect(answers.map(\.name) == ["p1", "gone", "p0", "silent", "stopped"])
                     #expect(answers.map(\.isReachable) == [true, false, true, false, false])
                     #expect(answers[0].response?.isInRecovery == true)
@@ -210,7 +210,7 @@ import Testing
         try await withAPI(.primary(), { $0.credentials = credentials }) { rig in
             let answer = try await client.send(
                 .post, to: member("p0", rig.port), "restart", body: ["timeout": 5],
-                by: SystemTime().now + .seconds(100))
+                by: SystemClock().now + .seconds(100))
             #expect(answer.status == 200)
             #expect(rig.backend.calls == ["restart role=- older=- pending=- timeout=5"])
         }
@@ -220,7 +220,7 @@ import Testing
     @Test func `a name is taken when anybody answers at its address`() async throws {
         let client = try MemberClient(APIClientSettings())
         try await withAPI { rig in
-            let deadline = SystemTime().now + .seconds(100)
+            let deadline = SystemClock().now + .seconds(100)
             let taken = await client.isAlive(member("p0", rig.port), by: deadline)
             let free = await client.isAlive(member("p0", 1), by: deadline)
             let nowhere = await client.isAlive(Member(name: "p0"), by: deadline)

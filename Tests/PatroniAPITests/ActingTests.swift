@@ -59,8 +59,8 @@ import Testing
             let settings = RestAPISettings(
                 listen: Endpoint(host: "", port: 0), connectAddress: Endpoint(host: "", port: 0))
             let handler = APIHandler(
-                status: rig.status, backend: rig.backend, settings: settings, log: Logger(label: "test"),
-                time: SystemTime())
+                publishedStatus: rig.status, backend: rig.backend, settings: settings, log: Logger(label: "test"),
+                time: SystemClock())
             for (method, path) in [("POST", "/switchover"), ("POST", "/failover"), ("PATCH", "/config")] {
                 let request = ServerRequest(method: method, target: path, body: Array("{}".utf8))
                 #expect(await handler.respond(request).status == 411)
@@ -331,7 +331,7 @@ import Testing
 
     @Test func `members understand each other's heartbeats`() async throws {
         try await withAPI(.replica()) { rig in
-            let time = SystemTime()
+            let time = SystemClock()
             let client = try MemberClient(APIClientSettings(), time: time)
             var member = Member(name: "p1")
             member.apiURL = "http://127.0.0.1:\(rig.port)/patroni"

@@ -33,7 +33,7 @@ import Testing
             let client = try MemberClient(APIClientSettings())
             var coordinator = Member(name: "c")
             coordinator.apiURL = "http://127.0.0.1:\(rig.port)/patroni"
-            #expect(await client.send(notice, to: coordinator, by: SystemTime().now + .seconds(60)))
+            #expect(await client.send(notice, to: coordinator, by: SystemClock().now + .seconds(60)))
             #expect(rig.backend.calls.count == 3)
             await client.shutdown()
         }

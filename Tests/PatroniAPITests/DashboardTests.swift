@@ -47,10 +47,10 @@ import Testing
         try await withAPI { api in
             let began = Mutex(false)
             let watching = Task { try await Self.events(api, count: .max) { _ in began.withLock { $0 = true } } }
-            while !began.withLock({ $0 }) { await SystemTime().sleep(until: SystemTime().now + .milliseconds(10)) }
-            let deadline = SystemTime().now + .seconds(120)
+            while !began.withLock({ $0 }) { await SystemClock().sleep(until: SystemClock().now + .milliseconds(10)) }
+            let deadline = SystemClock().now + .seconds(120)
             await api.server.stop(by: deadline)
-            #expect(SystemTime().now < deadline, "the server waited for the open event stream until its deadline")
+            #expect(SystemClock().now < deadline, "the server waited for the open event stream until its deadline")
             _ = try? await watching.value
         }
     }
@@ -59,7 +59,7 @@ import Testing
         _ api: APIRig, count: Int, _ each: @Sendable (Int) -> Void = { _ in }
     ) async throws -> [JSON] {
         let request = HTTPRequest(.get, "http://127.0.0.1:\(api.port)/dashboard/events")
-        let stream = try await api.http.stream(request, headBy: SystemTime().now + .seconds(100))
+        let stream = try await api.http.stream(request, headBy: SystemClock().now + .seconds(100))
         var (text, found) = ("", [JSON]())
         try await stream.forEach { piece in
             text += String(decoding: piece, as: UTF8.self)

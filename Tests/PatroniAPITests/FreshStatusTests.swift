@@ -24,7 +24,7 @@ import Testing
 
     @Test func `however many ask, PostgreSQL is asked a few times a second`() async throws {
         try await withAPI { rig in
-            let began = SystemTime().now
+            let began = SystemClock().now
             try await withThrowingTaskGroup(of: Void.self) { group in
                 for path in ["/patroni", "/metrics", "/primary", "/replica", "/readiness"] {
                     group.addTask {
@@ -33,7 +33,7 @@ import Testing
                 }
                 try await group.waitForAll()
             }
-            let passed = (SystemTime().now - began).inNanoseconds / 100_000_000
+            let passed = (SystemClock().now - began).inNanoseconds / 100_000_000
             let questions = rig.backend.notes.withLock { $0.questions }
             #expect(questions >= 1)
             #expect(questions <= Int(passed) + 1)
@@ -45,7 +45,7 @@ import Testing
             write(1000, rig)
             #expect(try await position(rig) == 1000)
             write(2000, rig)
-            await SystemTime().sleep(until: SystemTime().now + .milliseconds(150))
+            await SystemClock().sleep(until: SystemClock().now + .milliseconds(150))
             let check = try JSON.parse(try await rig.send(.get, "/primary").body)
             #expect(check["xlog"]?["location"]?.int == 2000)
             #expect(check["replication"]?.array?.count == 1)

@@ -20,7 +20,7 @@ import Testing
         let client = try MemberClient(APIClientSettings()) { StatusSnapshot.primary().identity }
         var result: (accepted: [Bool], calls: [String]) = ([], [])
         try await withAPI(snapshot) { rig in
-            let (url, deadline) = ("http://127.0.0.1:\(rig.port)/patroni", SystemTime().now + .seconds(100))
+            let (url, deadline) = ("http://127.0.0.1:\(rig.port)/patroni", SystemClock().now + .seconds(100))
             var member = Member(name: "p1")
             member.apiURL = url
             member.instance = AgentInstance(

@@ -16,7 +16,7 @@ import Testing
         -> JSONObject
     {
         var snapshot = StatusSnapshot.replica()
-        (snapshot.state, snapshot.server, snapshot.conditions) = (state, .stopped, conditions)
+        (snapshot.state, snapshot.server, snapshot.diagnosticConditions) = (state, .stopped, conditions)
         let (now, wallTime) = (snapshot.serverObservedAt, WallTime(secondsSince1970: 0))
         var memory = RuleState()
         memory.recordJobEnd(job, outcome, at: now, settings: ClusterSettings())
@@ -24,7 +24,7 @@ import Testing
             now: now, wallTime: wallTime, me: "p1", dcs: .cluster(Cluster()), dataDirectory: .empty, server: .stopped)
         var log = FlightLog()
         _ = log.record(CycleRecord(observation: observation, ruleState: memory, steps: []), role: .replica)
-        return WhyPage(snapshot: snapshot, log: log, now: wallTime).json
+        return WhyPage(snapshot: snapshot, flightLog: log, now: wallTime).json
     }
 
     @Test func `a failed rewind recommends reinit until a reinit is in progress`() {

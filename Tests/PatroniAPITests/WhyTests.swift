@@ -119,7 +119,7 @@ import Testing
                 .init("p0", .unreachable), .init("p1", .behindOtherMember("p2", ByteCount(8))), .init("p2", nil),
             ])
         _ = log.updateElection(report)
-        let page = WhyPage(snapshot: .replica(), log: log, now: WallTime(secondsSince1970: 0))
+        let page = WhyPage(snapshot: .replica(), flightLog: log, now: WallTime(secondsSince1970: 0))
         #expect(
             page.json["nobody_leads"]?["members"] == [
                 ["name": "p0", "obstacle": "unreachable", "text": "p0 does not answer"],
@@ -130,7 +130,7 @@ import Testing
     }
 
     @Test func `nothing has happened yet`() {
-        let page = WhyPage(snapshot: .replica(), log: FlightLog(), now: WallTime(secondsSince1970: 0))
+        let page = WhyPage(snapshot: .replica(), flightLog: FlightLog(), now: WallTime(secondsSince1970: 0))
         #expect(page.json["last_change"] == .null)
         #expect(page.text(zone: { _ in 0 }) == "Nothing has changed at p1 since its agent started.\n")
     }

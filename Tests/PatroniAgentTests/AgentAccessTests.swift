@@ -38,14 +38,14 @@ import Testing
     @Test(arguments: cases) func `the first matching rule decides`(_ rules: [String], _ verdict: AgentHBACheck.Verdict)
         async throws
     {
-        #expect(await AgentHBACheck(try preflight(rules).postgres)?.verdict == verdict)
+        #expect(await AgentHBACheck(try preflight(rules).postgresSettings)?.verdict == verdict)
     }
 
     @Test func `the socket and TLS settings select the rules`() async throws {
         func verdict(_ rule: String, _ more: JSONObject, as user: String = "admin") async throws -> AgentHBACheck
             .Verdict?
         {
-            await AgentHBACheck(try preflight([rule], more).postgres, systemUser: user)?.verdict
+            await AgentHBACheck(try preflight([rule], more).postgresSettings, systemUser: user)?.verdict
         }
         #expect(try await verdict("local all all peer", ["use_unix_socket": true]) == .allowed)
         #expect(try await verdict("local all all peer", ["use_unix_socket": true], as: "postgres") == .denied)

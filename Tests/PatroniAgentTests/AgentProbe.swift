@@ -34,7 +34,7 @@ struct AgentProbe: Sendable {
     func runCycle() async -> HACycle.Result { await agent.withComponents { await $1.cycle.haCycle.run(isolation: $0) } }
 
     func perform(_ action: Action, because reason: Reason) async -> CycleStepResult {
-        await agent.withComponents { await $1.cycle.actions.perform(action, because: reason, isolation: $0) }
+        await agent.withComponents { await $1.cycle.actionExecutor.perform(action, because: reason, isolation: $0) }
     }
 
     @discardableResult

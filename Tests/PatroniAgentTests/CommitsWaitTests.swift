@@ -11,7 +11,7 @@ import Testing
 @testable import PatroniPostgres
 
 @Suite(.fewAtATime) struct CommitsWaitTests {
-    private let time = SystemTime()
+    private let time = SystemClock()
 
     private func soon(_ seconds: Double = 60) -> Moment { time.now + .seconds(seconds * Patience.stretch) }
 
@@ -19,7 +19,7 @@ import Testing
     private func set(_ names: String?, on database: LocalDatabase) async -> Bool {
         let end = soon()
         while time.now < end {
-            if (try? await database.server.synchronous.setSynchronousNames(.managedByAgent(names), by: soon())) != nil {
+            if (try? await database.server.synchronousCommit.setSynchronousNames(.managedByAgent(names), by: soon())) != nil {
                 return true
             }
         }
@@ -47,7 +47,7 @@ import Testing
             let standby = try await SQLConnection.open(lab.settings.localConnection(.patroni), by: soon())
             try await standby.execute("ALTER SYSTEM SET synchronous_standby_names = ''", by: soon())
             await #expect(throws: JobFailure.self, "ALTER SYSTEM overrides the agent's value") {
-                try await database.server.synchronous.setSynchronousNames(.managedByAgent("*"), by: soon())
+                try await database.server.synchronousCommit.setSynchronousNames(.managedByAgent("*"), by: soon())
             }
             try await standby.execute("ALTER SYSTEM RESET synchronous_standby_names", by: soon())
             #expect(await set("ANY 1 (beta,gamma)", on: database))

@@ -31,7 +31,7 @@ import Testing
 
     @Test(arguments: scopes)
     func `a running server's cluster_name becomes a scope without slashes`(name: String, scope: String?) {
-        #expect(ConfigurationDraft.scope(name) == scope)
+        #expect(ConfigurationDraft.scope(fromClusterName: name) == scope)
     }
 
     @Test func `what the environment says is no gap`() throws {

@@ -17,13 +17,13 @@ import TestSupport
 /// All members share it.
 struct FastTime: TimeSource {
     static let factor = max(1, Int64(5 / Patience.stretch))
-    private static let origin = SystemTime().now
+    private static let origin = SystemClock().now
 
     var now: Moment {
-        let passed = (SystemTime().now - Self.origin).inNanoseconds
+        let passed = (SystemClock().now - Self.origin).inNanoseconds
         return Self.origin + .nanoseconds(passed * Self.factor)
     }
-    var wallTime: WallTime { SystemTime().wallTime }
+    var wallTime: WallTime { SystemClock().wallTime }
     func sleep(until deadline: Moment) async {
         let left = deadline - now
         if left > .zero { try? await Task.sleep(for: left / Int(Self.factor)) }

@@ -54,11 +54,11 @@ private final class Webhook: RequestHandler {
         let events = webhook.bodies.map { (try? JSON.parse($0))?["event"]?.string }
         #expect(events == ["leader_changed", "redundancy_lost"])
         #expect(webhook.bodies.first?.contains("batman: beta leads after alpha") == true)
-        await server.stop(by: SystemTime().now + .seconds(2))
+        await server.stop(by: SystemClock().now + .seconds(2))
     }
 
     @Test func `a program hears event, member, cluster and sentence`() async throws {
-        let file = "/tmp/patroni-notice-\(SystemTime().now.nanoseconds)"
+        let file = "/tmp/patroni-notice-\(SystemClock().now.nanoseconds)"
         defer { unlink(file) }
         let sender = sender(NotificationSettings(command: "sh -c 'printf \"%s,\" \"$@\" > \(file)' told"))
         sender.send(notice)
@@ -67,7 +67,7 @@ private final class Webhook: RequestHandler {
     }
 
     @Test func `without settings nothing is sent, not even after they are added`() async throws {
-        let file = "/tmp/patroni-unsent-notice-\(SystemTime().now.nanoseconds)"
+        let file = "/tmp/patroni-unsent-notice-\(SystemClock().now.nanoseconds)"
         defer { unlink(file) }
         let sender = sender(NotificationSettings())
         sender.send(notice)

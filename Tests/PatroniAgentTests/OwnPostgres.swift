@@ -46,26 +46,26 @@ struct OwnPostgres {
             """
         let loader = ConfigurationLoader(path: nil, environment: ["PATRONI_CONFIGURATION": text])
         let keeper = try LayeredConfiguration(
-            loader: loader, loaded: try loader.load(), at: PathResolutionContext(home: "/tmp", workingDirectory: "/tmp")
+            loader: loader, loaded: try loader.load(), at: PathResolutionContext(homeDirectory: "/tmp", workingDirectory: "/tmp")
         )
         var logger = Logger(label: "contract")
         logger.logLevel = .critical
         if !isEmpty {
             let made = try await programs.run(
                 "\(installed)/initdb", ["-D", "\(directory)/data", "--no-sync", "-A", "trust", "-U", "postgres"],
-                by: SystemTime().now + .seconds(600))
+                by: SystemClock().now + .seconds(600))
             try #require(made.isSuccess, "\(made.errorOutput)")
         }
         settings = keeper.local.postgres
         database = await DatabaseFactory.make(
             BaseComponents(
-                keeper.local, cluster: keeper.cluster, time: SystemTime(), logger: logger, binaries: programs))
+                keeper.local, cluster: keeper.cluster, time: SystemClock(), logger: logger, binaries: programs))
     }
 
     /// PostgreSQL's programs, with a postmaster that takes two seconds to start: time enough to call it off.
     private static func slowPrograms(_ installed: String, _ directory: String) throws -> String {
         try FileTree.create(FilePath(directory), mode: 0o755)
-        for name in try FileReading.names(in: FilePath(installed)) where name != "postgres" {
+        for name in try FileReading.entryNames(in: FilePath(installed)) where name != "postgres" {
             symlink("\(installed)/\(name)", "\(directory)/\(name)")
         }
         let script = "case \"$*\" in *--config-file=*) sleep 2;; esac\nexec \(installed)/postgres \"$@\"\n"
@@ -74,7 +74,7 @@ struct OwnPostgres {
     }
 
     func remove() async {
-        try? await database.server.postmaster.stop(.immediate, by: SystemTime().now + .seconds(10))
+        try? await database.server.postmaster.stop(.immediate, by: SystemClock().now + .seconds(10))
         try? FileTree.remove(FilePath(directory))
     }
 }

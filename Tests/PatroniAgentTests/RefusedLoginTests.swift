@@ -13,7 +13,7 @@ import Testing
 @testable import PatroniPostgres
 
 @Suite(.fewAtATime) struct RefusedLoginTests {
-    private let time = SystemTime()
+    private let time = SystemClock()
     private let cluster = ClusterSettings()
 
     private func look(_ database: LocalDatabase) async -> ServerStatus {

@@ -11,7 +11,7 @@ import Testing
 @testable import PatroniPostgres
 
 @Suite(.fewAtATime) struct ReloadTests {
-    private let time = SystemTime()
+    private let time = SystemClock()
     private var soon: Moment { time.now + .seconds(100) }
 
     private func eventually(_ what: String, _ isSo: () async throws -> Bool) async throws {

@@ -57,7 +57,7 @@ final class Rig: Sendable {
         let loaded = try Self.loader("viewer", directory).load()
         let keeper = try LayeredConfiguration(loader: Self.loader("viewer", directory), loaded: loaded, at: .current)
         viewer = try DCSFactory.make(
-            configuration: keeper.local, isControl: true, time: time, logger: Self.logger)
+            configuration: keeper.local, isControlClient: true, time: time, logger: Self.logger)
     }
 
     deinit {
@@ -117,7 +117,7 @@ final class Rig: Sendable {
         let keeper = try LayeredConfiguration(loader: loader, loaded: try loader.load(), at: .current)
         let server = ModelServer(name, world)
         let store = UnreliableStore(
-            try DCSFactory.make(configuration: keeper.local, isControl: false, time: time, logger: Self.logger),
+            try DCSFactory.make(configuration: keeper.local, isControlClient: false, time: time, logger: Self.logger),
             beside: server)
         let settings = keeper.cluster
         await store.apply(

@@ -37,7 +37,7 @@ import Testing
 
     @Test func `PostgreSQL`() async throws {
         let lab = try await OwnPostgres()
-        let contract = ServerContract(server: lab.database.server, time: SystemTime(), startTakes: .seconds(2))
+        let contract = ServerContract(server: lab.database.server, time: SystemClock(), startTakes: .seconds(2))
         let found = await contract.answer()
         await lab.remove()
         #expect(found == ServerContract.answers)

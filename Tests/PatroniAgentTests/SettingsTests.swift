@@ -14,7 +14,7 @@ import Testing
 @testable import PatroniPostgres
 
 @Suite(.fewAtATime) struct SettingsTests {
-    private let time = SystemTime()
+    private let time = SystemClock()
     private var soon: Moment { time.now + .seconds(100) }
 
     private func eventually(_ what: String, _ isSo: () async throws -> Bool) async throws {

@@ -12,7 +12,7 @@ import Testing
 @testable import PatroniPostgres
 
 @Suite("Stopping PostgreSQL", .fewAtATime) struct StoppingTests {
-    private let soon = SystemTime().now + .seconds(600)
+    private let soon = SystemClock().now + .seconds(600)
 
     /// A postmaster that is killed cannot remove its pid file.
     private func hasShutDown(_ postmaster: Postmaster) -> Bool {

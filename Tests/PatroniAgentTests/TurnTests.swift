@@ -170,7 +170,7 @@ import Testing
 
     @Test func `no wake-up is lost, and none comes from an earlier alarm`() async throws {
         let wakeUps = WakeUpSignal()
-        let time = SystemTime()
+        let time = SystemClock()
         let far = time.now + .seconds(60)
         for _ in 1...300 {
             async let waking: Void = wakeUps.wake(.apiRequest)

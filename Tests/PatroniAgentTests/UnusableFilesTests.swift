@@ -39,7 +39,7 @@ import Testing
                 """
             let loader = ConfigurationLoader(path: nil, environment: ["PATRONI_CONFIGURATION": text])
             return try LayeredConfiguration(
-                loader: loader, loaded: loader.load(), at: PathResolutionContext(home: "/tmp", workingDirectory: "/tmp")
+                loader: loader, loaded: loader.load(), at: PathResolutionContext(homeDirectory: "/tmp", workingDirectory: "/tmp")
             )
         }
 
@@ -105,7 +105,7 @@ import Testing
         let place = try Place()
         let local = try place.configuration(postgres: #", "bin_dir": "/nowhere/bin""#).local
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
-        let time = SystemTime()
+        let time = SystemClock()
         let database = await DatabaseFactory.make(
             BaseComponents(local, cluster: ClusterSettings(), time: time, logger: logger))
         let failure = await #expect(throws: JobFailure.self) {

@@ -70,7 +70,7 @@ private struct Leashed: LeaseGuard {
         until end: Moment? = nil
     ) -> DesiredWatchdogState {
         var settings = WatchdogSettings()
-        (settings.mode, settings.device, settings.driver, settings.safetyMargin) = (
+        (settings.mode, settings.device, settings.driver, settings.safetyMarginSeconds) = (
             mode, FilePath(pipe.path), .testing, margin
         )
         var cluster = ClusterSettings()

@@ -169,7 +169,7 @@ func problems(_ patch: String) throws -> [String] {
         let local = try tree(minimal).patched(with: [
             "postgresql": ["data_dir": .string(written), "bin_dir": .string(written)]
         ])
-        let place = PathResolutionContext(home: "/home/x", workingDirectory: "/w/x")
+        let place = PathResolutionContext(homeDirectory: "/home/x", workingDirectory: "/w/x")
         let postgres = try AgentConfiguration(local: local, at: place).postgres
         #expect(postgres.dataDirectory.string == path)
         #expect(postgres.configDirectory.string == path)
@@ -177,7 +177,7 @@ func problems(_ patch: String) throws -> [String] {
     }
 
     @Test func `defaults are Patroni's`() throws {
-        let place = PathResolutionContext(home: "/home/x", workingDirectory: "/w")
+        let place = PathResolutionContext(homeDirectory: "/home/x", workingDirectory: "/w")
         let agent = try AgentConfiguration(local: try tree(minimal), at: place)
         #expect(agent.postgres.passfile == "/home/x/pgpass")
         #expect(agent.postgres.startTimeout == .seconds(60))

@@ -32,7 +32,7 @@ import Testing
             """
         ).restAPI
         #expect(api.apiURL == "https://10.0.0.1:8009/patroni" && api.tls?.ciphers == "HIGH")
-        #expect(api.extraHeaders.map(\.value) == ["a"] && api.extraHeadersTLS.map(\.value) == ["b"])
+        #expect(api.extraHeaders.map(\.value) == ["a"] && api.extraHTTPSHeaders.map(\.value) == ["b"])
         #expect(api.serverTokens == "productonly")
     }
 

@@ -25,13 +25,13 @@ private final class ClusterOnPaper: Sendable {
         var template = Array("/tmp/patronictl-XXXXXX".utf8CString)
         folder = String(cString: try #require(mkdtemp(&template)))
         let control = try PatronictlConfiguration(local: ["embedded": ["path": .string("\(folder)/store")]])
-        let (time, logger) = (SystemTime(), Logger(label: "test"))
+        let (time, logger) = (SystemClock(), Logger(label: "test"))
         let soon = time.now + .seconds(100)
         var stores: [any DCSClient] = []
         for name in ["alpha", "beta", "gamma"] as [MemberName] {
             var agent = control.configurationForDCSClient(scope: "batman", group: nil)
             agent.name = name
-            let store = try DCSFactory.make(configuration: agent, isControl: false, time: time, logger: logger)
+            let store = try DCSFactory.make(configuration: agent, isControlClient: false, time: time, logger: logger)
             stores.append(store)
             await store.apply(DCSTimings(ttl: .seconds(600), loopWait: .seconds(10), retryTimeout: .seconds(10)))
             var member = Member(name: name)
@@ -58,7 +58,7 @@ private final class ClusterOnPaper: Sendable {
     }
 
     var failover: FailoverRequest? {
-        get async throws { try await stores[0].readLatestCluster(by: SystemTime().now + .seconds(100)).failover }
+        get async throws { try await stores[0].readLatestCluster(by: SystemClock().now + .seconds(100)).failover }
     }
 
     func remove() async {

@@ -69,9 +69,9 @@ private struct InteractiveTerminal: Terminal {
         let control = try PatronictlConfiguration(local: ["embedded": ["path": .string("\(directory)/store")]])
         var agent = control.configurationForDCSClient(scope: "demo", group: nil)
         agent.name = "beta"
-        let deadline = SystemTime().now + .seconds(100)
+        let deadline = SystemClock().now + .seconds(100)
         let store = try DCSFactory.make(
-            configuration: agent, isControl: false, time: SystemTime(), logger: Logger(label: "test"))
+            configuration: agent, isControlClient: false, time: SystemClock(), logger: Logger(label: "test"))
         await store.apply(DCSTimings(ttl: .seconds(600), loopWait: .seconds(10), retryTimeout: .seconds(10)))
         var member = Member(name: "beta")
         (member.role, member.apiURL) = (.replica, "http://127.0.0.1:\(try #require(SystemInfo.freePort()))/patroni")

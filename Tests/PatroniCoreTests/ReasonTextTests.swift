@@ -29,7 +29,7 @@ import Testing
         (.lockLostBeforePromotion, "lost leader before promote"),
         (.waitingToBecomePrimary, "waiting to become primary after promote..."),
         (.taggedNoFailover, "following a different leader because I am not allowed to promote"),
-        (.notHealthiestWhilePaused, "following a different leader because i am not the healthiest node"),
+        (.notPromotingInMaintenanceMode, "following a different leader because i am not the healthiest node"),
         (.lostRace, "following new leader after trying and failing to obtain lock"),
         (.demotedWithoutLock, "demoting self because I do not have the lock and I was a leader"),
         (.demotedByLosingRace, "demoted self after trying and failing to obtain lock"),
@@ -64,7 +64,7 @@ import Testing
         (.releasedLockBecauseNotPrimary, "removed leader lock because postgres is not running as primary"),
         (.startingPrimary, "starting primary after failure"),
         (.startingReadOnlyWithLock, "starting as readonly because i had the session lock"),
-        (.startingAsSecondary, "starting as a secondary"),
+        (.startingAsReplica, "starting as a secondary"),
         (.releasedLockAfterFailedStart, "removed leader key after trying and failing to start postgres"),
         (.stoppedToFailOver, "stopped PostgreSQL to fail over after a crash"),
         (.stoppedAfterStartTimeout, "stopped PostgreSQL because of startup timeout"),
@@ -186,7 +186,7 @@ import Testing
             .olderTimeline(own: Timeline(2), recorded: Timeline(2)), .tooFarBehind(ByteCount(5)),
             .primaryStillAlive("b"),
             .peerIsAhead("b"), .peerHasPriority("b", theirs: 1, ours: 0), .yieldingToCandidate("b"), .notSynchronous,
-            .tooFewVotes(0, quorum: 1), .notHealthiestWhilePaused,
+            .tooFewVotes(0, quorum: 1), .notPromotingInMaintenanceMode,
         ] as [Reason])
     func `who is not the healthiest says so first`(_ reason: Reason) {
         let words = "following a different leader because i am not the healthiest node"

@@ -26,7 +26,7 @@ import Testing
     }
 
     @Test func `every server is asked once, then all of them wait`() {
-        var attempts = RetrySchedule<String>(attemptsPerServer: [1], by: at(10))
+        var attempts = RetrySchedule<String>(attemptsPerServerByServerCount: [1], by: at(10))
         #expect(step(&attempts, 0) == "find until 5000")
         attempts.beginRound(["a", "b"], at: at(0))
         #expect(step(&attempts, 0) == "a until 5000")
@@ -45,7 +45,7 @@ import Testing
 
     @Test func `a server that hangs costs its share of the time only`() {
         func share(_ tries: [Int], _ servers: Int, _ seconds: Double) -> Double {
-            var attempts = RetrySchedule<Int>(attemptsPerServer: tries, by: at(seconds))
+            var attempts = RetrySchedule<Int>(attemptsPerServerByServerCount: tries, by: at(seconds))
             attempts.beginRound(Array(0..<servers), at: at(0))
             guard case .send(_, let end) = attempts.next(at: at(0)) else { return -1 }
             return Double(end.nanoseconds) / 1e9
@@ -60,7 +60,7 @@ import Testing
     }
 
     @Test func `a lost answer is remembered, and a refusal ends everything`() {
-        var attempts = RetrySchedule<String>(attemptsPerServer: [1], by: at(10))
+        var attempts = RetrySchedule<String>(attemptsPerServerByServerCount: [1], by: at(10))
         attempts.beginRound(["a", "b", "c"], at: at(0))
         _ = step(&attempts, 0)
         attempts.record(.outcomeUnknown(failure("a is silent")))
@@ -72,7 +72,7 @@ import Testing
     }
 
     @Test func `the most telling failure is reported`() {
-        var attempts = RetrySchedule<String>(attemptsPerServer: [1], by: at(2))
+        var attempts = RetrySchedule<String>(attemptsPerServerByServerCount: [1], by: at(2))
         attempts.beginRound(["a", "b"], at: at(0))
         _ = step(&attempts, 0)
         attempts.record(.notApplied(failure("a refuses connections")))
@@ -84,15 +84,15 @@ import Testing
     }
 
     @Test func `nobody is asked without time, or for a caller who has gone`() {
-        var late = RetrySchedule<String>(attemptsPerServer: [1], by: at(1))
+        var late = RetrySchedule<String>(attemptsPerServerByServerCount: [1], by: at(1))
         #expect(step(&late, 1) == "give up: no time")
-        var cancelled = RetrySchedule<String>(attemptsPerServer: [1], by: at(9))
+        var cancelled = RetrySchedule<String>(attemptsPerServerByServerCount: [1], by: at(9))
         cancelled.beginRound(["a"], at: at(0))
         #expect(step(&cancelled, 0, isCancelled: true) == "give up: no time")
     }
 
     @Test func `where no server is known, the search is repeated`() {
-        var attempts = RetrySchedule<String>(attemptsPerServer: [1], by: at(9))
+        var attempts = RetrySchedule<String>(attemptsPerServerByServerCount: [1], by: at(9))
         _ = step(&attempts, 0)
         attempts.record(.notApplied(failure("no record names a server")))
         #expect(step(&attempts, 1) == "wait 100, at least 0")
@@ -102,10 +102,10 @@ import Testing
 
     @Test func `a busy server gets the rest that it asks for, but never the last tries before the deadline`() {
         func wait(_ asked: Int?, left: Double) -> String {
-            var attempts = RetrySchedule<String>(attemptsPerServer: [1], by: at(10))
+            var attempts = RetrySchedule<String>(attemptsPerServerByServerCount: [1], by: at(10))
             attempts.beginRound(["a"], at: at(0))
             _ = step(&attempts, 0)
-            attempts.record(.notApplied(failure("busy"), after: asked.map { .seconds($0) }))
+            attempts.record(.notApplied(failure("busy"), retryAfter: asked.map { .seconds($0) }))
             return step(&attempts, 10 - left)
         }
         #expect(wait(nil, left: 10) == "wait 100, at least 0")

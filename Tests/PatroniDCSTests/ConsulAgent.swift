@@ -39,11 +39,11 @@ final class ConsulAgent: Sendable {
               -disable-host-node-id -config-file \(root)/settings.hcl
             """)
         let http = try HTTPTransport()
-        let end = SystemTime().now + .seconds(100)
-        while SystemTime().now < end {
+        let end = SystemClock().now + .seconds(100)
+        while SystemClock().now < end {
             var request = HTTPRequest(.put, "http://\(endpoint)/v1/kv/ready", body: Array("yes".utf8))
             if let token { request.headers.append(("X-Consul-Token", token)) }
-            let answer = try? await http.send(request, by: SystemTime().now + .seconds(10))
+            let answer = try? await http.send(request, by: SystemClock().now + .seconds(10))
             if answer?.status == 200 { return }
             try await Task.sleep(for: .milliseconds(50))
         }
@@ -64,7 +64,7 @@ final class ConsulAgent: Sendable {
     /// A question of Consul's own, past the code under test.
     func ask(_ path: String) async throws -> JSON {
         let answer = try await HTTPTransport().send(
-            HTTPRequest(.get, "http://\(endpoint)/v1/\(path)"), by: SystemTime().now + .seconds(60))
+            HTTPRequest(.get, "http://\(endpoint)/v1/\(path)"), by: SystemClock().now + .seconds(60))
         return try JSON.parse(answer.body)
     }
 }

@@ -20,7 +20,7 @@ import Testing
         let answer = try await HTTPTransport().send(
             HTTPRequest(
                 .put, "http://\(agent.endpoint)/v1/\(path)", headers: [("X-Consul-Token", Self.administrator)],
-                body: Array(body.utf8)), by: SystemTime().now + .seconds(60))
+                body: Array(body.utf8)), by: SystemClock().now + .seconds(60))
         return (try? JSON.parse(answer.body)) ?? .null
     }
 
@@ -84,7 +84,7 @@ import Testing
             postgres: PostgresSettings(
                 listenAddresses: "", port: 1, connectAddress: local, dataDirectory: "", passfile: ""),
             dcs: .consul(agent.settings))
-        let time = SystemTime()
+        let time = SystemClock()
         // It is a server: those stay by default.
         #expect(
             await DCSProbe.consulAgentLeavesClusterWhenStopped(configuration, time: time, by: time.now + .seconds(60))

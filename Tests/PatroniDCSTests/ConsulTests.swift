@@ -15,7 +15,7 @@ import Testing
     private func put(_ agent: ConsulAgent, _ path: String, _ body: String) async throws -> String {
         try await HTTPTransport().send(
             HTTPRequest(.put, "http://\(agent.endpoint)/v1/\(path)", body: Array(body.utf8)),
-            by: SystemTime().now + .seconds(60)
+            by: SystemClock().now + .seconds(60)
         ).text
     }
 
@@ -57,14 +57,14 @@ import Testing
     @Test func `Consul keeps the leader lock until the lease has expired`() async throws {
         let bench = try await StoreBench(.consul)
         let (leader, replica) = (try await bench.store("a", ttl: .seconds(2)), try await bench.store("b"))
-        let sent = SystemTime().now
+        let sent = SystemClock().now
         #expect(await leader.acquireLeader(by: bench.soon()) == .held(for: .seconds(2)))
         while try await replica.readLatestCluster(by: bench.soon()).leader != nil,
-            SystemTime().now < sent + .seconds(60)
+            SystemClock().now < sent + .seconds(60)
         {
             await bench.pause(0.02)
         }
-        #expect(SystemTime().now >= sent + .seconds(2))
+        #expect(SystemClock().now >= sent + .seconds(2))
         #expect(try await replica.readLatestCluster(by: bench.soon()).leader == nil)
         await leader.close()
         await replica.close()

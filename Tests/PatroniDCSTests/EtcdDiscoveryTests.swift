@@ -30,8 +30,8 @@ import Testing
                 + " --listen-address=127.0.0.1 --bind-interfaces --user= " + hosts.joined(separator: " "))
         defer { server.end(9) }
         let find: EtcdDiscovery.Resolver = { SRVRecord.find($0, nameServerPort: port) }
-        let end = SystemTime().now + .seconds(60)
-        while find("_ready._tcp.here").isEmpty, SystemTime().now < end { try await Task.sleep(for: .milliseconds(20)) }
+        let end = SystemClock().now + .seconds(60)
+        while find("_ready._tcp.here").isEmpty, SystemClock().now < end { try await Task.sleep(for: .milliseconds(20)) }
         try await body(find)
     }
 
@@ -48,8 +48,8 @@ import Testing
         ].map { (name: $0.0, port: $0.1) }
         try await withNames(records) { find in
             func found(_ suffix: String?) async -> [String] {
-                await EtcdDiscovery(settings(suffix), time: SystemTime(), resolver: find)?
-                    .servers(by: SystemTime().now + .seconds(20)) ?? []
+                await EtcdDiscovery(settings(suffix), time: SystemClock(), resolver: find)?
+                    .servers(by: SystemClock().now + .seconds(20)) ?? []
             }
             #expect(await found(nil) == ["http://localhost:1001"])
             #expect(await found("blue") == ["https://localhost:1003"])
@@ -67,7 +67,7 @@ import Testing
             ? (name: "_etcd-server._tcp.here", port: peerPort)
             : (name: "_etcd-client._tcp.here", port: server.endpoint.port)
         try await withNames([record]) { find in
-            let time = SystemTime()
+            let time = SystemClock()
             let gateway = try EtcdGateway(
                 settings: settings(), seed: 1, time: time, logger: Logger(label: "test"),
                 discovery: EtcdDiscovery(settings(), time: time, resolver: find))

@@ -21,23 +21,23 @@ import Testing
 
     @Test func `what DNS names takes the place of what was configured, not of what the servers announced`() {
         var hosts = hosts("a")
-        hosts.useDiscovered(["http://x:1", "http://y:1"])
+        hosts.useDiscoveredURLs(["http://x:1", "http://y:1"])
         #expect(hosts.urlsStartingWithCurrent == ["http://x:1", "http://y:1"])
-        hosts.useAdvertised(["http://z:1"])
-        hosts.useDiscovered(["http://w:1"])
+        hosts.useAdvertisedURLs(["http://z:1"])
+        hosts.useDiscoveredURLs(["http://w:1"])
         #expect(Set(hosts.urlsStartingWithCurrent) == ["http://w:1", "http://z:1"])
-        hosts.useDiscovered([])
+        hosts.useDiscoveredURLs([])
         #expect(Set(hosts.urlsStartingWithCurrent) == ["http://w:1", "http://z:1"])
     }
 
     @Test func announcedServersReplaceTheListAndTheConfiguredComeBackInNeed() {
         var hosts = hosts("a")
-        hosts.useAdvertised(["http://x:1/", "http://y:1", "unix://z", "http://x:1"])
+        hosts.useAdvertisedURLs(["http://x:1/", "http://y:1", "unix://z", "http://x:1"])
         #expect(hosts.urlsStartingWithCurrent == ["http://a:1", "http://x:1", "http://y:1"])
         hosts.prefer("http://y:1")
-        hosts.useAdvertised(["http://x:1", "http://y:1"])
+        hosts.useAdvertisedURLs(["http://x:1", "http://y:1"])
         #expect(hosts.urlsStartingWithCurrent == ["http://y:1", "http://x:1"])
-        hosts.useAdvertised([])
+        hosts.useAdvertisedURLs([])
         #expect(hosts.urlsStartingWithCurrent.count == 2)
         hosts.scheduleRediscovery()
         #expect(Set(hosts.urlsStartingWithCurrent) == ["http://a:1", "http://x:1", "http://y:1"])

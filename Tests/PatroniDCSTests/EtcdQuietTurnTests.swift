@@ -156,7 +156,7 @@ extension EtcdServers {
     /// How many requests of each kind the first server has had.
     func requests() async throws -> [String: Int] {
         let answer = try await HTTPTransport().send(
-            HTTPRequest(.get, "\(servers[0].url)/metrics"), by: SystemTime().now + .seconds(60))
+            HTTPRequest(.get, "\(servers[0].url)/metrics"), by: SystemClock().now + .seconds(60))
         var counts: [String: Int] = [:]
         for line in answer.text.split(separator: "\n") where line.hasPrefix("grpc_server_started_total{") {
             let method = line.split(separator: "grpc_method=\"").last?.prefix { $0 != "\"" }
@@ -170,7 +170,7 @@ extension EtcdServers {
 /// The machine's clock, and what it has slept.
 private final class JumpingTime: TimeSource {
     private let slept = Mutex(Duration.zero)
-    private let system = SystemTime()
+    private let system = SystemClock()
 
     func jump(_ duration: Duration) { slept.withLock { $0 += duration } }
     var now: Moment { system.now + slept.withLock { $0 } }

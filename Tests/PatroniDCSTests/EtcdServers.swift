@@ -78,10 +78,10 @@ final class EtcdServers: @unchecked Sendable {
 
     func waitUntilHealthy(_ number: Int) async throws {
         let http = try HTTPTransport(tls: settings.tls)
-        let end = SystemTime().now + .seconds(100)
-        while SystemTime().now < end {
+        let end = SystemClock().now + .seconds(100)
+        while SystemClock().now < end {
             let answer = try? await http.send(
-                HTTPRequest(.get, servers[number].url + "/health"), by: SystemTime().now + .seconds(10))
+                HTTPRequest(.get, servers[number].url + "/health"), by: SystemClock().now + .seconds(10))
             if answer?.text.contains("true") == true { return }
             try await Task.sleep(for: .milliseconds(50))
         }
@@ -96,7 +96,7 @@ final class EtcdServers: @unchecked Sendable {
         let http = try HTTPTransport()
         var request = HTTPRequest(.post, "\(servers[0].url)/v3/\(path)", body: Array(body.text().utf8))
         if let token { request.headers.append(("Authorization", token)) }
-        let answer = try await http.send(request, by: SystemTime().now + .seconds(60))
+        let answer = try await http.send(request, by: SystemClock().now + .seconds(60))
         return try JSON.parse(answer.body)
     }
 

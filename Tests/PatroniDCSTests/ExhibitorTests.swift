@@ -45,7 +45,7 @@ private final class ExhibitorStandIn: Sendable {
     /// Nil: it answers nothing of use.
     func name(_ port: Int?) { handler.ports.withLock { $0 = port.map { [$0] } ?? [] } }
     var questions: Int { handler.questions.withLock { $0 } }
-    func stop() async { await server.stop(by: SystemTime().now + .seconds(1)) }
+    func stop() async { await server.stop(by: SystemClock().now + .seconds(1)) }
 }
 
 @Suite(.fewAtATime, .enabled(if: ZooKeeperServers.java != nil, "ZooKeeper is not installed")) struct ExhibitorTests {

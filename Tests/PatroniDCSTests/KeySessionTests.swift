@@ -30,11 +30,11 @@ import Testing
 
     @Test func `who follows renews half as often, in a session that lasts a turn longer`() {
         var session = KeySession<Int>(timings, followersRenewEverySecondCycle: true)
-        #expect(session.nextStep(isForced: false, follows: true, at: at(0)) == .create(ttl: .seconds(40)))
+        #expect(session.nextStep(isForced: false, isFollower: true, at: at(0)) == .create(ttl: .seconds(40)))
         session.recordCreation(7, ttl: .seconds(40), sent: at(0), validity: .seconds(40))
         #expect(session.renewalInterval == .seconds(20))
-        #expect(session.nextStep(isForced: false, follows: true, at: at(10)) == .useWithoutRenewal(7))
-        #expect(session.nextStep(isForced: false, follows: true, at: at(19)) == .renew(7))
+        #expect(session.nextStep(isForced: false, isFollower: true, at: at(10)) == .useWithoutRenewal(7))
+        #expect(session.nextStep(isForced: false, isFollower: true, at: at(19)) == .renew(7))
         // Without a leader it serves as it is.
         #expect(session.nextStep(isForced: false, at: at(10)) == .useWithoutRenewal(7))
         // A leader key goes a ttl after the last renewal, and not later.
@@ -42,13 +42,13 @@ import Testing
         session.recordCreation(8, ttl: .seconds(30), sent: at(10), validity: .seconds(30))
         #expect(session.renewalInterval == .seconds(10))
         #expect(session.nextStep(isForced: true, at: at(12)) == .renew(8))
-        #expect(session.nextStep(isForced: false, follows: true, at: at(15)) == .useWithoutRenewal(8))
-        #expect(session.nextStep(isForced: false, follows: true, at: at(20)) == .create(ttl: .seconds(40)))
+        #expect(session.nextStep(isForced: false, isFollower: true, at: at(15)) == .useWithoutRenewal(8))
+        #expect(session.nextStep(isForced: false, isFollower: true, at: at(20)) == .create(ttl: .seconds(40)))
         session.recordCreation(9, ttl: .seconds(40), sent: at(20), validity: .seconds(40))
         var other = timings
         other.loopWait = .seconds(20)
         session.applyTimings(other)
-        #expect(session.nextStep(isForced: false, follows: true, at: at(21)) == .create(ttl: .seconds(50)))
+        #expect(session.nextStep(isForced: false, isFollower: true, at: at(21)) == .create(ttl: .seconds(50)))
     }
 
     @Test func `another ttl needs another session, where the store can't change it`() {

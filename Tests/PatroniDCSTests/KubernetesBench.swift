@@ -37,7 +37,7 @@ final class KubernetesBench: Sendable {
         let address: Endpoint
         if let file = Self.realKubeconfig {
             server = nil
-            namespace = "t\(SystemTime().now.nanoseconds)"
+            namespace = "t\(SystemClock().now.nanoseconds)"
             text = try FileReading.text(FilePath(file))
             let url = try JSON.parse(text)["clusters"]?.array?.first?["cluster"]?["server"]?.string ?? ""
             let split = try #require(
@@ -57,8 +57,8 @@ final class KubernetesBench: Sendable {
         relay = try Relay(to: address.host, address.port)
         let access = try Kubeconfig.connectionSettings(from: [("kubeconfig", Array(text.utf8))], context: "")
         admin = try KubernetesGateway(
-            access: access, bypasses: false, retriableStatuses: [500, 503, 504], serverSelectionSeed: 0,
-            time: SystemTime(),
+            connectionSettings: access, bypasses: false, retriableStatuses: [500, 503, 504], serverSelectionSeed: 0,
+            time: SystemClock(),
             logger: logger)
         try writeKubeconfig("administrator", text, address)
         if server == nil {
@@ -97,7 +97,7 @@ final class KubernetesBench: Sendable {
 
     private func make(_ path: String, _ body: JSONObject) async throws {
         _ = try await admin.call(
-            KubernetesRequest(method: .post, path: path, body: body), by: SystemTime().now + .seconds(60))
+            KubernetesRequest(method: .post, path: path, body: body), by: SystemClock().now + .seconds(60))
     }
 
     /// The pod of a member, once.
@@ -124,14 +124,14 @@ final class KubernetesBench: Sendable {
 
     func read(_ resource: KubernetesResource, _ name: String) async throws -> JSON {
         try await admin.call(
-            KubernetesRequest(path: resource.path(namespace, name)), by: SystemTime().now + .seconds(60)
+            KubernetesRequest(path: resource.path(namespace, name)), by: SystemClock().now + .seconds(60)
         ).json
     }
 
     func patch(_ resource: KubernetesResource, _ name: String, _ body: JSONObject) async throws {
         _ = try await admin.call(
             KubernetesRequest(method: .patch, path: resource.path(namespace, name), body: body),
-            by: SystemTime().now + .seconds(60))
+            by: SystemClock().now + .seconds(60))
     }
 }
 

@@ -273,18 +273,18 @@ import Testing
             settings, environment: environment, directory: FilePath(folder))
         #expect(access.namespace == server.namespace)
         let gateway = try KubernetesGateway(
-            access: access, bypasses: bypasses, retriableStatuses: [500, 503, 504], serverSelectionSeed: 0,
-            time: SystemTime(),
+            connectionSettings: access, bypasses: bypasses, retriableStatuses: [500, 503, 504], serverSelectionSeed: 0,
+            time: SystemClock(),
             logger: logger)
         let store = KubernetesDCS(
             gateway: gateway, settings: settings, cluster: ClusterID(namespace: "", scope: server.cluster),
-            namespace: server.namespace, member: MemberName(pod), isControlClient: false, time: SystemTime(),
+            namespace: server.namespace, member: MemberName(pod), isControlClient: false, time: SystemClock(),
             logger: logger)
         await store.apply(DCSTimings(ttl: .seconds(120), loopWait: .seconds(1), retryTimeout: .seconds(5)))
         return (store, folder)
     }
 
-    private func soon(_ seconds: Double = 60) -> Moment { SystemTime().now + .seconds(seconds * Patience.stretch) }
+    private func soon(_ seconds: Double = 60) -> Moment { SystemClock().now + .seconds(seconds * Patience.stretch) }
 
     @Test func aReplacedTokenIsReadAtOnceWhenTheOldOneIsRefused() async throws {
         let server = try await KubernetesTestServer.start()

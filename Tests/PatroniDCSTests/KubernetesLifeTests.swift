@@ -106,10 +106,10 @@ import Testing
             try #require(KubernetesObject(["metadata": ["name": "x", "resourceVersion": .string("\(version)")]]))
         }
         var cache = KubernetesCache()
-        cache.dcsIfNewer(try object(90))
+        cache.updateIfNewer(try object(90))
         let asked = cache.changeCount
         // A watch was faster than the answer.
-        cache.dcsIfNewer(try object(95))
+        cache.updateIfNewer(try object(95))
         let wasOld = !cache.applyResponse(try object(92), changeCountAtRequest: asked)
         #expect(wasOld && cache["x"]?.version == KeyVersion(95))
         let wentBack = cache.applyResponse(try object(20), changeCountAtRequest: cache.changeCount)
@@ -131,10 +131,10 @@ import Testing
 
     @Test func `of a long history the newest part is kept, and the configuration has room`() async throws {
         let all = history(9000)
-        let kept = all.newest(within: 1000)
+        let kept = all.newestRows(fittingInBytes: 1000)
         #expect((8...13).contains(kept.rows.count))
         #expect(kept.rows.last == all.rows.last)
-        #expect(history(3).newest(within: 1000) == history(3))
+        #expect(history(3).newestRows(fittingInBytes: 1000) == history(3))
 
         let bench = try await StoreBench(.configMaps)
         let a = try await bench.store("a")

@@ -112,21 +112,21 @@ import Testing
 
     @Test func theNewerVersionWinsWhateverComesFirst() {
         var cache = KubernetesCache()
-        let sets = [5, 4, 5, 10].map { cache.dcsIfNewer(object("x", $0, ["v": "\($0)"])) }
+        let sets = [5, 4, 5, 10].map { cache.updateIfNewer(object("x", $0, ["v": "\($0)"])) }
         #expect(sets == [true, false, false, true])
         #expect(cache["x"]?.annotations["v"] == "10")
         let removals = [9, 11].map { cache.remove("x", at: KeyVersion($0)) }
         #expect(removals == [false, true])
         // A late answer does not bring it back, a new object of the name does.
-        let later = [10, 12].map { cache.dcsIfNewer(object("x", $0)) }
+        let later = [10, 12].map { cache.updateIfNewer(object("x", $0)) }
         #expect(later == [false, true])
     }
 
     @Test func aListShowsWhatIsGoneButNotWhatCameSince() throws {
         var cache = KubernetesCache()
-        cache.dcsIfNewer(object("old", 3))
+        cache.updateIfNewer(object("old", 3))
         let asked = cache.changeCount
-        cache.dcsIfNewer(object("own", 9))
+        cache.updateIfNewer(object("own", 9))
         let list = try #require(KubernetesList(["metadata": ["resourceVersion": "7"], "items": []]))
         let showsNews = cache.replace(with: list, changeCountAtRequest: asked)
         #expect(showsNews)
@@ -187,14 +187,14 @@ import Testing
             [names.configurationObjectName, names.failoverObjectName, names.syncObjectName] == [
                 "demo-config", "demo-failover", "demo-sync",
             ])
-        #expect(names.selector == "application=patroni,cluster-name=demo")
+        #expect(names.clusterLabelSelector == "application=patroni,cluster-name=demo")
         #expect(names.lockResource == .configmaps)
         settings.usesEndpoints = true
         names = KubernetesNames(ClusterID(namespace: "", scope: "demo", citusGroup: 2), settings: settings)
         #expect(names.lockName == "demo-2")
         #expect(names.syncObjectName == "demo-2-sync")
         // The group is on the objects, and not in the question.
-        #expect(names.selector == "application=patroni,cluster-name=demo")
+        #expect(names.clusterLabelSelector == "application=patroni,cluster-name=demo")
         #expect(names.labels.last == KubernetesLabel("citus-group", "2"))
         #expect(!names.belongsToCitusGroup(object("p", 1, labels: ["citus-group": "0"])))
         #expect(names.belongsToCitusGroup(object("p", 1, labels: ["citus-group": "2"])))
@@ -219,7 +219,7 @@ import Testing
 
     @Test func anAPIServerIsKeptWhileItIsListedAndLeftWhenItIsNot() {
         let service = KubernetesServer(url: "https://10.96.0.1:443")
-        var servers = KubernetesServers(service: service, bypasses: true)
+        var servers = KubernetesServers(serviceAddress: service, bypasses: true)
         #expect(servers.isRefreshDue(at: at(0), after: .seconds(9)))
         let both = [KubernetesServers.Address(ip: "1.1.1.1", port: 6443), .init(ip: "2.2.2.2", port: 6443)]
         servers.update(both, certificateName: "kubernetes.default.svc", startingAt: 3, at: at(0))

@@ -139,16 +139,16 @@ struct KubernetesReconcileTests {
     @Test(arguments: [false, true]) func `a watch waits for Retry-After`(inErrorEvent: Bool) async throws {
         let setup = try await Setup(.configMaps)
         if !inErrorEvent { setup.server.add(.throttle(retryAfter: 1), on: .watch("pods"), times: 1) }
-        var start = SystemTime().now
+        var start = SystemClock().now
         _ = try await setup.store.readCluster(by: setup.bench.soon())
         if inErrorEvent {
             #expect(try await setup.eventually { setup.server.watchCount == 2 })
-            start = SystemTime().now
+            start = SystemClock().now
             setup.server.sendToWatches(
                 #"{"type":"ERROR","object":{"code":429,"details":{"retryAfterSeconds":1}}}"# + "\n")
         }
         #expect(try await setup.eventually { setup.server.requests(.watch("pods")).count >= 2 })
-        #expect(SystemTime().now - start >= .seconds(1))
+        #expect(SystemClock().now - start >= .seconds(1))
         await setup.store.close()
     }
 

@@ -28,7 +28,7 @@ final class LosingProxy: Sendable {
     /// The request that is to be lost has not come yet.
     var isWaiting: Bool { handler.state.withLock { $0.losing != nil } }
     var lost: Int { handler.state.withLock { $0.lost } }
-    func stop() async { await server.stop(by: SystemTime().now + .seconds(1)) }
+    func stop() async { await server.stop(by: SystemClock().now + .seconds(1)) }
 
     private final class Handler: RequestHandler {
         let target: Int
@@ -58,7 +58,7 @@ final class LosingProxy: Sendable {
             // Whoever asked may be gone by then.
             let answer = await Task { [client] in
                 if let delay, delay > .zero { try? await Task.sleep(for: delay) }
-                return try? await client.send(out, by: SystemTime().now + .seconds(60))
+                return try? await client.send(out, by: SystemClock().now + .seconds(60))
             }.value
             guard let answer else { return .text(502, "no answer") }
             if delay != nil {

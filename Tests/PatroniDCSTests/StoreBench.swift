@@ -47,7 +47,7 @@ enum StoreKind: String, CaseIterable, Sendable {
 final class StoreBench: Sendable {
     let settings: DCSSettings
     let scope: String
-    let time = SystemTime()
+    let time = SystemClock()
     /// Servers of our own, when the test stops them.
     let etcd: EtcdServers?
     private let consul: ConsulAgent?
@@ -57,7 +57,7 @@ final class StoreBench: Sendable {
     private let stretch = Patience.stretch
 
     init(_ kind: StoreKind, ownServers: Int? = nil) async throws {
-        scope = "test-\(SystemTime().now.nanoseconds)"
+        scope = "test-\(SystemClock().now.nanoseconds)"
         consul =
             kind != .consul ? nil : ownServers == nil ? try await ConsulAgent.shared.value : try await ConsulAgent()
         zookeeper =
@@ -143,7 +143,7 @@ final class StoreBench: Sendable {
         logger.logLevel = .critical
         if let kubernetes, !isControl { try await kubernetes.makePod(name.text, scope: scope, group: group) }
         let store = try DCSFactory.make(
-            configuration: configuration(name, settings, group: group), isControl: isControl, time: time,
+            configuration: configuration(name, settings, group: group), isControlClient: isControl, time: time,
             logger: logger,
             environment: try kubernetes?.environment(isControl ? "administrator" : name.text) ?? [:])
         await store.apply(DCSTimings(ttl: ttl, loopWait: loopWait, retryTimeout: .seconds(5)))
@@ -281,8 +281,8 @@ final class NewsReader: Sendable {
 
     /// Waits until `change` was heard of.
     func heard(_ change: DCSChange, within seconds: Double = 100) async -> Bool {
-        let end = SystemTime().now + .seconds(seconds)
-        while SystemTime().now < end {
+        let end = SystemClock().now + .seconds(seconds)
+        while SystemClock().now < end {
             if news.contains(change) { return true }
             try? await Task.sleep(for: .milliseconds(2))
         }

@@ -13,7 +13,7 @@ import Testing
 @testable import PatroniDCS
 
 @Suite("What preflight asks of a store", .fewAtATime) struct StoreProbeTests {
-    private let time = SystemTime()
+    private let time = SystemClock()
 
     private func probe(
         _ server: KubernetesTestServer, within seconds: Int = 60,

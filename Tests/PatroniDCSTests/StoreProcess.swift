@@ -38,9 +38,9 @@ struct StoreProcess {
     }
 
     private func waitUntilStopped(_ pid: Int32) {
-        let end = SystemTime().now + .seconds(60)
-        while SystemTime().now < end {
-            let threads = (try? FileReading.names(in: FilePath("/proc/\(pid)/task"))) ?? []
+        let end = SystemClock().now + .seconds(60)
+        while SystemClock().now < end {
+            let threads = (try? FileReading.entryNames(in: FilePath("/proc/\(pid)/task"))) ?? []
             let isStopped = threads.allSatisfy { thread in
                 guard let stat = try? FileReading.text(FilePath("/proc/\(pid)/task/\(thread)/stat")) else {
                     return true

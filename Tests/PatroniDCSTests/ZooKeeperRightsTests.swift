@@ -30,7 +30,7 @@ struct ZooKeeperRightsTests {
             message.writeString(name)
         }
         message.writeInt32(-1)
-        let answer = try await line.exchange([message.bytes], by: SystemTime().now + .seconds(60))[0]
+        let answer = try await line.exchange([message.bytes], by: SystemClock().now + .seconds(60))[0]
         var reader = ZooKeeperWireReader(answer)
         _ = (try reader.readInt32(), try reader.readInt64())
         #expect(try reader.readInt32() == 0)
@@ -39,7 +39,7 @@ struct ZooKeeperRightsTests {
     @Test func `a member leads below a root and a namespace that it may not read`() async throws {
         let bench = try await StoreBench(.zookeeper, ownServers: 1)
         let servers = try #require(bench.zookeeper)
-        let time = SystemTime()
+        let time = SystemClock()
         let line = try await ZooKeeperChannel.open(
             to: servers.endpoints[0], MessageConnector(tls: nil), by: time.now + .seconds(60), time: time)
         let admin = try #require(

@@ -100,7 +100,7 @@ final class ZooKeeperServers: Sendable {
     }
 
     func waitUntilServing(_ endpoint: Endpoint) async throws {
-        let time = SystemTime()
+        let time = SystemClock()
         let connector = try MessageConnector(tls: certificates?.clientSettings)
         let end = time.now + .seconds(100)
         while time.now < end {

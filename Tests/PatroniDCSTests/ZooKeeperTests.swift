@@ -20,7 +20,7 @@ import Testing
     /// A client of somebody else's, past most of the code under test.
     private func stranger(_ servers: ZooKeeperServers, ttl: Duration = .seconds(60)) async throws -> ZooKeeperConnection
     {
-        let time = SystemTime()
+        let time = SystemClock()
         let line = try await ZooKeeperChannel.open(
             to: servers.endpoints[0], MessageConnector(tls: servers.certificates?.clientSettings),
             by: time.now + .seconds(60),

@@ -52,7 +52,7 @@ private final class EchoServer: Sendable {
 }
 
 @Suite(.fewAtATime) struct ClientConnectionTests {
-    private let deadline = SystemTime().now + .seconds(20 * Patience.stretch)
+    private let deadline = SystemClock().now + .seconds(20 * Patience.stretch)
 
     private func connection(_ http: HTTPTransport, _ server: EchoServer) async throws -> String? {
         try await http.send(HTTPRequest(.get, server.url), by: deadline).header("Connection-Number")

@@ -34,7 +34,7 @@ private final class FixedServer: Sendable {
     }
 }
 
-private func deadline(_ seconds: Double) -> Moment { SystemTime().now + .seconds(seconds * Patience.stretch) }
+private func deadline(_ seconds: Double) -> Moment { SystemClock().now + .seconds(seconds * Patience.stretch) }
 
 @Suite(.fewAtATime) struct ClientTests {
     @Test func nobodyListeningIsSaidAtOnceWithTheAddress() async throws {
@@ -61,23 +61,23 @@ private func deadline(_ seconds: Double) -> Moment { SystemTime().now + .seconds
     @Test func silenceEndsByTheDeadline() async throws {
         let server = try await FixedServer(answering: nil)
         let http = try HTTPTransport()
-        let start = SystemTime().now
+        let start = SystemClock().now
         let failure = await #expect(throws: HTTPFailure.self) {
             _ = try await http.send(HTTPRequest(.get, "http://127.0.0.1:\(server.port)/"), by: start + .seconds(0.3))
         }
         #expect(failure?.wasNotSent == false)
-        #expect(SystemTime().now - start < .seconds(60))
+        #expect(SystemClock().now - start < .seconds(60))
         await server.stop()
     }
 
     @Test func aBodyThatNeverEndsEndsByTheDeadline() async throws {
         let server = try await FixedServer(answering: "HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nabc")
         let http = try HTTPTransport()
-        let start = SystemTime().now
+        let start = SystemClock().now
         await #expect(throws: HTTPFailure.self) {
             _ = try await http.send(HTTPRequest(.get, "http://127.0.0.1:\(server.port)/"), by: start + .seconds(0.3))
         }
-        #expect(SystemTime().now - start < .seconds(60))
+        #expect(SystemClock().now - start < .seconds(60))
         await server.stop()
     }
 

@@ -18,8 +18,8 @@ final class EchoHandler: RequestHandler {
 
     /// Until so many requests for `/held` have come.
     func waitUntilHeld(_ count: Int) async {
-        let deadline = SystemTime().now + .seconds(60)
-        while holding.load(ordering: .relaxed) < count, SystemTime().now < deadline { await pause(.milliseconds(5)) }
+        let deadline = SystemClock().now + .seconds(60)
+        while holding.load(ordering: .relaxed) < count, SystemClock().now < deadline { await pause(.milliseconds(5)) }
     }
 
     func release() { isReleased.withLock { $0 = true } }
@@ -31,11 +31,11 @@ final class EchoHandler: RequestHandler {
 
     func respond(_ request: ServerRequest) async -> ServerResponse {
         if request.path == "/held" { holding.add(1, ordering: .relaxed) }
-        let deadline = SystemTime().now + .seconds(60)
+        let deadline = SystemClock().now + .seconds(60)
         repeat {
             await pause(.milliseconds(20))
         } while request.path == "/held" && !isReleased.withLock { $0 }
-            && SystemTime().now < deadline
+            && SystemClock().now < deadline
         return echo(request)
     }
 
@@ -64,10 +64,10 @@ struct Rig {
         port = await server.port ?? 0
     }
 
-    func stop() async { await server.stop(by: SystemTime().now + .seconds(2)) }
+    func stop() async { await server.stop(by: SystemClock().now + .seconds(2)) }
 }
 
-func pause(_ duration: Duration) async { await SystemTime().sleep(until: SystemTime().now + duration) }
+func pause(_ duration: Duration) async { await SystemClock().sleep(until: SystemClock().now + duration) }
 
 func withServer(
     lookingEvery pause: Duration = .seconds(10), _ change: (inout ServerOptions) -> Void = { _ in },
@@ -127,12 +127,12 @@ final class RawClient: Sendable {
     /// What has arrived once `enough` holds; fails the test after a minute.
     @discardableResult
     func wait(_ sourceLocation: SourceLocation = #_sourceLocation, for enough: (String) -> Bool) async -> String {
-        let deadline = SystemTime().now + .seconds(60)
-        while SystemTime().now < deadline {
+        let deadline = SystemClock().now + .seconds(60)
+        while SystemClock().now < deadline {
             let text = text
             if enough(text) { return text }
             if isClosed, enough(self.text) == false { break }
-            await SystemTime().sleep(until: SystemTime().now + .milliseconds(5))
+            await SystemClock().sleep(until: SystemClock().now + .milliseconds(5))
         }
         let text = text
         if !enough(text) { Issue.record("never came; got: \(text)", sourceLocation: sourceLocation) }
@@ -141,9 +141,9 @@ final class RawClient: Sendable {
 
     /// Everything up to the end of the connection.
     func waitForEnd(_ sourceLocation: SourceLocation = #_sourceLocation) async -> String {
-        let deadline = SystemTime().now + .seconds(60)
-        while !isClosed, SystemTime().now < deadline {
-            await SystemTime().sleep(until: SystemTime().now + .milliseconds(5))
+        let deadline = SystemClock().now + .seconds(60)
+        while !isClosed, SystemClock().now < deadline {
+            await SystemClock().sleep(until: SystemClock().now + .milliseconds(5))
         }
         if !isClosed { Issue.record("the connection stays open", sourceLocation: sourceLocation) }
         return text

@@ -76,7 +76,7 @@ private final class Certificates {
 
 private func get(_ client: HTTPTransport, _ port: Int) async throws -> String {
     let request = HTTPRequest(.get, "https://127.0.0.1:\(port)/at-once")
-    return try await client.send(request, by: SystemTime().now + .seconds(10)).text
+    return try await client.send(request, by: SystemClock().now + .seconds(10)).text
 }
 
 @Suite("HTTP server: TLS", .fewAtATime) struct ServerTLSTests {
@@ -109,7 +109,7 @@ private func get(_ client: HTTPTransport, _ port: Int) async throws -> String {
                 let client = try HTTPTransport(tls: tls, addressOverrides: [host: "127.0.0.1"])
                 let request = HTTPRequest(.get, "https://\(host):\(rig.port)/at-once")
                 do throws(HTTPFailure) {
-                    _ = try await client.send(request, by: SystemTime().now + .seconds(60))
+                    _ = try await client.send(request, by: SystemClock().now + .seconds(60))
                     #expect(accepted.contains(host))
                 } catch {
                     #expect(refused.contains(host), "\(error)")
@@ -128,7 +128,7 @@ private func get(_ client: HTTPTransport, _ port: Int) async throws -> String {
             let client = try HTTPTransport(
                 tls: tls, addressOverrides: ["api.test": "127.0.0.1"], acceptsAddressCertificates: true)
             let request = HTTPRequest(.get, "https://api.test:\(rig.port)/at-once")
-            #expect(try await client.send(request, by: SystemTime().now + .seconds(60)).status == 200)
+            #expect(try await client.send(request, by: SystemClock().now + .seconds(60)).status == 200)
         }
     }
 
@@ -297,8 +297,8 @@ private func get(_ client: HTTPTransport, _ port: Int) async throws -> String {
     }
 
     private func until(_ isSo: () async throws -> Bool) async throws {
-        let end = SystemTime().now + .seconds(60)
-        while SystemTime().now < end {
+        let end = SystemClock().now + .seconds(60)
+        while SystemClock().now < end {
             if (try? await isSo()) == true { return }
             try await Task.sleep(for: .milliseconds(20))
         }

@@ -34,7 +34,7 @@ private final class ScriptedResolver: Sendable {
     ) async throws -> Int {
         var request = HTTPRequest(.get, "http://\(host):\(rig.port)/at-once")
         request.maximumDeadlineExtensionForDNS = allowance
-        return try await http.send(request, by: SystemTime().now + timeout).status
+        return try await http.send(request, by: SystemClock().now + timeout).status
     }
 
     @Test func `a lookup that takes longer than the timeout extends the deadline`() async throws {

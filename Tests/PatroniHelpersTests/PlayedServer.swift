@@ -43,7 +43,7 @@ final class PlayedServer: RequestHandler {
         do { result = .success(try await body("http://127.0.0.1:\(await server.port ?? 0)")) } catch {
             result = .failure(error)
         }
-        await server.stop(by: SystemTime().now + .seconds(2))
+        await server.stop(by: SystemClock().now + .seconds(2))
         return try result.get()
     }
 }

@@ -8,7 +8,7 @@ import Testing
 @testable import PatroniPlatform
 
 @Suite("Fencer") struct FencerTests {
-    let time = SystemTime()
+    let time = SystemClock()
 
     /// A program that PostgreSQL's processes are told by: its name, and where it works.
     func server(in directory: TemporaryDirectory, named name: String = "postgres") throws -> ProcessHandle {
@@ -55,8 +55,8 @@ import Testing
         // It tells when nothing is left.
         let end = time.now + .seconds(30)
         while fencer.lastKill == nil, time.now < end { await time.sleep(until: time.now + .milliseconds(5)) }
-        #expect(fencer.lastKill?.processCount == 2)
-        #expect(fencer.lastKill.map { $0.at >= deadline } == true)
+        #expect(fencer.lastKill?.killedProcessCount == 2)
+        #expect(fencer.lastKill.map { $0.killedAt >= deadline } == true)
         for process in bystanders {
             #expect(!process.hasExited)
             _ = try process.send(SIGKILL)
@@ -96,7 +96,7 @@ import Testing
         #expect(await process.waitForExit(by: time.now + .seconds(30)))
         while second.lastKill == nil, time.now < end { await time.sleep(until: time.now + .milliseconds(5)) }
         let (third, strike) = try Fencer.start(guarding: path)
-        #expect(strike?.processCount == 1)
+        #expect(strike?.killedProcessCount == 1)
         // What was started since has nothing to do with a lease that is long over.
         #expect(third.deadline == nil)
         third.terminate()
@@ -126,7 +126,7 @@ import Testing
         first.setDeadline(time.now)
         let end = time.now + .seconds(30)
         while first.lastKill == nil, time.now < end { await time.sleep(until: time.now + .milliseconds(5)) }
-        #expect(first.lastKill?.processCount == 1)
+        #expect(first.lastKill?.killedProcessCount == 1)
         first.clearLastKill()
         #expect(first.lastKill == nil)
         let (second, earlier) = try Fencer.start(guarding: path)
@@ -196,7 +196,7 @@ import Testing
         }
         let end = time.now + .seconds(30)
         while fencer.lastKill == nil, time.now < end { await time.sleep(until: time.now + .milliseconds(5)) }
-        #expect(fencer.lastKill?.processCount == 3)
+        #expect(fencer.lastKill?.killedProcessCount == 3)
     }
 
     @Test func `a server of another name that it was not told of is known by the titles of its children`() async throws
@@ -223,7 +223,7 @@ import Testing
         defer { fencer.terminate() }
         fencer.setPostmaster(
             FencerSharedMemory.PostmasterIdentity(
-                pid: stranger.pid, startTicks: (stranger.startTicksSinceBoot ?? 0) - 1))
+                pid: stranger.pid, startTicksSinceBoot: (stranger.startTicksSinceBoot ?? 0) - 1))
         #expect(await answer(of: fencer) == false)
         fencer.setDeadline(time.now)
         await time.sleep(until: time.now + .milliseconds(300))

@@ -15,7 +15,7 @@ import Testing
         try AtomicFile.write(FilePath(path + "/a"), "old", mode: 0o644)
         try AtomicFile.write(FilePath(path + "/a"), "new", mode: 0o600)
         #expect(try FileReading.text(FilePath(path + "/a")) == "new")
-        #expect(try FileReading.names(in: FilePath(path)) == ["a"])
+        #expect(try FileReading.entryNames(in: FilePath(path)) == ["a"])
         var info = stat()
         #expect(stat(path + "/a", &info) == 0)
         #expect(info.st_mode & 0o777 == 0o600)
@@ -38,9 +38,9 @@ import Testing
 
     @Test func `a part of a file is read wherever it lies`() throws {
         try AtomicFile.write(FilePath(path + "/a"), Array(0..<100))
-        #expect(try FileReading.part(of: FilePath(path + "/a"), from: 10, count: 3) == [10, 11, 12])
-        #expect(try FileReading.part(of: FilePath(path + "/a"), from: 98, count: 3) == [98, 99])
-        #expect(try FileReading.part(of: FilePath(path + "/a"), from: 200, count: 3).isEmpty)
+        #expect(try FileReading.readRange(of: FilePath(path + "/a"), from: 10, count: 3) == [10, 11, 12])
+        #expect(try FileReading.readRange(of: FilePath(path + "/a"), from: 98, count: 3) == [98, 99])
+        #expect(try FileReading.readRange(of: FilePath(path + "/a"), from: 200, count: 3).isEmpty)
     }
 
     @Test func `removing a tree never leaves it through a link`() throws {
@@ -51,10 +51,10 @@ import Testing
         #expect(symlink(path + "/outside", path + "/tree/a/link") == 0)
         #expect(symlink(path + "/nowhere", path + "/tree/dangling") == 0)
         try FileTree.removeContents(FilePath(path + "/tree"))
-        #expect(try FileReading.names(in: FilePath(path + "/tree")).isEmpty)
+        #expect(try FileReading.entryNames(in: FilePath(path + "/tree")).isEmpty)
         try FileTree.remove(FilePath(path + "/tree"))
         try FileTree.remove(FilePath(path + "/tree"))
-        #expect(try FileReading.names(in: FilePath(path)) == ["outside"])
+        #expect(try FileReading.entryNames(in: FilePath(path)) == ["outside"])
         #expect(try FileReading.text(FilePath(path + "/outside/kept")) == "x")
     }
 
@@ -65,7 +65,7 @@ import Testing
             try AtomicFile.write(FilePath(file), text, policy: .unsynced)
             #expect(try FileReading.text(FilePath(file)) == text)
         }
-        #expect(try FileReading.names(in: FilePath(path)) == ["note"])
+        #expect(try FileReading.entryNames(in: FilePath(path)) == ["note"])
         for makeLink in [link, symlink] {
             try AtomicFile.write(FilePath(path + "/copy"), "kept")
             try DurableFile.remove(FilePath(file))

@@ -26,7 +26,7 @@ import Testing
             heard.problems.withLock { $0.append(problem) }
         }
         defer {
-            for name in (try? FileReading.names(in: FilePath(directory))) ?? [] { unlink("\(directory)/\(name)") }
+            for name in (try? FileReading.entryNames(in: FilePath(directory))) ?? [] { unlink("\(directory)/\(name)") }
             rmdir(directory)
         }
         try body(file, path, heard)
@@ -34,7 +34,7 @@ import Testing
 
     private func put(_ file: RotatingLineFile, _ lines: String...) {
         for line in lines { file.write { line } }
-        file.flush(by: SystemTime().now + .seconds(100))
+        file.flush(by: SystemClock().now + .seconds(100))
     }
 
     @Test func `lines are appended to what is there`() throws {
@@ -102,7 +102,7 @@ import Testing
                 Issue.record("a line was made for nobody")
                 return nil
             }
-            file.flush(by: SystemTime().now + .seconds(1))
+            file.flush(by: SystemClock().now + .seconds(1))
             #expect(!FileReading.exists(FilePath(path)))
         }
     }
@@ -118,7 +118,7 @@ import Testing
             begun.wait()
             for number in 1...1000 { file.write { "\(number)" } }
             gate.signal()
-            file.flush(by: SystemTime().now + .seconds(100))
+            file.flush(by: SystemClock().now + .seconds(100))
             put(file, "last")
             let lines = try FileReading.text(FilePath(path)).split(separator: "\n")
             #expect(lines.count == 1 + 256 + 1 && lines.last == "last")

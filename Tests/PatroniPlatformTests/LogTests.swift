@@ -87,9 +87,9 @@ import Testing
         logger.logLevel = .info
         for number in 0..<lines {
             logger.info("\(text) \(number)")
-            if number % 50 == 49 { writer.flush(by: SystemTime().now + .seconds(100)) }
+            if number % 50 == 49 { writer.flush(by: SystemClock().now + .seconds(100)) }
         }
-        writer.flush(by: SystemTime().now + .seconds(100))
+        writer.flush(by: SystemClock().now + .seconds(100))
         var result: [String: String] = [:]
         for name in ["patroni.log"] + (1...9).map({ "patroni.log.\($0)" }) {
             let path = directory + "/" + name
@@ -150,7 +150,7 @@ import Testing
             text += String(decoding: buffer[..<count], as: UTF8.self)
         }
         #expect(text.contains("line 3") && !text.contains("line 4"))
-        writer.flush(by: SystemTime().now + .seconds(100))
+        writer.flush(by: SystemClock().now + .seconds(100))
         #expect(writer.backlog == LogBacklog())
         close(reader)
         unlink(path)

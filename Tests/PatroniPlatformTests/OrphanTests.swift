@@ -13,13 +13,13 @@ import Testing
         let entry = ProcessTable.entry(process.pid)
         #expect(try process.send(SIGTERM))
         #expect(entry?.sessionID == process.pid && entry?.parentPID != SystemInfo.processID)
-        #expect(await process.waitForExit(by: SystemTime().now + .seconds(30)))
+        #expect(await process.waitForExit(by: SystemClock().now + .seconds(30)))
     }
 
     @Test func `an orphan that exits at once still has a handle`() async throws {
         for _ in 0..<50 {
             let process = try DetachedProcess.startOrphan("/bin/false", [], environment: [:])
-            #expect(await process.waitForExit(by: SystemTime().now + .seconds(30)))
+            #expect(await process.waitForExit(by: SystemClock().now + .seconds(30)))
         }
     }
 

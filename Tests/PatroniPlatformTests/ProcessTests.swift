@@ -11,7 +11,7 @@ import Testing
 @testable import PatroniPlatform
 
 @Suite("Processes", .fewAtATime) struct ProcessTests {
-    let time = SystemTime()
+    let time = SystemClock()
 
     func start(_ words: String...) throws -> ProcessHandle {
         let executable = try #require(SystemInfo.findExecutable(words[0]))
@@ -32,7 +32,7 @@ import Testing
         let process = try start("sh", "-c", "exit 3")
         #expect(await process.waitForExit(by: time.now + .seconds(100)))
         #expect(process.hasExited)
-        #expect(process.exitStatus == 3 << 8)
+        #expect(process.waitStatus == 3 << 8)
         #expect(ProcessTable.entry(process.pid) == nil)
         #expect(ProcessHandle(pid: process.pid) == nil)
     }
@@ -44,7 +44,7 @@ import Testing
         #expect(time.now >= end)
         #expect(try process.send(SIGKILL))
         #expect(await process.waitForExit(by: time.now + .seconds(100)))
-        #expect(process.exitStatus == SIGKILL)
+        #expect(process.waitStatus == SIGKILL)
         #expect(try process.send(SIGKILL) == false)
     }
 
@@ -61,7 +61,7 @@ import Testing
         #expect(try process.send(SIGTERM))
         await ended
         #expect(process.hasExited)
-        #expect(process.exitStatus == nil)
+        #expect(process.waitStatus == nil)
     }
 
     @Test func `a cancelled wait returns`() async throws {

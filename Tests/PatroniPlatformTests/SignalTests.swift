@@ -24,7 +24,7 @@ import Testing
         let process = try DetachedProcess.start(program, ["60"], environment: [:])
         #expect(try process.send(SIGUSR2))
         await process.waitForExit()
-        #expect(process.exitStatus == SIGUSR2)
+        #expect(process.waitStatus == SIGUSR2)
         withExtendedLifetime(stream) {}
     }
 }

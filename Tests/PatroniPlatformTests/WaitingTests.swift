@@ -9,7 +9,7 @@ import Testing
 @testable import PatroniPlatform
 
 @Suite struct WaitingTests {
-    let time = SystemTime()
+    let time = SystemClock()
 
     @Test func `what does not end is left alone at the deadline and called off`() async {
         let end = time.now + .milliseconds(50)

@@ -47,8 +47,8 @@ import Testing
 
                     """)
             let files = member.server.files
-            for path in [files.mainConfigurationFile, files.baseConfiguration, files.hostBasedAuthentication] {
-                #expect(FileReading.exists(path) && FileReading.exists(files.backup(of: path)), "\(path)")
+            for path in [files.mainConfigurationFile, files.baseConfigurationFile, files.hbaFile] {
+                #expect(FileReading.exists(path) && FileReading.exists(files.backupPath(of: path)), "\(path)")
                 #expect(ServerFileWriter.permissions(path) == 0o600)
             }
             #expect(!FileReading.exists(member.server.settings.passfile.appendingSuffix(".initdb")))
@@ -135,7 +135,7 @@ import Testing
             #expect(try await member.value("SELECT id FROM kept") == "1")
             // What the restored cluster had is what the configuration says here; the open door is nowhere left.
             let files = member.server.files
-            for path in [files.hostBasedAuthentication, files.backup(of: files.hostBasedAuthentication)] {
+            for path in [files.hbaFile, files.backupPath(of: files.hbaFile)] {
                 let text = try FileReading.text(path)
                 #expect(text.contains("scram-sha-256") && !text.contains("samehost"), "\(path)")
             }
@@ -186,8 +186,8 @@ import Testing
             try await DataDirectoryRemoval.remove(FilePath(data))
                 == .removedLeavingOtherFiles(["\(root)/space/other is not of this database and stays"]))
         #expect(!FileReading.exists(FilePath(data)))
-        #expect(try FileReading.names(in: FilePath("\(root)/wal")) == [])
-        #expect(try FileReading.names(in: FilePath("\(root)/space")) == ["other"])
+        #expect(try FileReading.entryNames(in: FilePath("\(root)/wal")) == [])
+        #expect(try FileReading.entryNames(in: FilePath("\(root)/space")) == ["other"])
         try FileTree.remove(FilePath(root))
     }
 
@@ -197,7 +197,7 @@ import Testing
         _ = try await DataDirectoryRemoval.moveAside(FilePath(data))
         #expect(FileReading.linkTarget(FilePath("\(data).failed/pg_wal"))?.string == "\(root)/wal/.failed")
         #expect(FileReading.exists(FilePath("\(data).failed/pg_wal/000000010000000000000001")))
-        #expect(try FileReading.names(in: FilePath("\(root)/wal")).sorted() == [".failed", "lost+found"])
+        #expect(try FileReading.entryNames(in: FilePath("\(root)/wal")).sorted() == [".failed", "lost+found"])
         try FileTree.remove(FilePath(root))
     }
 
@@ -209,7 +209,7 @@ import Testing
         #expect(FileReading.linkTarget(FilePath("\(data).failed/pg_wal"))?.string == "\(root)/wal.failed")
         #expect(FileReading.exists(FilePath("\(data).failed/pg_wal/000000010000000000000001")))
         #expect(FileReading.exists(FilePath("\(data).failed/pg_tblspc/16384/PG_15_202209061")))
-        #expect(try FileReading.names(in: FilePath("\(root)/space")) == ["other"])
+        #expect(try FileReading.entryNames(in: FilePath("\(root)/space")) == ["other"])
         try FileTree.remove(FilePath(root))
     }
 

@@ -55,7 +55,7 @@ private func layOut(_ entries: [String]) throws -> String {
             let reader = ControlDataReader(dataDirectory: FilePath("\(root)/data"), binaries: installedPrograms)
             #expect(await reader.inspect(by: soon()) == .empty)
             #expect(try await DataDirectoryRemoval.remove(FilePath("\(root)/data")) == .removed)
-            #expect(try FileReading.names(in: FilePath(root)) == [])
+            #expect(try FileReading.entryNames(in: FilePath(root)) == [])
         }
         try FileTree.remove(FilePath(root))
     }
@@ -101,8 +101,8 @@ private func layOut(_ entries: [String]) throws -> String {
         ])
         let outcome = try await DataDirectoryRemoval.remove(FilePath("\(root)/data"))
         #expect(outcome.warnings.count == 2, "\(outcome)")
-        #expect(try FileReading.names(in: FilePath("\(root)/space")) == ["PG_14_1", "mine"])
-        #expect(try FileReading.names(in: FilePath("\(root)/wal")) == ["notes"])
+        #expect(try FileReading.entryNames(in: FilePath("\(root)/space")) == ["PG_14_1", "mine"])
+        #expect(try FileReading.entryNames(in: FilePath("\(root)/wal")) == ["notes"])
         try FileTree.remove(FilePath(root))
     }
 
@@ -111,16 +111,16 @@ private func layOut(_ entries: [String]) throws -> String {
         try CloneMarker(directories: [ExternalDirectory(kind: .tablespace, path: FilePath("\(root)/space"))]).write(
             FilePath("\(root)/data"))
         #expect(try await DataDirectoryRemoval.remove(FilePath("\(root)/data")) == .removed)
-        #expect(try FileReading.names(in: FilePath("\(root)/space")) == [])
+        #expect(try FileReading.entryNames(in: FilePath("\(root)/space")) == [])
         #expect(FileReading.exists(FilePath("\(root)/far/PG_15_1/5/1")), "of that one nothing was said")
-        #expect(try FileReading.names(in: FilePath(root)) == ["far", "space"])
+        #expect(try FileReading.entryNames(in: FilePath(root)) == ["far", "space"])
         try FileTree.remove(FilePath(root))
     }
 }
 
 /// Five seconds between two attempts are an operator's; these tests have other things to do.
 private struct BrieflySleepingTime: TimeSource {
-    private let real = SystemTime()
+    private let real = SystemClock()
     var now: Moment { real.now }
     var wallTime: WallTime { real.wallTime }
     func sleep(until deadline: Moment) async {}
@@ -173,7 +173,7 @@ private struct BrieflySleepingTime: TimeSource {
             try await two.clone(from: one)
             try await two.startFollowing(one)
             try await two.catchUp(with: one)
-            #expect(try await two.value("SHOW hba_file") == two.server.files.hostBasedAuthentication.string)
+            #expect(try await two.value("SHOW hba_file") == two.server.files.hbaFile.string)
             // Somebody has emptied it: the data directory has copies.
             try await two.stop()
             try FileTree.remove(two.server.files.configurationDirectory)
@@ -190,8 +190,8 @@ private struct BrieflySleepingTime: TimeSource {
             other.settings.hbaLines = ["local all all trust"]
             other.settings.identLines = ["m a b"]
             #expect(try await ServerConfiguration(other).applyAuthenticationFiles(one.parameters))
-            #expect(try FileReading.text(other.files.hostBasedAuthentication).hasSuffix("!\nlocal all all trust\n"))
-            #expect(try FileReading.text(other.files.identityMap).hasSuffix("!\nm a b\n"))
+            #expect(try FileReading.text(other.files.hbaFile).hasSuffix("!\nlocal all all trust\n"))
+            #expect(try FileReading.text(other.files.identFile).hasSuffix("!\nm a b\n"))
         }
     }
 }

@@ -23,7 +23,7 @@ import Testing
     @Test(arguments: [UInt32(0o2770), 0o2775, 0o775, 0o777, 0o701, 0o2771, 0o500])
     func `a directory that fsGroup has opened is private again`(mode: UInt32) throws {
         try withDirectory(mode: mode) { path in
-            let owner = try #require(try FileOwnership.of(FilePath(path))).user
+            let owner = try #require(try FileOwnership.of(FilePath(path))).userID
             let correction = try #require(try DataDirectoryAccess.correctMode(FilePath(path), user: owner))
             #expect(correction.from == mode)
             #expect(correction.to & 0o777 == 0o700)
@@ -35,7 +35,7 @@ import Testing
         for mode in [UInt32(0o700), 0o750, 0o2750, 0o2700] {
             #expect(DataDirectoryAccess.isModeAcceptedByPostgres(mode))
             try withDirectory(mode: mode) { path in
-                let owner = try #require(try FileOwnership.of(FilePath(path))).user
+                let owner = try #require(try FileOwnership.of(FilePath(path))).userID
                 #expect(try DataDirectoryAccess.correctMode(FilePath(path), user: owner) == nil)
                 #expect(try FileOwnership.of(FilePath(path))?.mode == mode)
             }
@@ -44,7 +44,7 @@ import Testing
 
     @Test func `somebody else's directory is explained, with what to do`() throws {
         try withDirectory(mode: 0o2770) { path in
-            let owner = try #require(try FileOwnership.of(FilePath(path))).user
+            let owner = try #require(try FileOwnership.of(FilePath(path))).userID
             let error = #expect(throws: DataDirectoryAccessError.self) {
                 try DataDirectoryAccess.correctMode(FilePath(path), user: owner + 1)
             }

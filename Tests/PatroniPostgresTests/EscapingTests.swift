@@ -25,7 +25,7 @@ import Testing
             try await member.bootstrap()
             let file = member.directory + "/values.conf"
             let include = "include \(ConfigurationText.quoted(file))\n"
-            try AtomicFile.write(member.server.files.baseConfiguration, include, mode: 0o644)
+            try AtomicFile.write(member.server.files.baseConfigurationFile, include, mode: 0o644)
             for text in Self.texts + ["a\r\nb"] {
                 #expect(bytes(try await member.value("SELECT \(SQLQuoting.literal(text))")) == bytes(text))
                 let column = "SELECT json_object_keys(to_json(t)) FROM (SELECT 1 AS \(SQLQuoting.identifier(text))) t"
@@ -56,7 +56,7 @@ import Testing
                 var settings = member.server.settings
                 settings.superuser.username = name
                 try AtomicFile.write(
-                    member.server.files.hostBasedAuthentication, HostBasedAuthentication.trustRules(settings),
+                    member.server.files.hbaFile, HostBasedAuthentication.trustRules(settings),
                     mode: 0o644)
                 let rules = try await member.value(
                     "SELECT count(*) FROM pg_hba_file_rules WHERE user_name = ARRAY[\(SQLQuoting.literal(name))]")

@@ -52,7 +52,7 @@ import Testing
     }
 
     private func histories(in archive: String) throws -> [String] {
-        try FileReading.names(in: FilePath(archive)).filter(OfflineWALArchiver.isHistoryFileName)
+        try FileReading.entryNames(in: FilePath(archive)).filter(OfflineWALArchiver.isHistoryFileName)
     }
 
     @Test func `a restore to the latest timeline gets past the numbers that were left out`() async throws {
@@ -131,7 +131,7 @@ import Testing
         try await body(OfflineWALArchiver(files: ServerFiles(settings), binaries: programs, logger: testLogger))
     }
 
-    private func marks() throws -> [String] { try FileReading.names(in: FilePath(data + "/pg_wal/archive_status")) }
+    private func marks() throws -> [String] { try FileReading.entryNames(in: FilePath(data + "/pg_wal/archive_status")) }
 
     @Test func `an archive that does not answer is not waited for again`() async throws {
         try await withWaitingFiles { archiving in

@@ -56,7 +56,7 @@ import Testing
         // A build may lack some: lz4, for instance.
         case .enumeration(let known):
             return row["vartype"] == "enum" ? Set(words).isSubset(of: known) : rule.name == "recovery_target"
-        case .boolOrWord(let known):
+        case .boolOrKeyword(let known):
             return row["vartype"] == "enum" && Set(words).isSubset(of: known + ["on", "off"])
         case .text: return row["vartype"] == "string"
         }

@@ -50,7 +50,7 @@ import Testing
             try await server.write(path, lines.joined(separator: "\n"))
             #expect(await attached(server) == postmaster.pid)
             // And a disk that doesn't answer keeps the file.
-            #expect(PidOwner.searchProcessTable(FilePath(server.data)) == .postmaster(postmaster.pid))
+            #expect(PIDStatus.searchProcessTable(FilePath(server.data)) == .postmaster(postmaster.pid))
             try await server.write(path, text)
 
             // What is left of a renamed server is found, too.
@@ -83,7 +83,7 @@ import Testing
                 try await eventually("it works there") { ProcessTable.entry(stranger.pid)?.name == "sleep" }
                 let file = try #require(PostmasterFile("\(stranger.pid)\n\(server.data)\n1000\n"))
                 #expect(
-                    file.identifyPIDOwner(in: FilePath(server.data), programName: "postgres")
+                    file.pidStatus(in: FilePath(server.data), programName: "postgres")
                         == .reusedByUnrelatedProcess(isElsewhere: isElsewhere))
                 try await server.write(server.data + "/postmaster.pid", "\(stranger.pid)\n\(server.data)\n1000\n")
                 #expect(await attached(server) == nil)
@@ -99,7 +99,7 @@ import Testing
 
     @Test func `a file that can't be read in time is no sign that nothing runs`() async throws {
         let search = await Postmaster.find(
-            dataDirectory: "/tmp/there-is-none", binaries: installedPrograms, by: SystemTime().now - .seconds(1))
+            dataDirectory: "/tmp/there-is-none", binaries: installedPrograms, by: SystemClock().now - .seconds(1))
         guard case .inconclusive = search else {
             Issue.record("\(search)")
             return

@@ -41,7 +41,7 @@ import Testing
         try await withServer { server in
             let postmaster = try await server.start()
             await postmaster.suspend()
-            #expect(await !postmaster.resume(before: SystemTime().now))
+            #expect(await !postmaster.resume(before: SystemClock().now))
             #expect(ProcessTable.entry(postmaster.pid)?.isSuspended == true)
             #expect(!ProcessTable.children(of: postmaster.pid).contains { !$0.isSuspended })
             #expect(await postmaster.resume(before: soon()))

@@ -15,7 +15,7 @@ import Testing
     /// Notes at every look at the clock, which is a look at the lease, whether the file is there.
     private final class Witness: TimeSource {
         let path: String
-        let real = SystemTime()
+        let real = SystemClock()
         /// The lease ends when the file appears.
         let endsLease: JobToken?
         private let seen = Mutex<[Bool]>([])

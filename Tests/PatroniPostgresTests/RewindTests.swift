@@ -109,7 +109,7 @@ import Testing
             try await three.crash()
             #expect(try await three.control.read(by: soon()).state == .inArchiveRecovery)
             // A typo is no reason to give the data up.
-            let file = three.server.files.baseConfiguration
+            let file = three.server.files.baseConfigurationFile
             _ = try await three.programs.run("sh", ["-c", "echo 'shared_bufers = 1' >>'\(file)'"], by: soon())
             guard case .postponed(let why) = await three.rewind.run(from: ServerAddress(two.endpoint), by: soon(60))
             else {
@@ -280,7 +280,7 @@ import Testing
             try FileTree.create(FilePath(archive), mode: 0o777)
             try await makeReadable(archive)
             #expect(await member.rewind.recoverInSingleUserMode(by: soon(60)) == nil)
-            #expect(!(try FileReading.names(in: FilePath(archive))).isEmpty)
+            #expect(!(try FileReading.entryNames(in: FilePath(archive))).isEmpty)
             try await member.startAsPrimary()
             #expect(try await member.value("SELECT id FROM t") == "1")
         }

@@ -25,14 +25,14 @@ import Testing
     }
 
     private static func until(_ isTrue: () async -> Bool) async {
-        let end = SystemTime().now + .seconds(100)
-        while await !isTrue(), SystemTime().now < end {
-            await SystemTime().sleep(until: SystemTime().now + .milliseconds(20))
+        let end = SystemClock().now + .seconds(100)
+        while await !isTrue(), SystemClock().now < end {
+            await SystemClock().sleep(until: SystemClock().now + .milliseconds(20))
         }
     }
 
     private static func find(_ directory: String) async -> OrphanedTool? {
-        await OrphanedTool.find(workingOn: FilePath(directory), programs, by: SystemTime().now + .seconds(100))
+        await OrphanedTool.find(workingOn: FilePath(directory), programs, by: SystemClock().now + .seconds(100))
     }
 
     @Test func `a copy that goes on is waited for`() async throws {

@@ -12,7 +12,7 @@ import Testing
 
 @testable import PatroniPostgres
 
-let time = SystemTime()
+let time = SystemClock()
 
 /// On a crowded machine it is later.
 func soon(_ seconds: Double = 60) -> Moment { time.now + .seconds(seconds * Patience.stretch) }
@@ -179,7 +179,7 @@ extension Postmaster {
         dataDirectory: String, programs: PostgresBinaries, by deadline: Moment
     ) async -> Postmaster? {
         let search = await find(
-            dataDirectory: FilePath(dataDirectory), binaries: programs, by: deadline, time: SystemTime())
+            dataDirectory: FilePath(dataDirectory), binaries: programs, by: deadline, time: SystemClock())
         return if case .found(let postmaster) = search { postmaster } else { nil }
     }
 

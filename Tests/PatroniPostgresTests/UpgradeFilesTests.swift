@@ -81,7 +81,7 @@ import Testing
                 logDirectories: [layout.dataDirectory.appending("log")])
             for _ in 0..<2 { try files.copy() }
             #expect(
-                try FileReading.names(in: layout.newClusterStagingDirectory)
+                try FileReading.entryNames(in: layout.newClusterStagingDirectory)
                     == ["PG_VERSION", "admins", "log", "patroni.crt", "pg_hba.conf", "tls"])
             #expect(FileReading.linkTarget(FilePath("\(layout.newClusterStagingDirectory)/pg_hba.conf")) == "../rules")
             #expect(
@@ -131,7 +131,7 @@ import Testing
             #expect(try converted.swapIntoPlace(in: layout, binaries: "/usr/15/bin") == retired)
             #expect(text(root, "data/PG_VERSION") == "17\n" && text(retired, "PG_VERSION") == "15\n")
             #expect(FileReading.linkTarget(FilePath("\(root)/data/pg_wal")) == wal)
-            #expect(try FileReading.names(in: wal) == [new, "notes"] && text(retired, "pg_wal/\(old)") == "old")
+            #expect(try FileReading.entryNames(in: wal) == [new, "notes"] && text(retired, "pg_wal/\(old)") == "old")
             #expect(!FileReading.exists(layout.workspace.path))
             #expect(
                 BinDirectoryOverride.read(forDataDirectory: FilePath("\(root)/data"))
@@ -154,11 +154,11 @@ import Testing
             try write(["data/global/pg_control.old": "old"], in: root)
             try converted(root).write(in: layout)
             try DurableFile.move(layout.dataDirectory, to: FilePath("\(root)/aside"))
-            await #expect(throws: (any Error).self) { try await layout.rollBack(time: SystemTime()) }
+            await #expect(throws: (any Error).self) { try await layout.rollBack(time: SystemClock()) }
             #expect(text(layout.newClusterStagingDirectory, "PG_VERSION") == "17\n")
             try DurableFile.move(FilePath("\(root)/aside"), to: layout.dataDirectory)
-            try await layout.rollBack(time: SystemTime())
-            #expect(try FileReading.names(in: root) == ["data"] && text(root, "data/global/pg_control") == "old")
+            try await layout.rollBack(time: SystemClock())
+            #expect(try FileReading.entryNames(in: root) == ["data"] && text(root, "data/global/pg_control") == "old")
         }
     }
 
@@ -172,7 +172,7 @@ import Testing
                 environment: [UpgradeWorkspace.processMarkerEnvironmentVariable: layout.workspace.path.string]
             )
             defer { _ = try? tool.send(SIGKILL) }
-            try await layout.workspace.terminateProcesses(on: [layout.dataDirectory], time: SystemTime())
+            try await layout.workspace.terminateProcesses(on: [layout.dataDirectory], time: SystemClock())
             #expect(tool.hasExited && !reader.hasExited)
         }
     }

@@ -18,7 +18,7 @@ import Testing
         let serving: Task<Void, any Error>
         var place: Endpoint { Endpoint(host: "127.0.0.1", port: machine.layout.ports.joinService) }
 
-        init(time: any TimeSource = SystemTime()) async throws {
+        init(time: any TimeSource = SystemClock()) async throws {
             machine = try await TestMachine(1, time: time)
             token = try await TokenFile(host: machine.host).add(lifetime: .seconds(3600)).token
             let door = JoinServer(machine.host) { isWitness, client in
@@ -26,7 +26,7 @@ import Testing
             }
             let opened = PendingValue<Bool>()
             serving = Task { try await door.serve(at: "127.0.0.1") { opened.resolve(true) } }
-            try #require(await opened.value(by: SystemTime().now + .seconds(60), time: SystemTime()) == true)
+            try #require(await opened.value(by: SystemClock().now + .seconds(60), time: SystemClock()) == true)
         }
 
         deinit { serving.cancel() }
@@ -41,19 +41,19 @@ import Testing
             tls.verifiesServer = false
             let headers = word.map { [(name: "Authorization", value: "Bearer \($0)")] } ?? []
             let request = HTTPRequest(.get, "https://\(place)/\(path)", headers: headers)
-            return try await HTTPTransport(tls: tls).send(request, by: SystemTime().now + .seconds(60))
+            return try await HTTPTransport(tls: tls).send(request, by: SystemClock().now + .seconds(60))
         }
     }
 
     /// A clock that moves only when the test says so.
     private final class StillTime: TimeSource {
         private let passed = Mutex(Duration.zero)
-        private let start = (SystemTime().now, SystemTime().wallTime)
+        private let start = (SystemClock().now, SystemClock().wallTime)
         var now: Moment { start.0 + passed.withLock { $0 } }
         var wallTime: WallTime { start.1 + passed.withLock { $0 } }
         func pass(_ time: Duration) { passed.withLock { $0 += time } }
         func sleep(until deadline: Moment) async {
-            await SystemTime().sleep(until: SystemTime().now + .milliseconds(50))
+            await SystemClock().sleep(until: SystemClock().now + .milliseconds(50))
         }
     }
 
@@ -100,7 +100,7 @@ import Testing
         let node = try await TestMachine(1)
         let recorder = Recorder(authority: try OwnedFile.read(node.layout.caCertificate))
         let place = Endpoint(host: "127.0.0.1", port: node.layout.ports.joinService)
-        let server = HTTPServer(handler: recorder, log: Logger(label: "test"), time: SystemTime())
+        let server = HTTPServer(handler: recorder, log: Logger(label: "test"), time: SystemClock())
         let identity = TLSIdentity(certificateFile: node.layout.memberCertificateAndKeyFile)
         try await server.apply(ServerOptions(listen: place, tls: ServerTLSSettings(identity: identity)))
         var token = try await TokenFile(host: node.host).add(lifetime: .seconds(3600)).token
@@ -112,7 +112,7 @@ import Testing
         token.publicID = "0123456789abcdef"
         let earlier = JoinClient(endpoint: place, token: token, host: node.host)
         #expect(try await earlier.fetchBundle(asWitness: false).scope == "shop")
-        await server.stop(by: SystemTime().now + .seconds(5))
+        await server.stop(by: SystemClock().now + .seconds(5))
     }
 
     @Test func `a witness receives a certificate for its own key, and an earlier version is told to upgrade`()

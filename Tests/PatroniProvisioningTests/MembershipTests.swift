@@ -52,12 +52,12 @@ import Testing
             throw NodeError("the DCS is not etcd")
         }
         return try EtcdGateway(
-            settings: settings, seed: 0, time: SystemTime(), logger: Logger(label: "test"),
+            settings: settings, seed: 0, time: SystemClock(), logger: Logger(label: "test"),
             membershipFile: membership(node).membershipFile)
     }
 
     private func failure(_ agent: EtcdGateway, _ path: String, _ body: JSONObject) async -> String {
-        await complaint { _ = try await agent.call(path, body, by: SystemTime().now + .seconds(60)) }
+        await complaint { _ = try await agent.call(path, body, by: SystemClock().now + .seconds(60)) }
     }
 
     @Test func `a removed node stays out, even if a replacement has its name and address`() async throws {

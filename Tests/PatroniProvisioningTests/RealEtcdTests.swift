@@ -29,7 +29,7 @@ import Testing
         #expect(added.hasQuorum && !added.isFullyHealthy)
         // A voter that has not started would have stopped all writes.
         try await admin.post(to: pg1.url, path: "kv/put", body: ["key": "YQ=="])
-        let snapshots = try FileReading.names(in: pg2.layout.snapshotDirectory)
+        let snapshots = try FileReading.entryNames(in: pg2.layout.snapshotDirectory)
         #expect(snapshots.count == 1)
         try await pg2.host.tools.run([
             "etcdctl", "snapshot", "status", "\(pg2.layout.snapshotDirectory)/\(snapshots[0])",
@@ -56,7 +56,7 @@ import Testing
         let withoutCertificate = try HTTPTransport(tls: tls)
         await #expect(throws: HTTPFailure.self) {
             try await withoutCertificate.send(
-                HTTPRequest(.get, pg1.url + "/version"), by: SystemTime().now + .seconds(30))
+                HTTPRequest(.get, pg1.url + "/version"), by: SystemClock().now + .seconds(30))
         }
         try await pg1.certificates(clockOffset: 300).renew()
         let new = try await CertificateAuthority.firstCertificate(
@@ -90,7 +90,7 @@ import Testing
         #expect(refusal.contains("space exceeded"))
         let full = try await retrying(within: .seconds(30)) { () throws(NodeError) in
             let condition = EtcdHealth(
-                clusterStatus: try await admin.clusterStatus(), localAddress: "127.0.0.1", quota: quota,
+                clusterStatus: try await admin.clusterStatus(), localAddress: "127.0.0.1", backendQuotaBytes: quota,
                 freeDiskBytesByMember: ["pg1": 1 << 30])
             guard condition.pendingTask == .clearNoSpaceAlarm else { throw NodeError("no alarm is seen") }
             return condition

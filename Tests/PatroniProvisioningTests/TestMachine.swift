@@ -21,7 +21,7 @@ final class TestMachine: Sendable {
     /// With the authority and the ports of `cluster`, or with new ones.
     init(
         _ number: Int, beside cluster: TestMachine? = nil, role: NodeRecord.Role = .joinedDatabaseNode,
-        time: any TimeSource = SystemTime()
+        time: any TimeSource = SystemClock()
     ) async throws {
         let user = try #require(SystemUser.current).name
         var layout = NodeLayout(root: FilePath("\(FileManager.default.temporaryDirectory.path)/machine-\(UUID())"))
@@ -98,9 +98,9 @@ final class TestMachine: Sendable {
 
 struct ShiftedTime: TimeSource {
     let offset: Duration
-    var now: Moment { SystemTime().now }
-    var wallTime: WallTime { SystemTime().wallTime + offset }
-    func sleep(until deadline: Moment) async { await SystemTime().sleep(until: deadline) }
+    var now: Moment { SystemClock().now }
+    var wallTime: WallTime { SystemClock().wallTime + offset }
+    func sleep(until deadline: Moment) async { await SystemClock().sleep(until: deadline) }
 }
 
 let projectRoot = FilePath(#filePath).parent.parent.parent.string

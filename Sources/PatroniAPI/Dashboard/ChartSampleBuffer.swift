@@ -8,7 +8,7 @@ struct ChartSampleBuffer {
     static let interval: Duration = .seconds(10)
     private static let capacity = 360
 
-    private(set) var all: [JSON] = []
+    private(set) var samples: [JSON] = []
 
     /// Adds a sample. It uses only the status that the HA loop has published, and queries no server.
     mutating func add(_ snapshot: StatusSnapshot, at now: WallTime) -> JSON {
@@ -25,8 +25,8 @@ struct ChartSampleBuffer {
             }
             sample["lag"] = .object(JSONObject(lags))
         }
-        if all.count == Self.capacity { all.removeFirst() }
-        all.append(.object(sample))
+        if samples.count == Self.capacity { samples.removeFirst() }
+        samples.append(.object(sample))
         return .object(sample)
     }
 }

@@ -22,7 +22,7 @@ actor Dashboard {
     private var sentState = JSONObject()
     private var lastSentAt = Moment(nanoseconds: 0)
     private var samples = ChartSampleBuffer()
-    private var peers = PeerStatusCache()
+    private var peerStatusCache = PeerStatusCache()
     private var absentMembers = AbsentMemberTracker()
     /// The cluster state from the last successful DCS read. It is kept while the DCS is unreachable.
     private var lastCluster: Cluster?
@@ -75,7 +75,7 @@ actor Dashboard {
         viewer.onTermination = { _ in Task { [weak self] in await self?.removeViewer(number) } }
         var everything = sentState
         everything["at"] = .string(time.wallTime.iso8601())
-        everything["samples"] = .array(samples.all)
+        everything["samples"] = .array(samples.samples)
         viewer.yield(Self.encodeServerSentEvent(everything))
         if updateTask == nil { updateTask = Task { [weak self] in await self?.sendUpdates() } }
         return stream
@@ -85,7 +85,7 @@ actor Dashboard {
     /// an unresponsive member does not delay the page for long. The write probe needs four of those seconds to detect a
     /// blocked write.
     private func refreshForFirstViewer() async {
-        (peers, localWriteReport, lastCluster) = (PeerStatusCache(), nil, nil)
+        (peerStatusCache, localWriteReport, lastCluster) = (PeerStatusCache(), nil, nil)
         _ = await collectState()
         let end = time.now + .seconds(5)
         while isPollingPeers, time.now < end { await time.sleep(until: time.now + .milliseconds(20)) }
@@ -134,18 +134,18 @@ actor Dashboard {
         }
         pollPeers(snapshot)
         return DashboardView(
-            snapshot: snapshot, cluster: lastCluster, log: log, peers: peers, writeReport: localWriteReport,
-            missingSince: absentMembers.absentSince,
+            snapshot: snapshot, cluster: lastCluster, flightLog: log, peerStatusCache: peerStatusCache, writeReport: localWriteReport,
+            absentSinceByMember: absentMembers.absentSince,
             now: time.now, wallTime: time.wallTime, etcd: etcd
         ).fields
     }
 
     /// Polls the other members in the background, so that an unresponsive member does not delay the events.
     private func pollPeers(_ snapshot: StatusSnapshot) {
-        guard !isPollingPeers, let cluster = lastCluster, peers.isStale(at: time.now) else { return }
+        guard !isPollingPeers, let cluster = lastCluster, peerStatusCache.isStale(at: time.now) else { return }
         isPollingPeers = true
-        let withStories = peers.beginWhyPagePollIfDue(on: cluster.history?.rows.last?.timeline, at: time.now)
-        let (asking, known) = (DashboardPeerPoller(backend: backend, time: time), peers.responses)
+        let withStories = peerStatusCache.beginWhyPagePollIfDue(on: cluster.history?.rows.last?.timeline, at: time.now)
+        let (asking, known) = (DashboardPeerPoller(backend: backend, time: time), peerStatusCache.responses)
         let others = absentMembers.allMembers.filter { $0.name != snapshot.name }
         let leader = cluster.leaderName
         Task {
@@ -154,7 +154,7 @@ actor Dashboard {
             } else {
                 localWriteReport = nil
             }
-            peers.update(
+            peerStatusCache.update(
                 await asking.poll(others, leader: leader, previous: known, includesHistory: withStories), at: time.now,
                 time.wallTime)
             isPollingPeers = false

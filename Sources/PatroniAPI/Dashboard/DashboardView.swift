@@ -10,18 +10,18 @@ struct DashboardView {
     let snapshot: StatusSnapshot
     /// The last cluster state read from the DCS.
     let cluster: Cluster?
-    let log: FlightLog
-    let peers: PeerStatusCache
+    let flightLog: FlightLog
+    let peerStatusCache: PeerStatusCache
     let writeReport: WriteReport?
-    let missingSince: [MemberName: WallTime]
+    let absentSinceByMember: [MemberName: WallTime]
     let now: Moment
     let wallTime: WallTime
     var etcd: EtcdReport?
 
     var fields: JSONObject {
-        var why = WhyPage(snapshot: snapshot, log: log, now: wallTime, etcd: etcd).json
+        var why = WhyPage(snapshot: snapshot, flightLog: flightLog, now: wallTime, etcdReport: etcd).json
         let status = JSON.object(StatusPage.json(snapshot, now: now))
-        var responses = peers.responses
+        var responses = peerStatusCache.responses
         responses[snapshot.name] = MemberResponse(
             status: .reachable(status), whyResponse: .object(why), writeReport: writeReport)
         let cluster = snapshot.cluster == nil ? cluster?.updated(with: responses) : cluster
@@ -53,12 +53,12 @@ struct DashboardView {
             ClusterFacts(
                 scope: snapshot.scope, cluster: cluster ?? Cluster(), settings: snapshot.settings, observedAt: wallTime,
                 dcsError: snapshot.cluster == nil ? "\(snapshot.name) gets no answer from it" : nil,
-                responses: responses, absentSince: missingSince))
+                responses: responses, absentSince: absentSinceByMember))
     }
 
     /// The leader changes from this member's flight record and from those of the other members.
     private var leaderChanges: [JSON] {
-        let stories = log.transitions.filter(\.isLeaderChange).map(\.json) + peers.leaderChanges
+        let stories = flightLog.transitions.filter(\.isLeaderChange).map(\.json) + peerStatusCache.leaderChanges
         return stories.sorted { ($0["began"]?.string ?? "") < ($1["began"]?.string ?? "") }.map(JSON.object)
     }
 
@@ -70,7 +70,7 @@ struct DashboardView {
         let end: WallTime? =
             leader.name == snapshot.name
             ? snapshot.leadershipExpiresAt.map { wallTime + ($0 - now) }
-            : peers.lastDCSContact[leader.name].map { $0 + ttl }
+            : peerStatusCache.lastDCSContact[leader.name].map { $0 + ttl }
         guard let end else { return .null }
         // Round to whole seconds, because otherwise every event would differ.
         let until = WallTime(secondsSince1970: end.secondsSince1970)

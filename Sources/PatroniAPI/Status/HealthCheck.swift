@@ -32,7 +32,7 @@ struct HealthCheck: Sendable {
     /// in the order of the conditions below (API-035 to API-046, API-192).
     func passes(_ path: String, _ query: Query = []) -> Bool {
         let path = path == "/" ? "/primary" : path
-        let leader = leaderChecks
+        let leader = leaderCheckResults
         if path.containsBytes("standby_leader") || path.containsBytes("standby-leader") {
             return leader.isStandbyLeader
         }
@@ -43,7 +43,7 @@ struct HealthCheck: Sendable {
         return passesNonLeaderCheck(path, query, leader) && matchesTagParameters(query)
     }
 
-    private func passesNonLeaderCheck(_ path: String, _ query: Query, _ leader: LeaderChecks) -> Bool {
+    private func passesNonLeaderCheck(_ path: String, _ query: Query, _ leader: LeaderCheckResults) -> Bool {
         let replica = { passesReplicaCheck(query, leader) }
         let leads = leader.isPrimary || leader.isStandbyLeader
         if path.containsBytes("replica") { return replica() }
@@ -66,7 +66,7 @@ struct HealthCheck: Sendable {
 
     // MARK: Leader checks
 
-    private struct LeaderChecks {
+    private struct LeaderCheckResults {
         var isLeader = false
         var isPrimary = false
         var isStandbyLeader = false
@@ -75,21 +75,21 @@ struct HealthCheck: Sendable {
         var failsReplicaChecks = false
     }
 
-    private var leaderChecks: LeaderChecks {
+    private var leaderCheckResults: LeaderCheckResults {
         // If the cluster is in maintenance mode and the DCS is unreachable, the leader lock cannot be renewed, so the
         // result depends only on the role of PostgreSQL (API-051).
         if snapshot.cluster == nil, snapshot.settings.isPaused {
-            return LeaderChecks(
+            return LeaderCheckResults(
                 isLeader: server.role == .primary || server.role == .standbyLeader,
                 isPrimary: server.role == .primary, isStandbyLeader: server.role == .standbyLeader)
         }
-        guard snapshot.isLeader(at: now) else { return LeaderChecks() }
+        guard snapshot.isLeader(at: now) else { return LeaderCheckResults() }
         guard snapshot.settings.isStandbyCluster else {
             // Do not report the leader as primary while it is still replaying its local WAL. A restarted replica can
             // win the leader lock long before it has replayed the acknowledged commits in its `pg_wal`.
-            return LeaderChecks(isLeader: true, isPrimary: server.standbyProgress?.endOfLocalWAL == nil)
+            return LeaderCheckResults(isLeader: true, isPrimary: server.standbyProgress?.endOfLocalWAL == nil)
         }
-        return LeaderChecks(
+        return LeaderCheckResults(
             isLeader: true, isStandbyLeader: server.role == .replica || server.role == .standbyLeader,
             failsReplicaChecks: true)
     }
@@ -98,7 +98,7 @@ struct HealthCheck: Sendable {
 
     /// Returns whether this is a running replica that accepts load-balanced traffic and is within the lag limit
     /// (API-047 to API-050).
-    private func passesReplicaCheck(_ query: Query, _ leader: LeaderChecks) -> Bool {
+    private func passesReplicaCheck(_ query: Query, _ leader: LeaderCheckResults) -> Bool {
         guard !leader.failsReplicaChecks, server.role == .replica, server.isRunning,
             !snapshot.tags.excludesLoadBalancing
         else { return false }
@@ -151,7 +151,7 @@ struct HealthCheck: Sendable {
     /// A leader is not ready if its PostgreSQL is down or unresponsive. Kubernetes then removes the pod from Services
     /// immediately, although its role label remains until the leader lock expires.
     func notReadyReason(_ query: Query = []) -> String? {
-        if leaderChecks.isLeader { return server.isRunning ? nil : "PostgreSQL of the leader is \(server.stateText)" }
+        if leaderCheckResults.isLeader { return server.isRunning ? nil : "PostgreSQL of the leader is \(server.stateText)" }
         if snapshot.state != .running { return "PostgreSQL is not running" }
         guard server.standbyProgress?.isStreaming == true else {
             return "PostgreSQL replication state is not streaming"

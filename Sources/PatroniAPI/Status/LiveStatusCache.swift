@@ -18,7 +18,7 @@ final class LiveStatusCache: Sendable {
         var lastServerReading: ServerStatusQueryResult?
         /// Completes when the running PostgreSQL query returns.
         var pendingQuery: PendingValue<Void>?
-        var rendered: RenderedStatus?
+        var renderedStatus: RenderedStatus?
         /// The generation number of the published status from which `renderedStatus` was built.
         var renderedStatusGeneration = 0
     }
@@ -59,13 +59,13 @@ final class LiveStatusCache: Sendable {
         let number = publishedStatus.generation
         return state.withLock { state in
             let isFresh = state.lastServerReading.map { $0.requestedAt >= since } ?? false
-            if let rendered = state.rendered, state.renderedStatusGeneration == number {
+            if let rendered = state.renderedStatus, state.renderedStatusGeneration == number {
                 return isFresh || !rendered.snapshot.shouldQueryServer ? rendered : nil
             }
             let snapshot = publishedStatus.current
             guard isFresh || !snapshot.shouldQueryServer else { return nil }
             let rendered = RenderedStatus(state.lastServerReading.map(snapshot.updated) ?? snapshot)
-            state.rendered = rendered
+            state.renderedStatus = rendered
             state.renderedStatusGeneration = number
             return rendered
         }
@@ -87,7 +87,7 @@ final class LiveStatusCache: Sendable {
                 state.withLock { state in
                     state.lastServerReading = reading
                     state.pendingQuery = nil
-                    state.rendered = nil
+                    state.renderedStatus = nil
                 }
                 query.resolve(())
             }
@@ -102,7 +102,7 @@ final class RenderedStatus: Sendable {
 
     private struct CachedPage {
         var body: [UInt8]
-        var at: Moment
+        var renderedAt: Moment
     }
 
     let snapshot: StatusSnapshot
@@ -114,13 +114,13 @@ final class RenderedStatus: Sendable {
     /// lock or failsafe mode expires.
     func body(_ page: Page, at now: Moment, writes: WriteReport? = nil) -> [UInt8] {
         pages.withLock { pages in
-            if let made = pages[page], now - made.at < LiveStatusCache.lifetime { return made.body }
+            if let made = pages[page], now - made.renderedAt < LiveStatusCache.lifetime { return made.body }
             let text =
                 switch page {
                 case .status: JSON.object(StatusPage.json(snapshot, now: now)).text(.spaceAfterSeparators)
                 case .metrics: Metrics.text(snapshot, now: now, writes: writes)
                 }
-            let made = CachedPage(body: Array(text.utf8), at: now)
+            let made = CachedPage(body: Array(text.utf8), renderedAt: now)
             pages[page] = made
             return made.body
         }

@@ -9,11 +9,11 @@ import PatroniSupport
 
 extension WhyPage {
     /// The state of the decision rules at the start of the last recorded HA cycle.
-    private var ruleState: RuleState? { log.entries.last { $0.cycle != nil }?.cycle?.ruleState }
+    private var ruleState: RuleState? { flightLog.entries.last { $0.cycle != nil }?.cycle?.ruleState }
 
     func addPersistentProblems(to page: inout JSONObject) {
-        page["full_volume"] = snapshot.conditions.directoryOnFullVolume.map(JSON.string)
-        page["apply_delay"] = snapshot.conditions.recoveryMinApplyDelay.map(JSON.string)
+        page["full_volume"] = snapshot.diagnosticConditions.directoryOnFullVolume.map(JSON.string)
+        page["apply_delay"] = snapshot.diagnosticConditions.recoveryMinApplyDelay.map(JSON.string)
         // Report a clone failure only while the member has no usable data. If a reinitialization was refused, the
         // existing data is still in place.
         if snapshot.state == .creatingReplica || snapshot.role == .uninitialized {
@@ -30,7 +30,7 @@ extension WhyPage {
         switch ruleState?.divergence {
         case .rewindFailed(let why)?: return ReportedMemberProblem(.needsReinit(why), of: snapshot.name)
         case .diverged?:
-            return snapshot.conditions.rewindObstacle.map { ReportedMemberProblem("could not run pg_rewind: \($0)") }
+            return snapshot.diagnosticConditions.rewindObstacle.map { ReportedMemberProblem("could not run pg_rewind: \($0)") }
         default: return nil
         }
     }

@@ -9,21 +9,21 @@ import PatroniSupport
 /// Renders the recent state changes as JSON or as plain text.
 struct WhyPage: Sendable {
     var snapshot: StatusSnapshot
-    var log: FlightLog
+    var flightLog: FlightLog
     var now: WallTime
-    var etcd: EtcdReport?
+    var etcdReport: EtcdReport?
 
     /// The maximum number of flight record entries in the `recent` list of the response.
     static let recentChangeLimit = 20
 
     var json: JSONObject {
-        let stories = log.transitions
+        let stories = flightLog.transitions
         var out: JSONObject = [
             "member": .string(snapshot.name.text), "scope": .string(snapshot.scope), "at": .string(now.iso8601()),
             "role": .string(snapshot.role.rawValue), "state": .string(snapshot.state.rawValue),
         ]
         out["leader"] = JSON(snapshot.cluster?.leaderName?.text)
-        out["nobody_leads"] = log.currentElection.map { .object($0.json) } ?? .null
+        out["nobody_leads"] = flightLog.currentElection.map { .object($0.json) } ?? .null
         currentProblem?.add(to: &out)
         addPersistentProblems(to: &out)
         if let sealedFailoverStatus { out["sealed_failover"] = .object(sealedFailoverStatus) }
@@ -40,7 +40,7 @@ struct WhyPage: Sendable {
             ]
         }
         out["recent"] = .array(recentLines.map { .object($0.json) })
-        if let etcd { out["etcd"] = etcd.json }
+        if let etcdReport { out["etcd"] = etcdReport.json }
         if let lastKnownCluster { out["remembered"] = .object(lastKnownCluster) }
         return out
     }
@@ -71,7 +71,7 @@ struct WhyPage: Sendable {
     /// The agent's most recent failed background job, such as a reinitialization. A client reads this to find out
     /// whether the job that it requested has failed.
     private var lastFailedJob: JSONObject? {
-        for entry in log.entries.reversed() {
+        for entry in flightLog.entries.reversed() {
             guard case .jobEnded(let job, .failed(let why), _) = entry.event else { continue }
             return [
                 "at": .string(entry.at.iso8601()), "task": .string(job.name), "why": .string(why),
@@ -88,7 +88,7 @@ struct WhyPage: Sendable {
     /// The warning from the most recent HA cycle, or nil if it had none. Cycles that only waited for a timeline
     /// comparison or a PostgreSQL start are skipped, so that they do not hide an earlier warning.
     private var lastCycleProblem: ReportedMemberProblem? {
-        for case let cycle? in log.entries.reversed().map(\.cycle) {
+        for case let cycle? in flightLog.entries.reversed().map(\.cycle) {
             guard let reason = cycle.steps.last?.verdict.decision.reason else { return nil }
             switch reason {
             case .jobInProgress(.checkDivergence), .jobInProgress(.start): continue
@@ -100,13 +100,13 @@ struct WhyPage: Sendable {
 
     /// The last report line of each recent flight record entry, which states the entry's outcome.
     private var recentLines: [TransitionReport.Line] {
-        log.entries.suffix(Self.recentChangeLimit).compactMap { $0.reportLines(after: $0.cycle).last }
+        flightLog.entries.suffix(Self.recentChangeLimit).compactMap { $0.reportLines(after: $0.cycle).last }
     }
 
     func text(zone: (WallTime) -> Int) -> String {
-        let stories = log.transitions
+        let stories = flightLog.transitions
         var out = ""
-        if let report = log.currentElection { out += report.text + "\n\n" }
+        if let report = flightLog.currentElection { out += report.text + "\n\n" }
         if let currentProblem { out += "\(snapshot.name) says: \(currentProblem.text)\n\n" }
         guard let last = stories.last else {
             return out + "Nothing has changed at \(snapshot.name) since its agent started.\n"

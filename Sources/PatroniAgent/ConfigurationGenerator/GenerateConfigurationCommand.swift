@@ -26,11 +26,11 @@ struct GenerateConfigurationCommand {
             let directory = environmentSettings["postgresql"]?["bin_dir"]?.string.map { FilePath($0) }
             let binaries = await offPool { directory ?? BinDirectoryLocator.installedDirectory() ?? "" }
             let version = await PostgresBinaries(binDirectory: binaries).majorVersion(
-                by: SystemTime().now + .seconds(10))
+                by: SystemClock().now + .seconds(10))
             draft = ConfigurationDraft(address: address, version: version, binaries: binaries)
         case .runningServer(let text):
             let login = try await connectionString(text)
-            let server = try await RunningServerConfiguration.fetch(login, by: SystemTime().now + .seconds(30))
+            let server = try await RunningServerConfiguration.fetch(login, by: SystemClock().now + .seconds(30))
             draft = ConfigurationDraft(address: address, version: server.version / 10_000)
             try draft.importConfiguration(server, login, EnvironmentVariables.current, address: address)
         }
@@ -41,7 +41,7 @@ struct GenerateConfigurationCommand {
     /// Returns this host's externally reachable IP address by resolving its host name. Loopback addresses are skipped,
     /// because Debian maps the host name to a loopback address.
     private static func detectHostAddress() async -> String? {
-        let addresses = await HostResolver.addresses(of: SystemInfo.hostName, by: SystemTime().now + .seconds(5))
+        let addresses = await HostResolver.addresses(of: SystemInfo.hostName, by: SystemClock().now + .seconds(5))
             .filter { !$0.hasPrefix("127.") && $0 != "::1" && !$0.hasPrefix("fe80") }
         return addresses.first { !$0.contains(":") } ?? addresses.first.map { "[\($0)]" }
     }

@@ -54,14 +54,14 @@ extension ConfigurationDraft {
         let names = try Self.linesWithoutComments(of: facts["ident"].map { FilePath($0) })
         postgres["pg_ident"] = names.isEmpty ? .null : .array(names.map(JSON.string))
         tree.apply(patch: ["postgresql": .object(postgres)])
-        if let scope = Self.scope(facts["cluster"] ?? "") { tree["scope"] = .string(scope) }
+        if let scope = Self.scope(fromClusterName: facts["cluster"] ?? "") { tree["scope"] = .string(scope) }
         importSettings(of: server)
         importReplicationUser(of: server, hbaRules: access)
     }
 
     /// Converts `cluster_name` to a scope by replacing slashes with hyphens, because slashes are path separators in the
     /// DCS. Debian uses names such as `15/main`.
-    static func scope(_ clusterName: String) -> String? {
+    static func scope(fromClusterName clusterName: String) -> String? {
         let parts = clusterName.split(separator: "/")
         return parts.isEmpty ? nil : parts.joined(separator: "-")
     }

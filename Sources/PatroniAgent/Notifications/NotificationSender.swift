@@ -31,7 +31,7 @@ final class NotificationSender: Notifier {
     private let log: Logger
 
     init(
-        _ settings: NotificationSettings, scope: String, memberName: MemberName, time: any TimeSource = SystemTime(),
+        _ settings: NotificationSettings, scope: String, memberName: MemberName, time: any TimeSource = SystemClock(),
         logger: Logger
     ) {
         state = Mutex(State(settings: settings))

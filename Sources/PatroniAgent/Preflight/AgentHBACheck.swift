@@ -24,7 +24,7 @@ struct AgentHBACheck: Sendable {
     private let systemUser: String?
     private let hasPassword: Bool
     private let database: String
-    private let tlsUseByAttempt: [Bool]
+    private let usesTLSByConnectionAttempt: [Bool]
     /// The agent's possible source IP addresses as seen by PostgreSQL, or nil if the agent connects through a Unix
     /// socket.
     private let clientAddresses: [IPAddress]?
@@ -44,7 +44,7 @@ struct AgentHBACheck: Sendable {
         hasPassword = connection["password"] != nil
         database = postgres.database
         let offersTLS = postgres.parameters["ssl"].flatMap(Tags.parseBoolean) != false
-        tlsUseByAttempt =
+        usesTLSByConnectionAttempt =
             switch connection["sslmode"] {
             case "disable": [false]
             case "require", "verify-ca", "verify-full": [true]
@@ -55,7 +55,7 @@ struct AgentHBACheck: Sendable {
             return
         }
         let listensOnIPv6 = postgres.listenAddresses.contains { $0 == "*" || $0 == ":" || $0.isLetter }
-        clientAddresses = await HostResolver.addresses(of: host, by: SystemTime().now + .seconds(2))
+        clientAddresses = await HostResolver.addresses(of: host, by: SystemClock().now + .seconds(2))
             .filter { listensOnIPv6 || !$0.contains(":") }
             // Linux uses 127.0.0.1 as the source address for connections to any loopback address.
             .compactMap { IPAddress($0.hasPrefix("127.") ? "127.0.0.1" : $0) }
@@ -66,7 +66,7 @@ struct AgentHBACheck: Sendable {
     var verdict: Verdict {
         let verdicts = Set(
             clientAddresses?.map { address in
-                let attempts = tlsUseByAttempt.map { verdict(for: Transport(address: address, usesTLS: $0)) }
+                let attempts = usesTLSByConnectionAttempt.map { verdict(for: Transport(address: address, usesTLS: $0)) }
                 return attempts.contains(.allowed) ? Verdict.allowed : attempts.contains(.unknown) ? .unknown : .denied
             } ?? [verdict(for: Transport())])
         return verdicts.count == 1 ? verdicts.first ?? .unknown : .unknown

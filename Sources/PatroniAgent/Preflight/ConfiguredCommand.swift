@@ -130,7 +130,7 @@ struct ConfiguredCommand: Sendable {
 
     /// Returns the interpreter in a script's `#!` line and, if that is `env`, the executable that `env` runs.
     private static func interpreters(of path: FilePath) -> [String] {
-        guard let head = try? FileReading.part(of: path, from: 0, count: 256), head.starts(with: "#!".utf8) else {
+        guard let head = try? FileReading.readRange(of: path, from: 0, count: 256), head.starts(with: "#!".utf8) else {
             return []
         }
         let line = head.dropFirst(2).prefix { $0 != UInt8(ascii: "\n") }

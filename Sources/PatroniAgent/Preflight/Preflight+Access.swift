@@ -13,14 +13,14 @@ extension Preflight {
     /// by connecting. Returns nil if the result is inconclusive.
     func connectionFinding(isRunning: Bool) async -> PreflightFinding? {
         let name = "agent's connection"
-        let access = await AgentHBACheck(postgres)
+        let access = await AgentHBACheck(postgresSettings)
         let remedy = access?.remedy(isLocal: configuration.localTree["postgresql"]?["pg_hba"] != nil)
         if let access, access.verdict == .denied {
             return PreflightFinding(name, .failure, access.denialMessage, remedy: remedy)
         }
         guard isRunning else { return nil }
         do throws(SQLError) {
-            try await SQLConnection.open(postgres.agentConnection, by: time.now + .seconds(5)).close()
+            try await SQLConnection.open(postgresSettings.agentConnection, by: time.now + .seconds(5)).close()
             return .ok(name, "accepted by PostgreSQL")
         } catch {
             guard let refusal = LoginRefusal(error), [.hostBasedAuthentication, .credentials].contains(refusal.cause)
@@ -39,13 +39,13 @@ extension Preflight {
     }
 
     func debianRegistrationAndRemovalFindings() async -> [PreflightFinding] {
-        var findings = await DebianCluster.clusters(containing: postgres.dataDirectory).map { cluster in
+        var findings = await DebianCluster.clusters(containing: postgresSettings.dataDirectory).map { cluster in
             PreflightFinding(
                 "Debian cluster", .warning,
                 "the data directory is registered as \(cluster.version)/\(cluster.name): purging the package "
                     + "postgresql-\(cluster.version) deletes it", remedy: "run \"patroni unregister\" as root")
         }
-        if await offPool({ EtcdMembership.read(EtcdMembership.path(scope: local.scope)) })?.isRemoved == true {
+        if await offPool({ EtcdMembership.read(EtcdMembership.path(scope: localConfiguration.scope)) })?.isRemoved == true {
             findings.append(
                 PreflightFinding(
                     "membership", .failure, EtcdMembership.removalMessage, remedy: EtcdMembership.removalHint))

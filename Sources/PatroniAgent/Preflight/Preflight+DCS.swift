@@ -23,7 +23,7 @@ extension Preflight {
         quiet.logLevel = .critical
         let dcs: any DCSClient
         do throws(DCSError) {
-            dcs = try DCSFactory.make(configuration: local, isControl: true, time: time, logger: quiet)
+            dcs = try DCSFactory.make(configuration: localConfiguration, isControlClient: true, time: time, logger: quiet)
         } catch { return ([PreflightFinding("store", .failure, error.description)] + (await commandFindings(nil)), "") }
         var found: Cluster?
         var findings: [PreflightFinding] = []
@@ -45,12 +45,12 @@ extension Preflight {
         }
         await dcs.close()
         let (rights, manifest) = Self.permissionFindings(
-            await DCSProbe.checkPermissions(local, time: time, by: deadline))
+            await DCSProbe.checkPermissions(localConfiguration, time: time, by: deadline))
         findings += rights
-        if let leaves = await DCSProbe.consulAgentLeavesClusterWhenStopped(local, time: time, by: deadline) {
+        if let leaves = await DCSProbe.consulAgentLeavesClusterWhenStopped(localConfiguration, time: time, by: deadline) {
             findings.append(Self.consulFinding(agentLeavesWhenStopped: leaves))
         }
-        switch await DCSProbe.compareClocks(local, time: time, by: deadline) {
+        switch await DCSProbe.compareClocks(localConfiguration, time: time, by: deadline) {
         case .localClockAheadBy(let difference): findings.append(Self.clockSkewFinding(difference))
         case .sameHost, .unknown: break
         }
@@ -66,7 +66,7 @@ extension Preflight {
         return await offPool { [current] in
             ConfiguredCommand.findings(
                 current.local, standby: current.cluster.standbyCluster,
-                isBootstrapped: isInitialized || FileReading.exists(postgres.dataDirectory.appending("PG_VERSION")))
+                isBootstrapped: isInitialized || FileReading.exists(postgresSettings.dataDirectory.appending("PG_VERSION")))
         }
     }
 
@@ -174,8 +174,8 @@ extension Preflight {
     /// over a cluster that only appears to be empty. Returns nil if there is no conflict.
     private func clusterLocationFinding() async -> PreflightFinding? {
         let directory = await controlDataReader.inspect(by: time.now + .seconds(5))
-        let places = AlternateLocationScanner(local, time: time)
-        let home = ClusterDCSLocation.locateCluster(owning: directory, among: await places.scan(), me: local.name)
+        let places = AlternateLocationScanner(localConfiguration, time: time)
+        let home = ClusterDCSLocation.locateCluster(owning: directory, among: await places.scan(), me: localConfiguration.name)
         guard let text = home.operatorMessage(directory, configuredLocation: places.configuredLocation) else {
             return nil
         }
@@ -186,7 +186,7 @@ extension Preflight {
     /// Compares the system identifiers, because a member must never become the leader with another cluster's data.
     private func systemIdentifierFinding(_ cluster: Cluster) async -> PreflightFinding {
         let ours = (try? await controlDataReader.read(by: time.now + .seconds(5)))?.systemIdentifier
-        return Self.systemIdentifierFinding(ours: ours, cluster.initialize, scope: local.scope)
+        return Self.systemIdentifierFinding(ours: ours, cluster.initialize, scope: localConfiguration.scope)
     }
 
     static func systemIdentifierFinding(ours: SystemIdentifier?, _ stored: InitializeKey, scope: String)

@@ -16,7 +16,7 @@ extension Preflight {
         switch await controlDataReader.inspect(by: time.now + .seconds(5)) {
         case .empty: return nil
         case .inaccessible(let reason):
-            let file = postgres.dataDirectory.appending("global/pg_control")
+            let file = postgresSettings.dataDirectory.appending("global/pg_control")
             // An inaccessible data directory is reported by the check "data directory".
             guard await offPool({ FileReading.exists(file) }) else { return nil }
             return PreflightFinding(
@@ -27,7 +27,7 @@ extension Preflight {
             return PreflightFinding(
                 name, .failure, reason,
                 remedy:
-                    "PostgreSQL can't start with it: \"patronictl reinit \(local.scope) \(local.name)\" copies the leader's "
+                    "PostgreSQL can't start with it: \"patronictl reinit \(localConfiguration.scope) \(localConfiguration.name)\" copies the leader's "
                     + "data, a backup brings back those of a cluster without one")
         }
     }
@@ -35,8 +35,8 @@ extension Preflight {
     /// The finding for `config_dir`, or nil if the configuration is in the data directory. This property performs
     /// blocking disk I/O.
     var configurationDirectoryFinding: PreflightFinding? {
-        let directory = postgres.configDirectory
-        if directory == postgres.dataDirectory { return nil }
+        let directory = postgresSettings.configDirectory
+        if directory == postgresSettings.dataDirectory { return nil }
         guard FileReading.exists(directory) else {
             // The agent creates the directory and populates it from the data directory.
             let parent = Self.nearestExistingPath(directory)
@@ -57,8 +57,8 @@ extension Preflight {
 
     /// The findings for the configured certificates. This property performs blocking disk I/O.
     var certificateFindings: [PreflightFinding] {
-        let named = EtcdCommonNameCheck.warning(local.dcs).map { PreflightFinding("certificates", .warning, $0) }
-        return CertificateProblem.find(in: local, at: time.wallTime).map { problem in
+        let named = EtcdCommonNameCheck.warning(localConfiguration.dcs).map { PreflightFinding("certificates", .warning, $0) }
+        return CertificateProblem.find(in: localConfiguration, at: time.wallTime).map { problem in
             PreflightFinding(
                 "certificates", problem.isOutsideValidityPeriod ? .failure : .warning, problem.description,
                 remedy: "renew it; then \"patronictl reload\", or SIGHUP, makes a running member read it")

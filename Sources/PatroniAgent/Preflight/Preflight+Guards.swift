@@ -15,8 +15,8 @@ extension Preflight {
             case .stopped: nil
             }
         return Self.fencerAndWatchdogFinding(
-            fencer: local.fencerMode, watchdog: local.watchdog.mode,
-            problem: LeaseGuards.problem(with: local.watchdog, configuration.cluster), fencerObstacle: fencerObstacle)
+            fencer: localConfiguration.fencerMode, watchdog: localConfiguration.watchdog.mode,
+            problem: LeaseGuards.problem(with: localConfiguration.watchdog, configuration.cluster), fencerObstacle: fencerObstacle)
     }
 
     /// Builds the finding about the fencer and the watchdog. `fencerObstacle` is the reason why the fencer could not

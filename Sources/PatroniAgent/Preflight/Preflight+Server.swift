@@ -18,7 +18,7 @@ extension Preflight {
                 remedy: "start patroni as the user that owns the data directory")
         }
         if let found = SystemUser.current { return .ok("user", "\(found.name) (uid \(user))") }
-        let isNeeded = !FileReading.exists(postgres.dataDirectory.appending("PG_VERSION"))
+        let isNeeded = !FileReading.exists(postgresSettings.dataDirectory.appending("PG_VERSION"))
         return PreflightFinding(
             "user", isNeeded ? .failure : .warning, "uid \(user) has no name",
             remedy: BootstrapError.missingUserNameHint)
@@ -26,7 +26,7 @@ extension Preflight {
 
     func binariesFinding(_ version: Int?) -> PreflightFinding {
         let missing = PostgresProgram.allCases.map(binaries.path).filter { SystemInfo.findExecutable($0) == nil }
-        let place = postgres.binDirectory.isEmpty ? "PATH" : postgres.binDirectory.string
+        let place = postgresSettings.binDirectory.isEmpty ? "PATH" : postgresSettings.binDirectory.string
         if !missing.isEmpty {
             return PreflightFinding(
                 "programs", .failure, "not found: \(missing.joined(separator: ", "))",
@@ -46,7 +46,7 @@ extension Preflight {
 
     /// Checks the ownership, version and free space of the data directory. This call blocks.
     func dataDirectoryFindings(binaryVersion version: Int?) -> [PreflightFinding] {
-        let path = postgres.dataDirectory
+        let path = postgresSettings.dataDirectory
         guard DataDirectoryRemoval.isPathSafeToRemove(path) else {
             return [
                 PreflightFinding(
@@ -90,10 +90,10 @@ extension Preflight {
         -> PreflightFinding
     {
         let mode = FileOwnership.octalString(mode: found.mode)
-        guard found.user == user else {
-            let obstacle = DataDirectoryAccessError.wrongOwner(path: path, owner: found.user, us: user)
+        guard found.userID == user else {
+            let obstacle = DataDirectoryAccessError.wrongOwner(path: path, owner: found.userID, us: user)
             return PreflightFinding(
-                "data directory", .failure, "mode \(mode), owned by uid \(found.user)", remedy: obstacle.description)
+                "data directory", .failure, "mode \(mode), owned by uid \(found.userID)", remedy: obstacle.description)
         }
         if DataDirectoryAccess.isModeAcceptedByPostgres(found.mode) {
             return .ok("data directory", "\(path), mode \(mode), ours")
@@ -145,12 +145,12 @@ extension Preflight {
     /// Checks write permission on the directories for the password file, logs, flight record and Unix sockets. This
     /// property performs blocking disk I/O.
     var writablePathFindings: [PreflightFinding] {
-        var places = [("postgresql.pgpass", postgres.passfile.parent)]
-        if let directory = local.log.options.directory { places.append(("log.dir", directory)) }
-        if local.flightRecord.isEnabled {
-            places.append(("flight_record.path", local.flightRecord.path.parent))
+        var places = [("postgresql.pgpass", postgresSettings.passfile.parent)]
+        if let directory = localConfiguration.log.options.directory { places.append(("log.dir", directory)) }
+        if localConfiguration.flightRecord.isEnabled {
+            places.append(("flight_record.path", localConfiguration.flightRecord.path.parent))
         }
-        let sockets = Parameters.text(postgres.parameters["unix_socket_directories"] ?? "/var/run/postgresql") ?? ""
+        let sockets = Parameters.text(postgresSettings.parameters["unix_socket_directories"] ?? "/var/run/postgresql") ?? ""
         for directory in sockets.split(separator: ",") {
             places.append(("unix_socket_directories", FilePath(String(directory.drop { $0 == " " }))))
         }
@@ -167,20 +167,20 @@ extension Preflight {
     // MARK: Ports
 
     func postgresPortFinding(_ server: Postmaster?) async -> PreflightFinding {
-        let port = postgres.port
+        let port = postgresSettings.port
         if let server { return .ok("PostgreSQL's port", "\(port): our PostgreSQL runs (pid \(server.pid))") }
-        let first = postgres.listenAddresses.split(separator: ",").first.map(String.init)
+        let first = postgresSettings.listenAddresses.split(separator: ",").first.map(String.init)
         return await portFinding("PostgreSQL's port", port, at: first ?? "")
     }
 
     func restPortFinding() async -> PreflightFinding {
-        let listen = local.restAPI.listen
+        let listen = localConfiguration.restAPI.listen
         let port = listen.port
         if let patroni = await LocalAgentProbe.fetchMemberIdentity(
-            at: listen, isTLS: local.restAPI.tls != nil, client: local.apiClient.tls, timeout: .seconds(2))
+            at: listen, isTLS: localConfiguration.restAPI.tls != nil, client: localConfiguration.apiClient.tls, timeout: .seconds(2))
         {
             let name = patroni["name"]?.string ?? "?"
-            if name == local.name.text, patroni["scope"]?.string == local.scope {
+            if name == localConfiguration.name.text, patroni["scope"]?.string == localConfiguration.scope {
                 return .ok("REST API's port", "\(port): this member's agent runs already")
             }
             return PreflightFinding(

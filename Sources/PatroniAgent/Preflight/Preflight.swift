@@ -13,22 +13,22 @@ struct Preflight: Sendable {
     let configuration: LayeredConfiguration
     /// The total timeout for the DCS checks.
     let dcsTimeout: Duration
-    let time = SystemTime()
+    let time = SystemClock()
 
-    var local: AgentConfiguration { configuration.local }
-    var postgres: PostgresSettings { local.postgres }
+    var localConfiguration: AgentConfiguration { configuration.local }
+    var postgresSettings: PostgresSettings { localConfiguration.postgres }
     var binaries: PostgresBinaries {
-        PostgresBinaries(binDirectory: postgres.binDirectory, programNames: postgres.binaryNames)
+        PostgresBinaries(binDirectory: postgresSettings.binDirectory, programNames: postgresSettings.binaryNames)
     }
     var controlDataReader: ControlDataReader {
-        ControlDataReader(dataDirectory: postgres.dataDirectory, binaries: binaries, time: time)
+        ControlDataReader(dataDirectory: postgresSettings.dataDirectory, binaries: binaries, time: time)
     }
 
     func run() async -> PreflightReport {
         async let dcs = dcsFindings()
         let version = await binaries.majorVersion(by: time.now + .seconds(10))
         let search = await Postmaster.find(
-            dataDirectory: postgres.dataDirectory, binaries: binaries, by: time.now + .seconds(2), time: time)
+            dataDirectory: postgresSettings.dataDirectory, binaries: binaries, by: time.now + .seconds(2), time: time)
         let server: Postmaster? = if case .found(let postmaster) = search { postmaster } else { nil }
         var findings = [configurationFinding, restAPIProtectionFinding, systemUserFinding]
         findings.append(binariesFinding(version))
@@ -49,14 +49,14 @@ struct Preflight: Sendable {
     /// Returns the etcd status that the patroni-care service reports, if `patroni init` has set up etcd. etcd problems
     /// are only warnings, because separate DCS checks determine whether the member can start.
     private func etcdFindings() async -> [PreflightFinding] {
-        guard let report = await EtcdReport.read(scope: local.scope, by: local.name, time: time) else { return [] }
+        guard let report = await EtcdReport.read(scope: localConfiguration.scope, by: localConfiguration.name, time: time) else { return [] }
         return (report.summary.isEmpty ? [] : [.ok("etcd", report.summary)])
             + report.problems.map { PreflightFinding("etcd", .warning, $0) }
     }
 
     private var configurationFinding: PreflightFinding {
         let warnings = configuration.warnings
-        if warnings.isEmpty { return .ok("configuration", "cluster \(local.scope), member \(local.name)") }
+        if warnings.isEmpty { return .ok("configuration", "cluster \(localConfiguration.scope), member \(localConfiguration.name)") }
         return PreflightFinding("configuration", .warning, warnings.joined(separator: "; "))
     }
 

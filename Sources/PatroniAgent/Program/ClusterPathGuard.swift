@@ -25,7 +25,7 @@ actor ClusterPathGuard: DCSClient {
     private nonisolated let wrappedClient: any DCSClient
     private let configuredLocation: String
     private let memberName: MemberName
-    private let search: LocationSearch
+    private let searchAlternateLocations: LocationSearch
     private let time: any TimeSource
     private let logger: Logger
     private var isLocationVerified = false
@@ -39,14 +39,14 @@ actor ClusterPathGuard: DCSClient {
     init(
         _ wrappedClient: any DCSClient, configuredLocation: String, memberName: MemberName, time: any TimeSource,
         logger: Logger,
-        search: @escaping LocationSearch
+        searchAlternateLocations: @escaping LocationSearch
     ) {
         self.wrappedClient = wrappedClient
         self.configuredLocation = configuredLocation
         self.memberName = memberName
         self.time = time
         self.logger = logger
-        self.search = search
+        self.searchAlternateLocations = searchAlternateLocations
     }
 
     init(_ wrappedClient: any DCSClient, of member: AgentConfiguration, time: any TimeSource, logger: Logger) {
@@ -82,13 +82,13 @@ actor ClusterPathGuard: DCSClient {
 
     private func verifyLocation(by deadline: Moment) async throws(DCSError) {
         let response = currentSearch()
-        guard let (home, text) = await response.value(by: deadline, time: time) else {
+        guard let (clusterLocation, text) = await response.value(by: deadline, time: time) else {
             throw DCSError(
                 .unavailable, "there is no cluster in \(configuredLocation), and other places are asked for it")
         }
         guard let text else { return }
-        logResult(text, home)
-        switch home {
+        logClusterLocation(text, clusterLocation)
+        switch clusterLocation {
         case .atConfiguredLocation, .moved: return
         case .atAlternateLocation, .alternateLocationUnreachable: throw DCSError(.unavailable, text)
         }
@@ -101,20 +101,20 @@ actor ClusterPathGuard: DCSClient {
         let response = PendingValue<(home: ClusterDCSLocation, text: String?)>()
         (self.searchResult, isSearching) = (response, true)
         Task {
-            let (directory, places) = await search()
-            let home = ClusterDCSLocation.locateCluster(owning: directory, among: places, me: memberName)
+            let (directory, places) = await searchAlternateLocations()
+            let clusterLocation = ClusterDCSLocation.locateCluster(owning: directory, among: places, me: memberName)
             (isSearching, searchedAt) = (false, time.now)
-            response.resolve((home, home.operatorMessage(directory, configuredLocation: configuredLocation)))
+            response.resolve((clusterLocation, clusterLocation.operatorMessage(directory, configuredLocation: configuredLocation)))
         }
         return response
     }
 
-    private func logResult(_ text: String, _ home: ClusterDCSLocation) {
+    private func logClusterLocation(_ text: String, _ clusterLocation: ClusterDCSLocation) {
         if let lastLogged, lastLogged.text == text, time.now - lastLogged.at < Self.searchAndLogIntervals.telling {
             return
         }
         lastLogged = (text, time.now)
-        if case .moved = home { logger.warning("\(text)") } else { logger.critical("\(text)") }
+        if case .moved = clusterLocation { logger.warning("\(text)") } else { logger.critical("\(text)") }
     }
 
     // MARK: Forwarded operations

@@ -121,7 +121,7 @@ package struct PatroniCommand: AsyncParsableCommand {
     /// Runs the command. Invalid arguments cause exit status 2, as in Patroni (CFG-290).
     static func runOrExit() async {
         do {
-            var command = try parseAsRoot(Self.ownArguments(after: 1))
+            var command = try parseAsRoot(Self.commandLineArguments(droppingFirst: 1))
             if var command = command as? any AsyncParsableCommand { try await command.run() } else { try command.run() }
         } catch {
             guard exitCode(for: error) == .validationFailure else { exit(withError: error) }
@@ -144,8 +144,8 @@ package struct PatroniCommand: AsyncParsableCommand {
         // Dispatch `replay` and `preflight` manually instead of as ArgumentParser subcommands, because any other first
         // argument is the name of a configuration file, as in Patroni.
         switch CommandLine.arguments.dropFirst().first {
-        case "replay": ReplayCommand.main(ReplayCommand.ownArguments(after: 2))
-        case "preflight": await PreflightCommand.main(PreflightCommand.ownArguments(after: 2))
+        case "replay": ReplayCommand.main(ReplayCommand.commandLineArguments(droppingFirst: 2))
+        case "preflight": await PreflightCommand.main(PreflightCommand.commandLineArguments(droppingFirst: 2))
         default: await runOrExit()
         }
     }
@@ -153,7 +153,7 @@ package struct PatroniCommand: AsyncParsableCommand {
 
 extension ParsableCommand {
     /// Returns the command-line arguments without the first `count`, which are the executable and subcommand names.
-    fileprivate static func ownArguments(after count: Int) -> [String] {
+    fileprivate static func commandLineArguments(droppingFirst count: Int) -> [String] {
         OptionNames.separatingEmptyValues(Array(CommandLine.arguments.dropFirst(count)), helpDump: _dumpHelp())
     }
 }

@@ -16,7 +16,7 @@ import PatroniSupport
 /// Creates the agent's components in dependency order (HA-001, HA-011).
 struct PatroniProgram: Sendable {
     private let configuration: LayeredConfiguration
-    private let time = SystemTime()
+    private let time = SystemClock()
     private let log: Logger
     private let serviceReporter: ServiceStatusReporter?
 
@@ -28,7 +28,7 @@ struct PatroniProgram: Sendable {
         serviceReporter = ServiceStatusReporter(SystemdNotifier(), time: time)
     }
 
-    private var local: AgentConfiguration { configuration.local }
+    private var localConfiguration: AgentConfiguration { configuration.local }
 
     /// Returns the process's exit status.
     func run() async -> Int32 {
@@ -47,18 +47,18 @@ struct PatroniProgram: Sendable {
     }
 
     private func runAgent() async throws(StartFailure) -> Int32 {
-        let version = await offPool { [local] in DataDirectoryVersion.read(local.postgres.dataDirectory) }
+        let version = await offPool { [localConfiguration] in DataDirectoryVersion.read(localConfiguration.postgres.dataDirectory) }
         if let obstacle = version.flatMap(OldestSupportedVersion.unsupportedReason) { throw StartFailure(obstacle) }
         let signals = try signalStream()
-        let guards = await LeaseGuards(local, configuration.cluster, time: time)
+        let guards = await LeaseGuards(localConfiguration, configuration.cluster, time: time)
         if let obstacle = await guards.startupError { throw StartFailure(obstacle) }
         var ports = try await makePorts(guards)
-        let recorder = await offPool { [settings = local.flightRecord] in
+        let recorder = await offPool { [settings = localConfiguration.flightRecord] in
             FlightRecorder(settings, logger: Logger(label: "patroni.flight"))
         }
         ports.flightRecorder = recorder
         ports.notifier = NotificationSender(
-            local.notifications, scope: local.scope, memberName: local.name, time: time,
+            localConfiguration.notifications, scope: localConfiguration.scope, memberName: localConfiguration.name, time: time,
             logger: Logger(label: "patroni.notices"))
         let agent = Agent(ports: ports, configuration: configuration)
         let signalHandling = Task { await Self.handleSignals(signals, agent) }
@@ -72,12 +72,12 @@ struct PatroniProgram: Sendable {
             access.cancel()
         }
         guard try await agent.connectAndVerifyName() else { return 0 }
-        await agent.watchForMissingData()
+        await agent.startCheckingForMissingClusterData()
         let server = APIServer(
-            status: ports.status, backend: AgentBackend(agent: agent), settings: local.restAPI,
+            status: ports.status, backend: AgentBackend(agent: agent), settings: localConfiguration.restAPI,
             log: Logger(label: "patroni.api"), time: time)
         do throws(ServerFailure) {
-            try await server.apply(local.restAPI)
+            try await server.apply(localConfiguration.restAPI)
         } catch { throw StartFailure(error.description) }
         await agent.attach(server)
         serviceReporter?.enter(.running)
@@ -85,7 +85,7 @@ struct PatroniProgram: Sendable {
         await guards.prepareForAgentExit()
         await server.stop(by: time.now + .seconds(1))
         await close(ports)
-        await offPool { recorder.flush(by: SystemTime().now + .seconds(1)) }
+        await offPool { recorder.flush(by: SystemClock().now + .seconds(1)) }
         if case .halted = end { return 1 }
         return 0
     }
@@ -146,43 +146,43 @@ struct PatroniProgram: Sendable {
         let dcs: any DCSClient
         do throws(DCSError) {
             dcs = try DCSFactory.make(
-                configuration: local, isControl: false, time: time, logger: Logger(label: "patroni.dcs"))
+                configuration: localConfiguration, isControlClient: false, time: time, logger: Logger(label: "patroni.dcs"))
         } catch { throw StartFailure(error.description) }
         var first = StatusSnapshot(
-            name: local.name, scope: local.scope, patroniVersion: PatroniVersion.text, serverObservedAt: time.now,
+            name: localConfiguration.name, scope: localConfiguration.scope, patroniVersion: PatroniVersion.text, serverObservedAt: time.now,
             settings: configuration.cluster, nextCycleDueAt: time.now + configuration.cluster.loopWait)
         first.programVersion = .current
         let status = StatusHolder(first)
         let members: MemberClient
         do throws(HTTPFailure) {
-            members = try MemberClient(local.apiClient, time: time, logger: Logger(label: "patroni.api")) {
+            members = try MemberClient(localConfiguration.apiClient, time: time, logger: Logger(label: "patroni.api")) {
                 status.current.identity
             }
         } catch { throw StartFailure("ctl: \(error)") }
         let database = await DatabaseFactory.make(
             BaseComponents(
-                local, cluster: configuration.cluster, time: time, logger: Logger(label: "patroni.postgresql"),
+                localConfiguration, cluster: configuration.cluster, time: time, logger: Logger(label: "patroni.postgresql"),
                 guards: guards))
         let citus = try makeCitusDependencies(database)
         var ports = AgentPorts(
-            time: time, dcs: ClusterPathGuard(dcs, of: local, time: time, logger: Logger(label: "patroni.dcs")),
+            time: time, dcs: ClusterPathGuard(dcs, of: localConfiguration, time: time, logger: Logger(label: "patroni.dcs")),
             server: database.server, peers: members, callbacks: database.callbacks,
             logger: Logger(label: "patroni.ha"), status: status,
             host: SystemHost(
                 serviceReporter: serviceReporter, clients: .init(dcs: dcs, groups: citus?.groupReader, members: members)
             ))
-        ports.instance = AgentInstance(dataDirectory: local.postgres.dataDirectory, at: time.wallTime)
+        ports.instance = AgentInstance(dataDirectory: localConfiguration.postgres.dataDirectory, at: time.wallTime)
         ports.citus = citus
         ports.leaseGuard = guards
         return ports
     }
 
     private func makeCitusDependencies(_ server: LocalDatabase) throws(StartFailure) -> CitusDependencies? {
-        guard let citus = local.citus else { return nil }
+        guard let citus = localConfiguration.citus else { return nil }
         let groups: any CitusGroupReader
         do throws(DCSError) {
             groups = try DCSFactory.makeCitusGroupReader(
-                configuration: local, time: time, logger: Logger(label: "patroni.dcs"))
+                configuration: localConfiguration, time: time, logger: Logger(label: "patroni.dcs"))
         } catch { throw StartFailure(error.description) }
         return CitusDependencies(
             group: citus.group, groupReader: groups,

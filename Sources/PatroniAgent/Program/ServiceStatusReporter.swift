@@ -10,14 +10,14 @@ import Synchronization
 /// Reports the agent's phase to systemd, extends systemd's timeout during startup and shutdown, and sends systemd
 /// watchdog notifications while the HA loop is running.
 final class ServiceStatusReporter: Sendable {
-    private let manager: SystemdNotifier
+    private let systemdNotifier: SystemdNotifier
     private let time: any TimeSource
     private let phase = Mutex(ServicePhase.starting)
 
     /// Fails if no service manager expects notifications.
-    init?(_ manager: SystemdNotifier?, time: any TimeSource) {
-        guard let manager else { return nil }
-        self.manager = manager
+    init?(_ systemdNotifier: SystemdNotifier?, time: any TimeSource) {
+        guard let systemdNotifier else { return nil }
+        self.systemdNotifier = systemdNotifier
         self.time = time
     }
 
@@ -34,9 +34,9 @@ final class ServiceStatusReporter: Sendable {
         guard isAccepted else { return }
         switch new {
         case .starting: break
-        case .running: manager.notify("READY=1")
-        case .reloading: manager.notify("RELOADING=1\nMONOTONIC_USEC=\(SystemdNotifier.monotonicMicroseconds)")
-        case .stopping: manager.notify("STOPPING=1")
+        case .running: systemdNotifier.notify("READY=1")
+        case .reloading: systemdNotifier.notify("RELOADING=1\nMONOTONIC_USEC=\(SystemdNotifier.monotonicMicroseconds)")
+        case .stopping: systemdNotifier.notify("STOPPING=1")
         }
     }
 
@@ -46,20 +46,20 @@ final class ServiceStatusReporter: Sendable {
 
     /// Sends periodic notifications until the task is cancelled.
     func reportPeriodically(for agent: Agent) async {
-        let pause = min(manager.watchdogTimeout.map { $0 / 3 } ?? .seconds(5), .seconds(5))
+        let pause = min(systemdNotifier.watchdogTimeout.map { $0 / 3 } ?? .seconds(5), .seconds(5))
         var jobs = 0
         while !Task.isCancelled {
             let phase = phase.withLock { $0 }
             let liveness = await agent.loopActivity
             switch phase {
             case .starting, .stopping:
-                manager.notify("EXTEND_TIMEOUT_USEC=\(Self.timeoutExtension.inNanoseconds / 1000)")
+                systemdNotifier.notify("EXTEND_TIMEOUT_USEC=\(Self.timeoutExtension.inNanoseconds / 1000)")
             case .running, .reloading:
-                if manager.watchdogTimeout != nil, liveness.isCycling { manager.notify("WATCHDOG=1") }
+                if systemdNotifier.watchdogTimeout != nil, liveness.isCycling { systemdNotifier.notify("WATCHDOG=1") }
                 // Send READY=1 again after each background job. The job might have stopped a postmaster from the
                 // previous agent process. Such a postmaster sends STOPPING=1 to systemd, which marks this whole service
                 // as stopping.
-                if liveness.startedJobs != jobs, phase == .running { manager.notify("READY=1") }
+                if liveness.startedJobs != jobs, phase == .running { systemdNotifier.notify("READY=1") }
             }
             jobs = liveness.startedJobs
             await time.sleep(until: time.now + pause)

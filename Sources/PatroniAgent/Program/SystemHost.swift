@@ -58,7 +58,7 @@ struct SystemHost: AgentHost {
     }
 
     func loadSeal(of member: MemberName, in directory: FilePath) async -> Seal? {
-        let text = await offPool(by: SystemTime().now + .seconds(1)) { try? FileReading.text(Self.sealFile(directory)) }
+        let text = await offPool(by: SystemClock().now + .seconds(1)) { try? FileReading.text(Self.sealFile(directory)) }
         return (text ?? nil).flatMap { Seal($0, of: member) }
     }
 
@@ -78,7 +78,7 @@ struct SystemHost: AgentHost {
     /// Returns whether a marker file in the data directory records that this cluster has had other members. If the disk
     /// does not respond, the result is true.
     func hasHadOtherMembers(in directory: FilePath) async -> Bool {
-        await offPool(by: SystemTime().now + .seconds(1)) { FileReading.exists(Self.otherMembersMarkerFile(directory)) }
+        await offPool(by: SystemClock().now + .seconds(1)) { FileReading.exists(Self.otherMembersMarkerFile(directory)) }
             ?? true
     }
 
@@ -89,7 +89,7 @@ struct SystemHost: AgentHost {
         guard let clients else { return }
         Task {
             let log = Logger(label: "patroni")
-            let end = SystemTime().now + .seconds(10)
+            let end = SystemClock().now + .seconds(10)
             if let problem = await DCSFactory.reloadCredentials(of: clients.dcs, configuration.dcs, by: end) {
                 log.error("the store's new login: \(problem)")
             }

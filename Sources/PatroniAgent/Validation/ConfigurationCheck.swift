@@ -102,7 +102,7 @@ struct ConfigurationCheck: Sendable {
         do throws(FileError) {
             guard let kind = try FileReading.kind(directory) else { return nil }
             if kind != .directory { return "is not a directory" }
-            files = try FileReading.names(in: directory)
+            files = try FileReading.entryNames(in: directory)
         } catch { return error.description }
         // Treat the directory as empty if it has only hidden files and `lost+found`, as the root of a new file system
         // does.
@@ -113,7 +113,7 @@ struct ConfigurationCheck: Sendable {
         if !files.contains("pg_wal") {
             return "data dir for the cluster is not empty, but doesn't contain \"pg_wal\" directory"
         }
-        guard let installed = await binaries.majorVersion(by: SystemTime().now + .seconds(10)) else {
+        guard let installed = await binaries.majorVersion(by: SystemClock().now + .seconds(10)) else {
             return "\(binaries.path(.postgres)) does not tell its version"
         }
         if installed == version { return nil }

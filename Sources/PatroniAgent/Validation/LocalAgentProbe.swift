@@ -31,7 +31,7 @@ enum LocalAgentProbe {
         var tls = client
         tls.verifiesServer = false
         guard let transport = try? HTTPTransport(tls: tls) else { return nil }
-        let response = try? await transport.send(HTTPRequest(.get, url), by: SystemTime().now + timeout)
+        let response = try? await transport.send(HTTPRequest(.get, url), by: SystemClock().now + timeout)
         await transport.shutdown()
         return response?.json?["patroni"]?.object
     }

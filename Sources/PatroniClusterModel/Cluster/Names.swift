@@ -80,9 +80,9 @@ extension MemberName {
 
     /// The name in lowercase and truncated to 63 bytes, for comparing names the way PostgreSQL compares
     /// `application_name`.
-    package var lowercasedApplicationName: String { isLowerCase ? applicationName : applicationName.lowercased() }
+    package var lowercasedApplicationName: String { isLowercaseASCII ? applicationName : applicationName.lowercased() }
 
     /// Whether the name is ASCII and has no uppercase letters. This is true for nearly all names, so a name comparison
     /// that runs every second can usually skip case conversion.
-    package var isLowerCase: Bool { text.utf8.allSatisfy { $0 < 0x80 && !(0x41...0x5A).contains($0) } }
+    package var isLowercaseASCII: Bool { text.utf8.allSatisfy { $0 < 0x80 && !(0x41...0x5A).contains($0) } }
 }

@@ -60,6 +60,6 @@ extension MemberName {
         if max(own, theirs) > Self.maximumApplicationNameLength, min(own, theirs) <= Self.maximumApplicationNameLength {
             return lowercasedApplicationName == other.lowercasedApplicationName
         }
-        return !(isLowerCase && other.isLowerCase) && text.lowercased() == other.text.lowercased()
+        return !(isLowercaseASCII && other.isLowercaseASCII) && text.lowercased() == other.text.lowercased()
     }
 }

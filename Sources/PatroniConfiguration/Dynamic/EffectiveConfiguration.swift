@@ -13,13 +13,13 @@ package struct EffectiveConfiguration: Sendable, Equatable {
 
     /// Merges the local and the dynamic configuration. Throws if the local configuration is invalid or if the whole
     /// dynamic configuration must be rejected. The caller then keeps its current settings.
-    package init(local: JSONObject, dynamic: JSONObject, at place: PathResolutionContext? = nil)
+    package init(local: JSONObject, dynamic: JSONObject, at pathContext: PathResolutionContext? = nil)
         throws(ConfigurationError)
     {
         let shared = try DynamicSettings(dynamic)
         cluster = shared.settings
         warnings = shared.warnings
-        agent = try AgentConfiguration(local: local, dynamic: dynamic, at: place)
+        agent = try AgentConfiguration(local: local, dynamic: dynamic, at: pathContext)
         readLocalRewindSettings(LegacyConfigurationSyntax.convertedToCurrentSyntax(local))
     }
 

@@ -7,7 +7,7 @@ import SystemPackage
 extension PostgresSettings {
     /// Reads the `postgresql` sections of the complete `local` and `dynamic` configurations and merges them. The local
     /// values must already be validated. A dynamic value of the wrong type is ignored.
-    init(local: JSONObject, dynamic: JSONObject, at listenSettings: PathResolutionContext?) throws(ConfigurationError) {
+    init(local: JSONObject, dynamic: JSONObject, at pathContext: PathResolutionContext?) throws(ConfigurationError) {
         let localSection = local["postgresql"]?.object ?? JSONObject()
         let dynamicSection = Self.validPostgresSection(ofDynamic: dynamic)
         var merged = dynamicSection
@@ -17,7 +17,7 @@ extension PostgresSettings {
             throw ConfigurationError("postgresql.listen and postgresql.data_dir are required")
         }
         // Normalizes the paths, so that other code can append to them, compare them and derive sibling names from them.
-        func normalized(_ path: String) -> FilePath { listenSettings?.absolute(path) ?? FilePath(path).normalized }
+        func normalized(_ path: String) -> FilePath { pathContext?.absolute(path) ?? FilePath(path).normalized }
         self.init(
             listenAddresses: listen.host.isEmpty ? "*" : listen.host, port: listen.port,
             connectAddress: reader.address("postgresql.connect_address") ?? Self.defaultConnectAddress(listen),

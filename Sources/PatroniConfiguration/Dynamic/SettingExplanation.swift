@@ -56,16 +56,16 @@ package struct SettingExplanation: Sendable, Hashable {
     package static func postgresParameterName(from name: String) -> String? {
         let prefix = "postgresql.parameters."
         if name.hasPrefix(prefix) { return String(name.dropFirst(prefix.count)) }
-        return setting(name) == nil ? name : nil
+        return declaration(name) == nil ? name : nil
     }
 
-    static func setting(_ name: String) -> Setting? {
+    static func declaration(_ name: String) -> Setting? {
         Schema.dynamicSettingsByPath[name] ?? Schema.localSettingsByPath[name]
     }
 
     /// Fails if the name is unknown.
     package init?(_ name: String, _ sources: SettingSources) {
-        if let setting = Self.setting(name) {
+        if let setting = Self.declaration(name) {
             self.init(setting, sources)
         } else if let parameter = Self.postgresParameterName(from: name),
             let found = Self(parameter: parameter, sources) ?? Self(unknown: parameter, sources)

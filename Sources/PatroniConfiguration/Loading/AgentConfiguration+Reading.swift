@@ -9,7 +9,7 @@ extension AgentConfiguration {
     /// Validates and parses the local configuration `tree`. Only the `postgresql` section of the dynamic configuration
     /// `dynamic` is used (CFG-013). Performs no I/O.
     package init(
-        local tree: JSONObject, dynamic: JSONObject = [:], at place: PathResolutionContext? = nil
+        local tree: JSONObject, dynamic: JSONObject = [:], at pathContext: PathResolutionContext? = nil
     ) throws(ConfigurationError) {
         let tree = LegacyConfigurationSyntax.convertedToCurrentSyntax(tree)
         try Self.validate(local: tree)
@@ -20,12 +20,12 @@ extension AgentConfiguration {
         else { throw ConfigurationError("scope, name and restapi.listen are required") }
         self.init(
             scope: scope, name: MemberName(name), restAPI: RestAPISettings(reader, listen: listen),
-            postgres: try PostgresSettings(local: tree, dynamic: dynamic, at: place), dcs: dcs)
+            postgres: try PostgresSettings(local: tree, dynamic: dynamic, at: pathContext), dcs: dcs)
         namespace = reader.namespace
         unusedDCSSettings = DCSSettings.configuredButUnused(in: tree)
         apiClient = APIClientSettings(reader, relaxesCertificateChecks: true)
         bootstrap = tree["bootstrap"].map { BootstrapSettings(reader, $0.object ?? JSONObject()) }
-        if citus != nil { bootstrap = BootstrapSettings(ofGroup: bootstrap) }
+        if citus != nil { bootstrap = BootstrapSettings(applyingCitusDefaultsTo: bootstrap) }
         log = LogSettings(reader)
         flightRecord = FlightRecordSettings(reader, log: log, dataDirectory: postgres.dataDirectory)
         fencerMode = reader.text("fencer.mode").flatMap { FencerMode(rawValue: $0.lowercased()) } ?? fencerMode
@@ -86,7 +86,7 @@ extension [Setting] {
     var withoutRangeLimits: [Setting] {
         map { setting in
             guard case .integer(_, let unit) = setting.valueType else { return setting }
-            return setting.with(kind: .integer(.min ... .max, unit: unit))
+            return setting.with(valueType: .integer(.min ... .max, unit: unit))
         }
     }
 }
@@ -116,7 +116,7 @@ extension RestAPISettings {
         allowlist = reader.list("restapi.allowlist") ?? []
         allowlistIncludesMembers = reader.flag("restapi.allowlist_include_members")
         extraHeaders = reader.stringPairs(in: "restapi.http_extra_headers")
-        extraHeadersTLS = reader.stringPairs(in: "restapi.https_extra_headers")
+        extraHTTPSHeaders = reader.stringPairs(in: "restapi.https_extra_headers")
         requestQueueSize = reader.integer("restapi.request_queue_size")
         serverTokens = (reader.text("restapi.server_tokens") ?? "original").lowercased()
     }
@@ -141,7 +141,7 @@ extension BootstrapSettings {
     /// Applies the Citus defaults. Synchronous replication is enabled by default, because data loss in one Citus group
     /// affects every distributed table (CFG-025). Every member is allowed to bootstrap its group, even if `settings` is
     /// nil.
-    init(ofGroup settings: BootstrapSettings?) {
+    init(applyingCitusDefaultsTo settings: BootstrapSettings?) {
         self = settings ?? BootstrapSettings()
         if initialDynamicConfiguration["synchronous_mode"] == nil {
             initialDynamicConfiguration["synchronous_mode"] = "quorum"

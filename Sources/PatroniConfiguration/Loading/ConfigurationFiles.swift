@@ -23,7 +23,7 @@ package enum ConfigurationFiles {
     /// Returns the sorted paths of the YAML files in a directory.
     static func yamlFiles(in directory: FilePath) throws(ConfigurationError) -> [FilePath] {
         do throws(FileError) {
-            let names = try FileReading.names(in: directory).filter { $0.hasSuffix(".yml") || $0.hasSuffix(".yaml") }
+            let names = try FileReading.entryNames(in: directory).filter { $0.hasSuffix(".yml") || $0.hasSuffix(".yaml") }
             return names.map { directory.appending($0) }.filter { (try? FileReading.kind($0)) == .file }
         } catch { throw ConfigurationError(error) }
     }
@@ -42,22 +42,22 @@ extension ConfigurationError {
 /// PostgreSQL and its tools do not all run in the agent's working directory.
 package struct PathResolutionContext: Sendable, Equatable {
     /// The directory to which `~/` expands.
-    package var home: FilePath
+    package var homeDirectory: FilePath
     package var workingDirectory: FilePath
 
-    package init(home: FilePath, workingDirectory: FilePath) {
-        self.home = home
+    package init(homeDirectory: FilePath, workingDirectory: FilePath) {
+        self.homeDirectory = homeDirectory
         self.workingDirectory = workingDirectory
     }
 
     /// This process's home and working directory.
     package static var current: PathResolutionContext {
-        PathResolutionContext(home: SystemInfo.home, workingDirectory: SystemInfo.workingDirectory)
+        PathResolutionContext(homeDirectory: SystemInfo.homeDirectory, workingDirectory: SystemInfo.workingDirectory)
     }
 
     /// The absolute, normalized form of `path`.
     func absolute(_ path: String) -> FilePath {
-        var base = path.hasPrefix("~/") ? home : workingDirectory
+        var base = path.hasPrefix("~/") ? homeDirectory : workingDirectory
         var rest = FilePath(path.hasPrefix("~/") ? "." + path.dropFirst() : path).normalized
         // Resolve leading `..` components textually. This is safe because the working directory's path contains no
         // symbolic links.

@@ -16,14 +16,14 @@ package enum EditorJSONSchema {
     package static var text: String {
         var root = Section()
         for setting in Schema.localSettings {
-            root.add(setting.pathComponents[...], property(setting), isDeclared: true)
+            root.add(setting.pathComponents[...], jsonSchema(for: setting), isDeclared: true)
         }
         for setting in Schema.dynamicSettings {
-            root.add(["bootstrap", "dcs"] + setting.pathComponents, property(setting), isDeclared: true)
+            root.add(["bootstrap", "dcs"] + setting.pathComponents, jsonSchema(for: setting), isDeclared: true)
         }
-        for path in Schema.unsupportedPaths + Schema.legacyPaths { root.add(keys(path), [:], isDeclared: true) }
+        for path in Schema.unsupportedPaths + Schema.legacyPaths { root.add(pathComponents(path), [:], isDeclared: true) }
         for path in Schema.unsupportedPaths + Array(Schema.legacyDynamicNames.values).sorted() {
-            root.add(["bootstrap", "dcs"] + keys(path), [:], isDeclared: true)
+            root.add(["bootstrap", "dcs"] + pathComponents(path), [:], isDeclared: true)
         }
         for dcs in Schema.unsupportedDCSTypes { root.add([dcs], ["type": "object"], isDeclared: true) }
         // Add the tags and PostgreSQL parameters that Patroni validates. Their mappings still accept any other key.
@@ -31,7 +31,7 @@ package enum EditorJSONSchema {
         for section in SectionValidationRules.all where !section.path.isEmpty {
             for name in section.requiredKeys + section.atLeastOneOfKeys + section.optionalKeys {
                 guard let check = checks["\(section.path).\(name)"] else { continue }
-                root.add(keys("\(section.path).\(name)"), property(check), isDeclared: false)
+                root.add(pathComponents("\(section.path).\(name)"), property(check), isDeclared: false)
             }
         }
         var document: JSONObject = [
@@ -43,12 +43,12 @@ package enum EditorJSONSchema {
         return formatted(.object(document), indent: "") + "\n"
     }
 
-    private static func keys(_ path: String) -> ArraySlice<String> { path.split(separator: ".").map(String.init)[...] }
+    private static func pathComponents(_ path: String) -> ArraySlice<String> { path.split(separator: ".").map(String.init)[...] }
 
     /// A mapping and the keys that it can contain.
     private struct Section {
         var schema = JSONObject()
-        var names: [String] = []
+        var orderedKeys: [String] = []
         var children: [String: Section] = [:]
         /// Whether the mapping has declared settings, which makes any other key an error.
         var rejectsUnknownKeys = false
@@ -59,13 +59,13 @@ package enum EditorJSONSchema {
                 if schema.isEmpty { schema = property }
                 return
             }
-            if children[key] == nil { names.append(key) }
+            if children[key] == nil { orderedKeys.append(key) }
             rejectsUnknownKeys = rejectsUnknownKeys || isDeclared
             children[key, default: Section()].add(keys.dropFirst(), property, isDeclared: isDeclared)
         }
 
         func json(at path: String) -> JSONObject {
-            if names.isEmpty { return schema }
+            if orderedKeys.isEmpty { return schema }
             var result = schema
             result["type"] = "object"
             if rejectsUnknownKeys {
@@ -75,12 +75,12 @@ package enum EditorJSONSchema {
             }
             let prefix = path.isEmpty ? "" : path + "."
             result["properties"] = .object(
-                JSONObject(names.map { ($0, .object(children[$0]?.json(at: prefix + $0) ?? [:])) }))
+                JSONObject(orderedKeys.map { ($0, .object(children[$0]?.json(at: prefix + $0) ?? [:])) }))
             return result
         }
     }
 
-    private static func property(_ setting: Setting) -> JSONObject {
+    private static func jsonSchema(for setting: Setting) -> JSONObject {
         var property = self.property(setting.valueType, isText: setting.allowedIn != .local)
         property["description"] = .string(
             setting.help + (setting.environmentVariables.first.map { " Variable: PATRONI_\($0)." } ?? ""))

@@ -98,7 +98,7 @@ package struct Setting: Sendable {
         help = other.help
     }
 
-    func with(kind: SettingValueType) -> Setting { Setting(self, valueType: kind) }
+    func with(valueType: SettingValueType) -> Setting { Setting(self, valueType: valueType) }
 
     /// The components of `path`.
     package let pathComponents: [String]

@@ -22,7 +22,7 @@ final class ControlSession: Sendable {
     private let cachedMemberClient = Mutex<MemberClient?>(nil)
 
     init(
-        terminal: any Terminal, configuration: PatronictlConfiguration, time: any TimeSource = SystemTime(),
+        terminal: any Terminal, configuration: PatronictlConfiguration, time: any TimeSource = SystemClock(),
         logger: Logger
     ) {
         self.terminal = terminal
@@ -52,7 +52,7 @@ final class ControlSession: Sendable {
         do throws(DCSError) {
             let dcs = try DCSFactory.make(
                 configuration: configuration.configurationForDCSClient(scope: scope, group: place.group),
-                isControl: true,
+                isControlClient: true,
                 time: time, logger: logger)
             dcsClients.withLock { $0[place] = dcs }
             return dcs

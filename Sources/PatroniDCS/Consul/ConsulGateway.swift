@@ -30,7 +30,7 @@ struct ConsulRequest: Sendable {
 actor ConsulGateway: DCSGateway {
     static let name = "consul"
     /// Divides the timeout between two attempts, so that one hanging connection cannot use up the whole timeout.
-    static let attemptsPerServer = [2]
+    static let attemptsPerServerByServerCount = [2]
     nonisolated let http: HTTPTransport
     nonisolated let time: any TimeSource
     nonisolated let logger: Logger

@@ -134,7 +134,7 @@ struct ConsulServiceEntry: Sendable, Hashable {
     var name = ""
     var endpoint: Endpoint?
     var tags: [String]?
-    var healthCheck = JSONObject()
+    var healthCheckDefinition = JSONObject()
 
     /// Builds the desired registration for the member. Returns nil if the current registration should be left
     /// unchanged.
@@ -159,11 +159,11 @@ struct ConsulServiceEntry: Sendable, Hashable {
         let word = role.rawValue.replacing("_", with: "-")
         // Clients written for Patroni versions before 4 find the primary by the tag `master`.
         tags = settings.serviceTags + [word] + (word == "primary" ? ["master"] : [])
-        healthCheck = [
+        healthCheckDefinition = [
             "HTTP": .string("\(api[..<root])/\(word)"), "Interval": .string(settings.serviceCheckInterval),
             "DeregisterCriticalServiceAfter": .string("\((validity * 10).wholeSeconds)s"),
         ]
-        healthCheck["TLSServerName"] = settings.serviceCheckServerName.map(JSON.string)
+        healthCheckDefinition["TLSServerName"] = settings.serviceCheckServerName.map(JSON.string)
     }
 
     /// Converts the scope to a DNS label, as used in `replica.<label>.service.consul`.
@@ -185,7 +185,7 @@ struct ConsulServiceEntry: Sendable, Hashable {
         }
         var body: JSONObject = [
             "ID": .string(id), "Name": .string(name), "EnableTagOverride": true,
-            "Tags": .array((tags ?? []).map(JSON.string)), "Check": .object(healthCheck),
+            "Tags": .array((tags ?? []).map(JSON.string)), "Check": .object(healthCheckDefinition),
         ]
         body["Address"] = endpoint.map { .string($0.host) }
         body["Port"] = endpoint.map { .int(Int64($0.port)) }

@@ -51,7 +51,7 @@ extension EmbeddedBackend {
             // and its ID will be assigned to another member.
             self.session = session
             if error.invalidatesConnection { connection = nil }
-            throw error.failure(path: path)
+            throw error.asDCSError(path: path)
         }
     }
 
@@ -64,7 +64,7 @@ extension EmbeddedBackend {
             if try expiredSessionCount(database) == 0 { return try unexpiredKeys(database) }
         } catch {
             if error.invalidatesConnection { connection = nil }
-            throw error.failure(path: path)
+            throw error.asDCSError(path: path)
         }
         return try transaction(deadline) { db throws(SQLiteError) in try unexpiredKeys(db) }
     }
@@ -131,8 +131,8 @@ extension EmbeddedBackend {
         try database.execute(
             "INSERT INTO sessions (boot, expires, owner) VALUES (?, ?, ?)", .text(bootID),
             .int((now + ttl).nanoseconds), .text(sessionOwnerID))
-        session.recordCreation(database.lastInsertedRow, ttl: ttl, sent: now, validity: ttl)
-        return database.lastInsertedRow
+        session.recordCreation(database.lastInsertedRowID, ttl: ttl, sent: now, validity: ttl)
+        return database.lastInsertedRowID
     }
 
     private func isSessionAlive(_ session: Int64, in database: SQLiteConnection) throws(SQLiteError) -> Bool {

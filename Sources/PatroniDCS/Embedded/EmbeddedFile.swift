@@ -39,7 +39,7 @@ struct EmbeddedFile {
             connection.setBusyTimeout(wait)
             try Self.prepare(connection, wait: wait)
         } catch {
-            throw error.failure(path: path)
+            throw error.asDCSError(path: path)
         }
         guard let identity = Identity(path) else {
             throw DCSError(.unreachable, "embedded store \(path) vanished while it was opened")

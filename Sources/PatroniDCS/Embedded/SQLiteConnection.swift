@@ -16,7 +16,7 @@ struct SQLiteError: Error, Sendable {
         [SQLITE_IOERR, SQLITE_CORRUPT, SQLITE_NOTADB, SQLITE_CANTOPEN, SQLITE_READONLY].contains(code)
     }
 
-    func failure(path: FilePath) -> DCSError {
+    func asDCSError(path: FilePath) -> DCSError {
         let (kind, advice): (DCSError.Kind, String) =
             switch code {
             case SQLITE_BUSY, SQLITE_LOCKED: (.unavailable, "another process holds its lock")
@@ -54,7 +54,7 @@ struct SQLiteRow {
 
 final class SQLiteConnection {
     private let handle: OpaquePointer
-    private var statements: [String: OpaquePointer] = [:]
+    private var preparedStatementsBySQL: [String: OpaquePointer] = [:]
 
     init(path: FilePath) throws(SQLiteError) {
         var opened: OpaquePointer?
@@ -66,7 +66,7 @@ final class SQLiteConnection {
     }
 
     deinit {
-        for statement in statements.values { sqlite3_finalize(statement) }
+        for statement in preparedStatementsBySQL.values { sqlite3_finalize(statement) }
         sqlite3_close_v2(handle)
     }
 
@@ -75,7 +75,7 @@ final class SQLiteConnection {
         sqlite3_busy_timeout(handle, Int32(clamping: max(0, duration.inNanoseconds / 1_000_000)))
     }
 
-    var lastInsertedRow: Int64 { sqlite3_last_insert_rowid(handle) }
+    var lastInsertedRowID: Int64 { sqlite3_last_insert_rowid(handle) }
     var isInTransaction: Bool { sqlite3_get_autocommit(handle) == 0 }
 
     func execute(_ sql: String, _ values: SQLiteValue...) throws(SQLiteError) {
@@ -116,11 +116,11 @@ final class SQLiteConnection {
 
     /// Returns the prepared statement for `sql`. All statements are cached, because there are only a few.
     private func prepared(_ sql: String) throws(SQLiteError) -> OpaquePointer {
-        if let statement = statements[sql] { return statement }
+        if let statement = preparedStatementsBySQL[sql] { return statement }
         var statement: OpaquePointer?
         let code = sqlite3_prepare_v3(handle, sql, -1, UInt32(SQLITE_PREPARE_PERSISTENT), &statement, nil)
         guard code == SQLITE_OK, let statement else { throw lastError(code) }
-        statements[sql] = statement
+        preparedStatementsBySQL[sql] = statement
         return statement
     }
 

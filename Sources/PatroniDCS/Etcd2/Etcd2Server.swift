@@ -24,7 +24,7 @@ final class Etcd2Server: KeyServer {
     private let path: ClusterPath
     private let time: any TimeSource
 
-    private struct Session {
+    private struct EmulatedSession {
         /// The session ID, or nil if there is no session.
         var id: String?
         var ttl = Duration.zero
@@ -34,14 +34,14 @@ final class Etcd2Server: KeyServer {
         var createdSessionCount = 0
 
         mutating func begin(_ ttl: Duration) -> String {
-            self = Session(
+            self = EmulatedSession(
                 id: "session \(createdSessionCount + 1)", ttl: ttl, createdSessionCount: createdSessionCount + 1)
             return "session \(createdSessionCount)"
         }
     }
 
-    private let state = Mutex(Session())
-    private var session: Session { state.withLock { $0 } }
+    private let state = Mutex(EmulatedSession())
+    private var session: EmulatedSession { state.withLock { $0 } }
     /// The timeout of a watch request. A watch cannot wait indefinitely, because proxies and firewalls drop idle
     /// connections.
     private static let watchTimeout: Duration = .seconds(60)

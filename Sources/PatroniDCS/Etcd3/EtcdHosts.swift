@@ -17,7 +17,7 @@ struct EtcdHosts: Sendable {
     private let initialServerIndex: Int
     /// The DNS discovery, if the configuration specifies a domain.
     var discovery: EtcdDiscovery?
-    private let usesFixedList: Bool
+    private let usesOnlyConfiguredEndpoints: Bool
     private var memberListRefreshedAt: Moment?
     /// How long etcd's member list is cached before it is fetched again. If nil, the list is kept for as long as the
     /// current server responds.
@@ -25,7 +25,7 @@ struct EtcdHosts: Sendable {
 
     init(_ settings: Etcd3Settings, startingAt initialServerIndex: Int, discovery: EtcdDiscovery? = nil) {
         self.discovery = discovery
-        usesFixedList = settings.usesOnlyConfiguredEndpoints
+        usesOnlyConfiguredEndpoints = settings.usesOnlyConfiguredEndpoints
         let scheme = settings.usesTLS ? "https" : "http"
         configuredURLs = settings.endpoints.map { "\(scheme)://\($0)" }.unique
         urls = configuredURLs
@@ -42,7 +42,7 @@ struct EtcdHosts: Sendable {
 
     /// Replaces the configured etcd addresses with the addresses found in DNS, if there are any. DNS takes precedence,
     /// because the configured addresses might belong to another etcd cluster.
-    mutating func useDiscovered(_ addresses: [String]) {
+    mutating func useDiscoveredURLs(_ addresses: [String]) {
         if addresses.isEmpty { return }
         let announced = urls.filter { !configuredURLs.contains($0) }
         configuredURLs = addresses.unique
@@ -73,7 +73,7 @@ struct EtcdHosts: Sendable {
 
     /// Returns true if the member list is due for a refresh (DCS-076), and records that the refresh has started.
     mutating func beginRefreshIfDue(at now: Moment) -> Bool {
-        if usesFixedList { return false }
+        if usesOnlyConfiguredEndpoints { return false }
         if let memberListRefreshedAt, memberListLifetime.map({ now - memberListRefreshedAt < $0 }) ?? true {
             return false
         }
@@ -82,7 +82,7 @@ struct EtcdHosts: Sendable {
     }
 
     /// Replaces the addresses with those that the servers advertise.
-    mutating func useAdvertised(_ announced: [String]) {
+    mutating func useAdvertisedURLs(_ announced: [String]) {
         let addresses = announced.filter { $0.hasPrefix("http://") || $0.hasPrefix("https://") }
             .map { $0.hasSuffix("/") ? String($0.dropLast()) : $0 }.unique
         if addresses.isEmpty { return }
@@ -116,13 +116,13 @@ protocol EtcdClient: DCSGateway where Server == String {
 extension EtcdClient {
     /// Divides the timeout so that each etcd server gets three attempts if there is one server, two attempts if there
     /// are two, and one attempt otherwise. The values are the same as in Patroni (DCS-081).
-    static var attemptsPerServer: [Int] { [3, 2, 1] }
+    static var attemptsPerServerByServerCount: [Int] { [3, 2, 1] }
     var serverSwitchCount: Int { hosts.serverSwitchCount }
 
     func serversToTry(isRetry: Bool, by deadline: Moment) async throws(RequestFailure) -> [String] {
         if let discovery = hosts.discovery, discovery.isLookupDue {
             hosts.discovery?.isLookupDue = false
-            hosts.useDiscovered(await discovery.servers(by: deadline))
+            hosts.useDiscoveredURLs(await discovery.servers(by: deadline))
         }
         if hosts.urls.isEmpty, let discovery = hosts.discovery { throw .notApplied(discovery.noServersFoundError) }
         return hosts.urlsStartingWithCurrent
@@ -134,6 +134,6 @@ extension EtcdClient {
     /// Refreshes the server addresses in the background if a refresh is due.
     func refreshMembersIfDue() {
         guard hosts.beginRefreshIfDue(at: time.now) else { return }
-        Task { hosts.useAdvertised(EtcdHosts.clientAddresses(await fetchEtcdMemberList(by: time.now + .seconds(3)))) }
+        Task { hosts.useAdvertisedURLs(EtcdHosts.clientAddresses(await fetchEtcdMemberList(by: time.now + .seconds(3)))) }
     }
 }

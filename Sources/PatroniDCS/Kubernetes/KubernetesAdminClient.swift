@@ -17,13 +17,13 @@ package actor KubernetesAdminClient {
 
     /// Fails if the configured DCS is not Kubernetes.
     package init?(
-        _ configuration: AgentConfiguration, time: any TimeSource = SystemTime(), logger: Logger,
+        _ configuration: AgentConfiguration, time: any TimeSource = SystemClock(), logger: Logger,
         environment: [String: String] = ProcessEnvironment.read()
     ) throws(DCSError) {
         guard case .kubernetes(let settings) = configuration.dcs else { return nil }
         let access = try KubernetesConnectionSettings.find(settings, environment: environment)
         gateway = try KubernetesGateway(
-            access: access, bypasses: false, retriableStatuses: settings.retriableStatuses, serverSelectionSeed: 0,
+            connectionSettings: access, bypasses: false, retriableStatuses: settings.retriableHTTPStatusCodes, serverSelectionSeed: 0,
             time: time,
             logger: logger)
         self.settings = settings
@@ -40,7 +40,7 @@ package actor KubernetesAdminClient {
     }
 
     package func pods() async throws(DCSError) -> [(name: String, labels: [String: String])] {
-        let pods = try await list(.pods, selector: names.selector)
+        let pods = try await list(.pods, selector: names.clusterLabelSelector)
         return pods.compactMap(KubernetesObject.init).map { ($0.name, $0.labels) }
     }
 

@@ -11,11 +11,11 @@ struct KubernetesCache: Sendable {
     private(set) var watchResumeVersion: KeyVersion?
     /// The resource version at which each object was deleted, by object name. This prevents a delayed response from
     /// adding a deleted object back to the cache.
-    private var deletionVersions: [String: KeyVersion] = [:]
+    private var deletionVersionsByName: [String: KeyVersion] = [:]
     /// The number of changes to this cache so far. It serves as a logical clock, to detect objects that changed while a
     /// request was in progress.
     private(set) var changeCount = 0
-    private var lastChangeByName: [String: Int] = [:]
+    private var changeCountAtLastUpdateByName: [String: Int] = [:]
 
     var isPopulated: Bool { watchResumeVersion != nil }
 
@@ -23,11 +23,11 @@ struct KubernetesCache: Sendable {
 
     /// Stores the object unless the cache has a newer version. Returns true if the cache changed.
     @discardableResult
-    mutating func dcsIfNewer(_ object: KubernetesObject) -> Bool {
+    mutating func updateIfNewer(_ object: KubernetesObject) -> Bool {
         if let known = objects[object.name], !known.isOlder(than: object.version) { return false }
-        if let end = deletionVersions[object.name] {
+        if let end = deletionVersionsByName[object.name] {
             if object.isOlder(than: end) { return false }
-            deletionVersions[object.name] = nil
+            deletionVersionsByName[object.name] = nil
         }
         recordChange(object.name)
         objects[object.name] = object
@@ -38,9 +38,9 @@ struct KubernetesCache: Sendable {
     /// object changed while the request was in progress, the newer version is kept. Otherwise the response is accepted
     /// even with an older resource version, because that means that the API server's etcd was restored from a backup.
     mutating func applyResponse(_ object: KubernetesObject, changeCountAtRequest: Int) -> Bool {
-        if lastChangeByName[object.name, default: 0] > changeCountAtRequest { return dcsIfNewer(object) }
+        if changeCountAtLastUpdateByName[object.name, default: 0] > changeCountAtRequest { return updateIfNewer(object) }
         if objects[object.name]?.isSameState(as: object) == true { return false }
-        deletionVersions[object.name] = nil
+        deletionVersionsByName[object.name] = nil
         recordChange(object.name)
         objects[object.name] = object
         return true
@@ -49,8 +49,8 @@ struct KubernetesCache: Sendable {
     /// Returns whether `object` is older than the version that was already cached when the request was sent. If so, the
     /// API server's etcd was restored from a backup.
     func indicatesEtcdRestore(_ object: KubernetesObject, changeCountAtRequest: Int) -> Bool {
-        guard lastChangeByName[object.name, default: 0] <= changeCountAtRequest,
-            let known = objects[object.name]?.version ?? deletionVersions[object.name]
+        guard changeCountAtLastUpdateByName[object.name, default: 0] <= changeCountAtRequest,
+            let known = objects[object.name]?.version ?? deletionVersionsByName[object.name]
         else { return false }
         return object.version.precedes(known)
     }
@@ -61,8 +61,8 @@ struct KubernetesCache: Sendable {
     mutating func remove(_ name: String, at version: KeyVersion) -> Bool {
         if let known = objects[name], !known.isOlder(than: version), known.version != version { return false }
         recordChange(name)
-        if deletionVersions.count > 1000 { deletionVersions = [:] }
-        deletionVersions[name] = version
+        if deletionVersionsByName.count > 1000 { deletionVersionsByName = [:] }
+        deletionVersionsByName[name] = version
         return objects.removeValue(forKey: name) != nil
     }
 
@@ -80,11 +80,11 @@ struct KubernetesCache: Sendable {
         let fresh = Dictionary(list.objects.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
         var hasMissedChange = false
         for name in Set(objects.keys).union(fresh.keys) {
-            let isUntouched = lastChangeByName[name, default: 0] <= changeCountAtRequest
+            let isUntouched = changeCountAtLastUpdateByName[name, default: 0] <= changeCountAtRequest
             if let object = fresh[name] {
                 // Skip an object that was evicted after the list was requested. ``evict(_:)`` records no deletion
                 // version to compare with.
-                if !isUntouched, objects[name] == nil, deletionVersions[name] == nil { continue }
+                if !isUntouched, objects[name] == nil, deletionVersionsByName[name] == nil { continue }
                 if applyResponse(object, changeCountAtRequest: changeCountAtRequest), isUntouched {
                     hasMissedChange = true
                 }
@@ -96,7 +96,7 @@ struct KubernetesCache: Sendable {
             }
         }
         watchResumeVersion = list.version
-        deletionVersions = deletionVersions.filter { lastChangeByName[$0.key, default: 0] > changeCountAtRequest }
+        deletionVersionsByName = deletionVersionsByName.filter { changeCountAtLastUpdateByName[$0.key, default: 0] > changeCountAtRequest }
         return hasMissedChange
     }
 
@@ -109,6 +109,6 @@ struct KubernetesCache: Sendable {
 
     private mutating func recordChange(_ name: String) {
         changeCount += 1
-        lastChangeByName[name] = changeCount
+        changeCountAtLastUpdateByName[name] = changeCount
     }
 }

@@ -8,7 +8,7 @@ import PatroniSupport
 
 /// A snapshot of the cluster's objects.
 struct KubernetesClusterSnapshot: Sendable {
-    var lock: KubernetesObject?
+    var leaderLockObject: KubernetesObject?
     /// The holder of the leader lock, or nil if the lock is free or has expired. Expiry is measured on the local clock,
     /// so the lock object might still contain a name.
     var leader: String?
@@ -27,16 +27,16 @@ struct KubernetesClusterSnapshot: Sendable {
         copy(configuration, "config", as: ClusterKey.configuration)
         copy(configuration, "history", as: ClusterKey.history)
         copy(configuration, "timeline", as: ClusterKey.timeline)
-        copy(lock, "failsafe", as: ClusterKey.failsafe)
-        if let lock {
+        copy(leaderLockObject, "failsafe", as: ClusterKey.failsafe)
+        if let leaderLockObject {
             if let leader {
                 // Use the number of leader transitions as the leader key's version, because the resource version
                 // changes at every renewal.
-                let count = lock.annotations["transitions"] ?? "0"
+                let count = leaderLockObject.annotations["transitions"] ?? "0"
                 keys[ClusterKey.leader] = StoredKey(value: leader, version: KeyVersion(count))
             }
-            if let status = Self.status(lock.annotations) {
-                keys[ClusterKey.status] = StoredKey(value: status.text(), version: lock.version)
+            if let status = Self.status(leaderLockObject.annotations) {
+                keys[ClusterKey.status] = StoredKey(value: status.text(), version: leaderLockObject.version)
             }
         }
         if let failover {

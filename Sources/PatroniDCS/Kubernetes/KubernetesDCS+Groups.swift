@@ -13,19 +13,19 @@ extension KubernetesDCS: CitusGroupReader {
         let labels = Set(
             caches.values.flatMap { $0.objects.values.compactMap { $0.labels[KubernetesNames.groupLabel] } })
         return Dictionary(
-            labels.compactMap(CitusGroup.parseGroupNumber).map { ($0, Cluster(keys: view(of: $0).keys)) },
+            labels.compactMap(CitusGroup.parseGroupNumber).map { ($0, Cluster(keys: cachedSnapshot(ofCitusGroup: $0).keys)) },
             uniquingKeysWith: { first, _ in first })
     }
 
-    private func view(of group: Int) -> KubernetesClusterSnapshot {
+    private func cachedSnapshot(ofCitusGroup group: Int) -> KubernetesClusterSnapshot {
         var part = cluster
         part.citusGroup = group
         let names = KubernetesNames(part, settings: settings)
-        var leaders = groupLeaders[group] ?? (ObservedLeader(), ObservedLeader())
+        var leaders = leadersByCitusGroup[group] ?? (ObservedLeader(), ObservedLeader())
         leaders.lock.observe(cached(names.mainLock)?.annotations ?? [:], at: time.now)
         leaders.older.observe(names.legacyLock.flatMap(cached)?.annotations ?? [:], at: time.now)
-        groupLeaders[group] = leaders
-        return view(
+        leadersByCitusGroup[group] = leaders
+        return cachedSnapshot(
             names,
             leader: leaders.lock.holder(at: time.now, ttl: timings.ttl)
                 ?? leaders.older.holder(at: time.now, ttl: timings.ttl))

@@ -91,7 +91,7 @@ extension KubernetesDCS {
             }
             var write = leaderRecordWrite(lock, over: current)
             write.annotations += report
-            write.retriesForbidden = true
+            write.retriesIfForbidden = true
             return .write(write)
         }
         return switch outcome {
@@ -165,7 +165,7 @@ extension KubernetesDCS {
     // MARK: Other annotations of the leader object
 
     private var cachedStatus: ClusterStatus {
-        view.keys[ClusterKey.status].map { ClusterStatus(stored: $0.value) } ?? ClusterStatus()
+        cachedSnapshot.keys[ClusterKey.status].map { ClusterStatus(stored: $0.value) } ?? ClusterStatus()
     }
 
     func writeStatus(_ status: ClusterStatus, by deadline: Moment) async -> WriteOutcome {

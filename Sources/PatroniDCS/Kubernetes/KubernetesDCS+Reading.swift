@@ -16,7 +16,7 @@ extension KubernetesDCS {
         let stale = watchedResources.filter { isControlClient || !isCacheFresh(for: $0) }
         if !stale.isEmpty { try await readFromServer(stale, by: deadline) }
         protectEndpointsFromDeletion()
-        return Cluster(keys: view.keys)
+        return Cluster(keys: cachedSnapshot.keys)
     }
 
     /// Reads the cluster from the API server, bypassing the caches. The result is current, because a list request
@@ -24,7 +24,7 @@ extension KubernetesDCS {
     func readLatestCluster(by deadline: Moment) async throws(DCSError) -> Cluster {
         if !isControlClient { startWatching() }
         try await readFromServer(watchedResources, by: deadline)
-        return Cluster(keys: view.keys)
+        return Cluster(keys: cachedSnapshot.keys)
     }
 
     /// Refreshes the API server addresses in the background, once per HA cycle (DCS-170).
@@ -63,7 +63,7 @@ extension KubernetesDCS {
         let stream = watches[resource]
         let knownVersion = caches[resource]?.watchResumeVersion
         let call = KubernetesRequest(
-            path: resource.path(namespace), query: KubernetesQuery(("labelSelector", names.selector)))
+            path: resource.path(namespace), query: KubernetesQuery(("labelSelector", names.clusterLabelSelector)))
         guard let list = KubernetesList(try await gateway.call(call, by: deadline).json) else {
             throw DCSError(.protocolViolation, "kubernetes: the answer to a list is no list")
         }
@@ -92,7 +92,7 @@ extension KubernetesDCS {
         let (resource, name) = (place.resource, place.name)
         let since = caches[resource]?.changeCount ?? 0
         let call = KubernetesRequest(
-            path: resource.path(namespace, name), errorStatusesHandledByCaller: [.notFound], retriesForbidden: true)
+            path: resource.path(namespace, name), errorStatusesHandledByCaller: [.notFound], retriesIfForbidden: true)
         let response = try await gateway.call(call, by: deadline)
         if response.errorStatus == .notFound {
             caches[resource, default: KubernetesCache()].evict(name)

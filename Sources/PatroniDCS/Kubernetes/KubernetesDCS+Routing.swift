@@ -30,7 +30,7 @@ struct LeaderEndpointSlice: Sendable {
 
     /// Returns the request body for this EndpointSlice. The address family is included only for a new slice, because
     /// Kubernetes does not allow it to change.
-    func body(isNew: Bool) -> JSONObject {
+    func requestBody(isNew: Bool) -> JSONObject {
         var labels = JSONObject(names.labels.map { ($0.name, .string($0.value)) })
         labels["kubernetes.io/service-name"] = .string(names.clientServiceName)
         labels["endpointslice.kubernetes.io/managed-by"] = "patroni"
@@ -63,7 +63,7 @@ struct LeaderEndpointSlice: Sendable {
     func matches(_ stored: JSON) -> Bool {
         let endpoints = stored["endpoints"]?.array ?? []
         if addresses.isEmpty { return endpoints.isEmpty }
-        let desired = body(isNew: false)
+        let desired = requestBody(isNew: false)
         let labels = KubernetesObject.stringEntries(stored["metadata"]?["labels"])
         func describe(_ ports: JSON?) -> [[JSON?]] {
             (ports?.array ?? []).map { [$0["name"] ?? "", $0["port"], $0["protocol"]] }
@@ -197,14 +197,14 @@ extension KubernetesDCS {
         let name = names.sliceName(slice.family.rawValue)
         var call = KubernetesRequest(
             method: .patch, path: KubernetesResource.endpointslices.path(namespace, name),
-            body: slice.body(isNew: false), errorStatusesHandledByCaller: [.notFound])
+            body: slice.requestBody(isNew: false), errorStatusesHandledByCaller: [.notFound])
         // Create the slice if it does not exist, unless this address family has no addresses.
         guard try await gateway.call(call, by: deadline).errorStatus == .notFound, !slice.addresses.isEmpty else {
             return
         }
         call.method = .post
         call.path = KubernetesResource.endpointslices.path(namespace)
-        call.body = slice.body(isNew: true)
+        call.body = slice.requestBody(isNew: true)
         if try await gateway.call(call, by: deadline).errorStatus == .notFound {
             logger.warning("this API server has no discovery.k8s.io/v1: no EndpointSlice leads to the leader")
         }

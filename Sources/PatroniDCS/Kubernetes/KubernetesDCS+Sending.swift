@@ -16,7 +16,7 @@ struct KubernetesWrite: Sendable {
     /// The field manager under which the server records the write in `managedFields`, or nil for the default.
     var fieldManager: String?
     /// Whether status 403 is retried until the deadline. See ``KubernetesRequest``.
-    var retriesForbidden = false
+    var retriesIfForbidden = false
 }
 
 extension KubernetesDCS {
@@ -38,7 +38,7 @@ extension KubernetesDCS {
             method: isNew ? .post : .patch, path: resource.path(namespace, isNew ? nil : write.objectID.name),
             body: body(isNew ? write : truncatingHistory(write), if: condition),
             errorStatusesHandledByCaller: isNew ? [.conflict] : [.conflict, .notFound],
-            retriesForbidden: write.retriesForbidden)
+            retriesIfForbidden: write.retriesIfForbidden)
         if let manager = write.fieldManager { call.query.add("fieldManager", manager) }
         let since = caches[resource]?.changeCount ?? 0
         let response = try await gateway.call(call, by: deadline)
@@ -76,7 +76,7 @@ extension KubernetesDCS {
         else { return write }
         var write = write
         write.annotations.append(
-            KubernetesMetadataEntry("history", history.newest(within: Self.maximumHistorySize).json.text()))
+            KubernetesMetadataEntry("history", history.newestRows(fittingInBytes: Self.maximumHistorySize).json.text()))
         return write
     }
 

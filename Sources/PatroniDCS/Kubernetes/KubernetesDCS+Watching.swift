@@ -143,7 +143,7 @@ extension KubernetesDCS {
         let call = KubernetesRequest(
             path: resource.path(namespace),
             query: KubernetesQuery(
-                ("labelSelector", names.selector), ("watch", "True"), ("resourceVersion", version.text),
+                ("labelSelector", names.clusterLabelSelector), ("watch", "True"), ("resourceVersion", version.text),
                 ("allowWatchBookmarks", "True")))
         let stream = try await gateway.openStream(call, headBy: deadline)
         let refusal = KubernetesResponse(status: stream.status, reason: "a watch was refused")

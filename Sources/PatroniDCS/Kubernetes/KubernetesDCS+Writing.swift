@@ -88,7 +88,7 @@ extension KubernetesDCS {
     func writeHistory(_ history: TimelineHistory, over last: TimelineHistory?, by deadline: Moment) async
         -> WriteOutcome
     {
-        let kept = history.newest(within: Self.maximumHistorySize)
+        let kept = history.newestRows(fittingInBytes: Self.maximumHistorySize)
         if kept.rows.count < history.rows.count, !hasWarnedOfLongHistory {
             hasWarnedOfLongHistory = true
             logger.warning(
@@ -198,7 +198,7 @@ extension KubernetesDCS {
     /// Creates a headless Service for the configuration object, because Kubernetes deletes Endpoints that have no
     /// Service (DCS-167).
     func ensureConfigurationService(by deadline: Moment) async {
-        guard names.dataObjectResource == .endpoints, !hasConfigurationService, !isControlClient else { return }
+        guard names.dataObjectResource == .endpoints, !isConfigurationServiceSetupDone, !isControlClient else { return }
         let metadata = KubernetesMetadata(
             namespace: namespace, name: names.configurationObjectName, labels: names.labelsJSON)
         let call = KubernetesRequest(
@@ -207,7 +207,7 @@ extension KubernetesDCS {
             errorStatusesHandledByCaller: [.conflict, .forbidden])
         do throws(DCSError) {
             _ = try await gateway.call(call, by: deadline)
-            hasConfigurationService = true
+            isConfigurationServiceSetupDone = true
         } catch {
             logger.warning("the service \(names.configurationObjectName) could not be made: \(error)")
         }
@@ -220,7 +220,7 @@ extension KubernetesDCS {
             for resource in Set(watchedResources.filter { $0 != .pods }) {
                 let call = KubernetesRequest(
                     method: .delete, path: resource.path(namespace),
-                    query: KubernetesQuery(("labelSelector", names.groupSelector)))
+                    query: KubernetesQuery(("labelSelector", names.citusGroupLabelSelector)))
                 _ = try await gateway.call(call, by: deadline)
                 let gone = caches[resource]?.objects.values.filter { names.belongsToCitusGroup($0) } ?? []
                 for object in gone { caches[resource]?.evict(object.name) }
@@ -235,7 +235,7 @@ extension KubernetesDCS {
 
 extension TimelineHistory {
     /// Returns as many of the newest rows as fit into `bytes`.
-    func newest(within bytes: Int) -> TimelineHistory {
+    func newestRows(fittingInBytes bytes: Int) -> TimelineHistory {
         var remaining = bytes
         let kept = rows.reversed().prefix { row in
             remaining -= TimelineHistory(rows: [row]).json.text().utf8.count

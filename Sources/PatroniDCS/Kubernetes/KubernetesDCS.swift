@@ -35,7 +35,7 @@ actor KubernetesDCS: DCSClient {
     /// both that object and the Lease.
     var observedLegacyLockLeader = ObservedLeader()
     /// The leader of each Citus group. Used only by the client that reads all groups.
-    var groupLeaders: [Int: (lock: ObservedLeader, older: ObservedLeader)] = [:]
+    var leadersByCitusGroup: [Int: (lock: ObservedLeader, older: ObservedLeader)] = [:]
     /// The addresses in the EndpointSlices, and when they were last written or checked. It is nil if they have not been
     /// written since this member became the leader.
     var lastEndpointSliceWrite: (addresses: [String], at: Moment)?
@@ -59,7 +59,7 @@ actor KubernetesDCS: DCSClient {
     /// True if the headless Service for the configuration Endpoints exists, or if this member is not permitted to
     /// create it (DCS-167). In both cases, no further attempt is made. The Service keeps Kubernetes from deleting the
     /// Endpoints.
-    var hasConfigurationService = false
+    var isConfigurationServiceSetupDone = false
     /// The earliest time for the next attempt to annotate Endpoints that kube-controller-manager might delete.
     var nextDeletionProtectionAttempt: Moment?
     var isRemovingStaleLabels = false
@@ -133,7 +133,7 @@ actor KubernetesDCS: DCSClient {
 
     /// Caches an object that the server has just reported.
     func updateCache(_ object: KubernetesObject, as resource: KubernetesResource) {
-        guard caches[resource, default: KubernetesCache()].dcsIfNewer(object) else { return }
+        guard caches[resource, default: KubernetesCache()].updateIfNewer(object) else { return }
         processCacheChanges()
     }
 
@@ -168,7 +168,7 @@ actor KubernetesDCS: DCSClient {
     /// Reports the differences from the keys that were last reported.
     func reportChanges() {
         guard !isControlClient, watchedResources.allSatisfy({ caches[$0]?.isPopulated == true }) else { return }
-        let keys = view.keys
+        let keys = cachedSnapshot.keys
         defer { lastReportedKeys = keys }
         guard let lastReportedKeys else { return }
         // Several keys share an object and its version, so only a new value counts as a change.
@@ -177,12 +177,12 @@ actor KubernetesDCS: DCSClient {
         }
     }
 
-    var view: KubernetesClusterSnapshot { view(names, leader: lockHolder) }
+    var cachedSnapshot: KubernetesClusterSnapshot { cachedSnapshot(names, leader: lockHolder) }
 
     /// Returns the cached objects of the cluster or Citus group with these names.
-    func view(_ names: KubernetesNames, leader: String?) -> KubernetesClusterSnapshot {
+    func cachedSnapshot(_ names: KubernetesNames, leader: String?) -> KubernetesClusterSnapshot {
         KubernetesClusterSnapshot(
-            lock: cached(names.mainLock) ?? names.legacyLock.flatMap(cached), leader: leader,
+            leaderLockObject: cached(names.mainLock) ?? names.legacyLock.flatMap(cached), leader: leader,
             configuration: cached(names.dataObject(names.configurationObjectName)),
             failover: cached(names.dataObject(names.failoverObjectName)),
             sync: cached(names.dataObject(names.syncObjectName)), pods: memberPods(names))

@@ -18,17 +18,17 @@ struct KubernetesRequest: Sendable {
     /// The error statuses that the caller handles. They are returned as responses, and all others are thrown.
     var errorStatusesHandledByCaller: Set<KubernetesErrorStatus> = []
     /// Whether status 403 is retried until the deadline, because the permission might be restored (DCS-164).
-    var retriesForbidden = false
+    var retriesIfForbidden = false
 }
 
 actor KubernetesGateway: DCSGateway {
     static let name = "kubernetes"
     /// Divides the timeout so that a single API server gets two attempts, and each of several API servers gets one
     /// attempt. The values are the same as in Patroni (DCS-173).
-    static let attemptsPerServer = [2, 1]
+    static let attemptsPerServerByServerCount = [2, 1]
     nonisolated let time: any TimeSource
     nonisolated let logger: Logger
-    let access: KubernetesConnectionSettings
+    let connectionSettings: KubernetesConnectionSettings
     let serverSelectionSeed: Int
     private let retriableStatuses: Set<Int>
     /// How long a token is cached. Service account tokens are rotated while the pod runs.
@@ -43,18 +43,18 @@ actor KubernetesGateway: DCSGateway {
     private var isClosed = false
 
     init(
-        access: KubernetesConnectionSettings, bypasses: Bool, retriableStatuses: Set<Int>, serverSelectionSeed: Int,
+        connectionSettings: KubernetesConnectionSettings, bypasses: Bool, retriableStatuses: Set<Int>, serverSelectionSeed: Int,
         time: any TimeSource,
         logger: Logger
     ) throws(DCSError) {
-        self.access = access
+        self.connectionSettings = connectionSettings
         self.retriableStatuses = retriableStatuses
         self.serverSelectionSeed = serverSelectionSeed
         self.time = time
         self.logger = logger
-        servers = KubernetesServers(service: access.server, bypasses: bypasses)
+        servers = KubernetesServers(serviceAddress: connectionSettings.server, bypasses: bypasses)
         // Report an invalid certificate file at startup instead of on the first request.
-        do throws(HTTPFailure) { transports[access.server] = try Self.transport(access, access.server, time) } catch {
+        do throws(HTTPFailure) { transports[connectionSettings.server] = try Self.transport(connectionSettings, connectionSettings.server, time) } catch {
             throw DCSError(.denied, "kubernetes: \(error)")
         }
     }
@@ -126,7 +126,7 @@ actor KubernetesGateway: DCSGateway {
             if !isAlive, let used, transports[server] === used { dropConnections(to: server) }
             // Treat only a name mismatch or a failed verification as a certificate problem. A TLS handshake can also
             // fail because the server is shutting down.
-            if case .tlsFailed(let reason) = error, server != servers.service,
+            if case .tlsFailed(let reason) = error, server != servers.serviceAddress,
                 reason.contains(CertificateNames.mismatchErrorCode) || reason.contains("CERTIFICATE_VERIFY_FAILED")
             {
                 handleCertificateMismatch(reason)
@@ -136,7 +136,7 @@ actor KubernetesGateway: DCSGateway {
         lastResponseTimes[server] = time.now
         return try KubernetesResponse(
             response, from: server,
-            retriable: call.retriesForbidden ? retriableStatuses.union([403]) : retriableStatuses)
+            retriable: call.retriesIfForbidden ? retriableStatuses.union([403]) : retriableStatuses)
     }
 
     private func request(_ call: KubernetesRequest, at server: KubernetesServer) -> HTTPRequest {
@@ -147,7 +147,7 @@ actor KubernetesGateway: DCSGateway {
             let type = call.method == .patch ? "application/strategic-merge-patch+json" : "application/json"
             request.headers.append(("Content-Type", type))
         }
-        switch access.credentials {
+        switch connectionSettings.credentials {
         case .none: break
         case .token(let text): request.headers.append(("Authorization", "Bearer \(text)"))
         case .password(let name, let password): request.addBasicAuthentication(username: name, password: password)
@@ -186,7 +186,7 @@ actor KubernetesGateway: DCSGateway {
 
     private func transport(_ server: KubernetesServer) throws(HTTPFailure) -> HTTPTransport {
         if let open = transports[server] { return open }
-        let made = try Self.transport(access, server, time)
+        let made = try Self.transport(connectionSettings, server, time)
         transports[server] = made
         return made
     }
@@ -263,7 +263,7 @@ actor KubernetesGateway: DCSGateway {
     private func updateServers(_ addresses: [KubernetesServers.Address]) {
         let before = servers.current
         servers.update(
-            addresses, certificateName: access.expectedCertificateName, startingAt: serverSelectionSeed, at: time.now)
+            addresses, certificateName: connectionSettings.expectedCertificateName, startingAt: serverSelectionSeed, at: time.now)
         if servers.current == before { return }
         logger.info("Selected new K8s API server endpoint \(servers.current.displayAddress)")
         dropConnections(to: before)

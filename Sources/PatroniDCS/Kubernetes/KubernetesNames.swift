@@ -29,7 +29,7 @@ struct KubernetesNames: Sendable, Hashable {
     /// The labels of every object that the agent creates.
     let labels: [KubernetesLabel]
     /// The label selector for all objects and pods of the cluster, across all Citus groups.
-    let selector: String
+    let clusterLabelSelector: String
 
     static let groupLabel = "citus-group"
 
@@ -45,7 +45,7 @@ struct KubernetesNames: Sendable, Hashable {
         } else {
             labels.append(KubernetesLabel(settings.scopeLabel, cluster.scope))
         }
-        selector = Self.selector(labels)
+        clusterLabelSelector = Self.selector(labels)
         if let group = cluster.citusGroup { labels.append(KubernetesLabel(Self.groupLabel, String(group))) }
         self.labels = labels
     }
@@ -55,7 +55,7 @@ struct KubernetesNames: Sendable, Hashable {
     }
 
     /// The label selector for the objects of this Citus group only.
-    var groupSelector: String { Self.selector(labels) }
+    var citusGroupLabelSelector: String { Self.selector(labels) }
 
     /// The Kubernetes resource type (Endpoints or ConfigMaps) that stores all cluster data except the leader lock.
     var dataObjectResource: KubernetesResource { usesEndpoints ? .endpoints : .configmaps }

@@ -4,7 +4,7 @@ import PatroniSupport
 
 /// The address of the `kubernetes` Service and, with `bypass_api_service`, the addresses of the API servers behind it.
 struct KubernetesServers: Sendable, Hashable {
-    let service: KubernetesServer
+    let serviceAddress: KubernetesServer
     /// The servers to try.
     private(set) var candidates: [KubernetesServer]
     private(set) var current: KubernetesServer
@@ -26,10 +26,10 @@ struct KubernetesServers: Sendable, Hashable {
     /// How long to wait after a permission denial before requesting the API server list again.
     static let denialRetryInterval: Duration = .seconds(600)
 
-    init(service: KubernetesServer, bypasses: Bool) {
-        self.service = service
-        candidates = [service]
-        current = service
+    init(serviceAddress: KubernetesServer, bypasses: Bool) {
+        self.serviceAddress = serviceAddress
+        candidates = [serviceAddress]
+        current = serviceAddress
         serviceBypassState = bypasses ? .on(since: nil) : .off
     }
 
@@ -37,7 +37,7 @@ struct KubernetesServers: Sendable, Hashable {
     /// might reach an API server that is missing from the list.
     var serversInRetryOrder: [KubernetesServer] {
         [current] + candidates.filter { $0 != current }
-            + (candidates.contains(service) || current == service ? [] : [service])
+            + (candidates.contains(serviceAddress) || current == serviceAddress ? [] : [serviceAddress])
     }
 
     /// Returns whether the server list is due for a refresh.
@@ -72,8 +72,8 @@ struct KubernetesServers: Sendable, Hashable {
     mutating func suspendBypass(at now: Moment) -> Bool {
         let wasKnown = if case .suspended = serviceBypassState { true } else { false }
         serviceBypassState = .suspended(until: now + Self.denialRetryInterval)
-        candidates = [service]
-        current = service
+        candidates = [serviceAddress]
+        current = serviceAddress
         return !wasKnown
     }
 

@@ -13,7 +13,7 @@ protocol DCSGateway: Actor {
     static var name: String { get }
     /// The number of attempts per server that must fit into the timeout. The first element applies if there is one
     /// server, the second if there are two, and so on. See ``RetrySchedule``.
-    static var attemptsPerServer: [Int] { get }
+    static var attemptsPerServerByServerCount: [Int] { get }
     nonisolated var time: any TimeSource { get }
     nonisolated var logger: Logger { get }
 
@@ -35,7 +35,7 @@ extension DCSGateway {
         _ send: (Server, Moment) async throws(RequestFailure) -> Answer
     ) async throws(DCSError) -> RetriedResponse<Answer> {
         var attempts = RetrySchedule<Server>(
-            attemptsPerServer: Self.attemptsPerServer, isUrgent: isUrgent, by: deadline)
+            attemptsPerServerByServerCount: Self.attemptsPerServerByServerCount, isUrgent: isUrgent, by: deadline)
         var isFirst = true
         while true {
             let step = attempts.next(at: time.now, isCancelled: Task.isCancelled)

@@ -22,9 +22,9 @@ enum RequestFailure: Error, Sendable {
     case permanentlyRejected(DCSError)
     /// The request was not applied. Another server or a later attempt might succeed. `retryAfter` is the delay that the
     /// server requested.
-    case notApplied(DCSError, after: Duration? = nil)
+    case notApplied(DCSError, retryAfter: Duration? = nil)
     /// The request might have been applied. The response was lost or inconclusive.
-    case outcomeUnknown(DCSError, after: Duration? = nil)
+    case outcomeUnknown(DCSError, retryAfter: Duration? = nil)
 
     /// Converts a network failure. `prefix` starts the error message. It contains the DCS name, and also the server
     /// address if `failure` lacks it.

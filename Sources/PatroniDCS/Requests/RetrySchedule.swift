@@ -19,7 +19,7 @@ struct RetrySchedule<Server: Sendable>: Sendable {
         case giveUp(DCSError?)
     }
 
-    private let attemptsPerServer: [Int]
+    private let attemptsPerServerByServerCount: [Int]
     private let isUrgent: Bool
     private let deadline: Moment
     /// The servers that have not been tried in this round, or nil before the round starts.
@@ -38,8 +38,8 @@ struct RetrySchedule<Server: Sendable>: Sendable {
     /// Creates a schedule that divides the timeout into attempts, so that a hanging server cannot use up all of it. The
     /// first element of `attemptsPerServerByServerCount` applies if there is one server, the second if there are two,
     /// and so on. The last element applies to all larger clusters.
-    init(attemptsPerServer: [Int], isUrgent: Bool = true, by deadline: Moment) {
-        (self.attemptsPerServer, self.isUrgent, self.deadline) = (attemptsPerServer, isUrgent, deadline)
+    init(attemptsPerServerByServerCount: [Int], isUrgent: Bool = true, by deadline: Moment) {
+        (self.attemptsPerServerByServerCount, self.isUrgent, self.deadline) = (attemptsPerServerByServerCount, isUrgent, deadline)
     }
 
     mutating func next(at now: Moment, isCancelled: Bool = false) -> Step {
@@ -68,7 +68,7 @@ struct RetrySchedule<Server: Sendable>: Sendable {
         remainingServers = servers[...]
         let count = max(1, servers.count)
         attemptTimeout = max(
-            .seconds(1), (deadline - now) / (count * attemptsPerServer[min(count, attemptsPerServer.count) - 1]))
+            .seconds(1), (deadline - now) / (count * attemptsPerServerByServerCount[min(count, attemptsPerServerByServerCount.count) - 1]))
     }
 
     /// Records the failure of the last step.

@@ -13,7 +13,7 @@ import PatroniSupport
 /// retry loop does not choose the server: ``connectWithSession(by:)`` does.
 actor ZooKeeperGateway: DCSGateway {
     static let name = "zookeeper"
-    static let attemptsPerServer = [2]
+    static let attemptsPerServerByServerCount = [2]
     nonisolated let time: any TimeSource
     nonisolated let logger: Logger
     private let settings: ZooKeeperSettings

@@ -48,7 +48,7 @@ extension ZooKeeperServer {
         let keys = Set(write.operations.compactMap(\.key) + [write.conditionKey]).map(path)
         // Read the directories before the keys, so that the transaction fails if a key is created between the two reads
         // (see `preconditions`).
-        let directories = Set([clusterNodePath] + keys.flatMap(directoriesAbove)).sorted()
+        let directories = Set([clusterNodePath] + keys.flatMap(intermediateDirectories)).sorted()
         let paths = directories + keys
         let responses = try await send(
             directories.map { .getMetadata($0) } + keys.map { .getValue($0) }, isUrgent: isUrgent, by: deadline)
@@ -78,7 +78,7 @@ extension ZooKeeperServer {
 
     /// Returns the directories between the cluster directory and `path`, such as `/service/demo/members`. Directories
     /// above the cluster directory are omitted, because the client might not be permitted to access them.
-    private func directoriesAbove(_ path: String) -> [String] {
+    private func intermediateDirectories(to path: String) -> [String] {
         path.indices.dropFirst(clusterNodePath.count + 1).filter { path[$0] == "/" }.map { String(path[..<$0]) }
     }
 
@@ -113,7 +113,7 @@ extension ZooKeeperServer {
         }
         var changes = isConditional ? preconditions(write, seen) : []
         let written = write.operations.compactMap { if case .put(let key, _, _) = $0 { path(key) } else { nil } }
-        for directory in Set(written.flatMap(directoriesAbove)).sorted() where seen.nodes[directory] == nil {
+        for directory in Set(written.flatMap(intermediateDirectories)).sorted() where seen.nodes[directory] == nil {
             changes.append(.create(directory, "", isEphemeral: false))
         }
         for operation in write.operations {

@@ -28,7 +28,7 @@ extension SessionKeyBackend {
         defer { isSessionRequestInProgress = false }
         let sent = time.now
         var ttl = session.timings.ttl
-        switch session.nextStep(isForced: isForced, follows: isFollower, at: sent) {
+        switch session.nextStep(isForced: isForced, isFollower: isFollower, at: sent) {
         case .useWithoutRenewal(let id): return id
         case .renew(let id):
             let known = cache.revision ?? 0

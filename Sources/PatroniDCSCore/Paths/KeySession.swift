@@ -42,8 +42,8 @@ package struct KeySession<ID: Sendable & Hashable>: Sendable, Hashable {
     /// Returns whether the session can be used as it is, must be renewed, or must be created. Pass `isForced` for
     /// leader lock operations, which always renew the session and require a TTL of at most `ttl`. `isFollower` is true
     /// if another member holds the leader lock.
-    package func nextStep(isForced: Bool, follows: Bool = false, at now: Moment) -> Step {
-        let desired = follows && !isForced ? extendedTTL : timings.ttl
+    package func nextStep(isForced: Bool, isFollower: Bool = false, at now: Moment) -> Step {
+        let desired = isFollower && !isForced ? extendedTTL : timings.ttl
         guard let id else { return .create(ttl: desired) }
         if isForced { return hasExtendedTTL ? .create(ttl: desired) : .renew(id) }
         guard renewedAt.map({ now - $0 >= ageWhenRenewalIsDue }) ?? true else { return .useWithoutRenewal(id) }

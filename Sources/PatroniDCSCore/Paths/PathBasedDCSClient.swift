@@ -14,7 +14,7 @@ package actor PathBasedDCSClient: DCSClient {
     package nonisolated let backend: any KeyBackend
     /// The keys from the last read, updated with this client's writes. They are used to detect redundant writes.
     var cachedKeys: [String: StoredKey] = [:]
-    private var reader = IncrementalClusterParser()
+    private var clusterParser = IncrementalClusterParser()
     /// The last value written to this member's key, as JSON and as text. It is used to skip unchanged writes without
     /// serializing the value again.
     var lastPublishedMemberValue: (value: JSONObject, text: String)?
@@ -38,7 +38,7 @@ package actor PathBasedDCSClient: DCSClient {
     }
 
     /// The cluster state from the last read, including this client's writes.
-    var cluster: Cluster { reader.read(cachedKeys) }
+    var cluster: Cluster { clusterParser.read(cachedKeys) }
 
     // MARK: Leader key
 

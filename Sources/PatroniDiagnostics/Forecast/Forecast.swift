@@ -107,7 +107,7 @@ extension LiveCluster {
                 if let stopped = rehearsal.writesStoppedAt { orphaned.add(stopped - rehearsal.startTime) }
                 obstacles[member.name] = promotionObstacle(for: member, rehearsal)
             }
-            var rehearsal = WhatIfSimulation(self, .quick, fastestMember: member.name, isAhead: true)
+            var rehearsal = WhatIfSimulation(self, .bestCase, fastestMember: member.name, isAhead: true)
             rehearsal.injectFailure(leader, link)
             _ = rehearsal.run(for: simulationHorizon, until: { $0.writablePrimary != nil })
             if let winner = rehearsal.writablePrimary { ahead.insert(winner) }
@@ -218,7 +218,7 @@ extension LiveCluster {
             rehearsal.removeLeaderLock()
             // In the worst case, add `retry_timeout`, because an agent might still be waiting for a DCS request that it
             // sent during the outage.
-            let waiting = pace == .quick ? Duration.zero : settings.retryTimeout
+            let waiting = pace == .bestCase ? Duration.zero : settings.retryTimeout
             if let back = rehearsal.run(for: simulationHorizon, until: { $0.writablePrimary != nil }) {
                 recovery.add(back + waiting)
             }

@@ -61,7 +61,7 @@ extension LiveCluster {
     }
 
     private var jobsStartedInSimulation: [WhatIfSimulation.StartedJob] {
-        var rehearsal = WhatIfSimulation(self, .quick)
+        var rehearsal = WhatIfSimulation(self, .bestCase)
         _ = rehearsal.run(for: settings.loopWait * 3, until: { _ in false })
         return rehearsal.startedJobs
     }

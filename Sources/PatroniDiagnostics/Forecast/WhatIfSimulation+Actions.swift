@@ -181,7 +181,7 @@ extension WhatIfSimulation {
         } else {
             // The leader soon stops waiting for disconnected standbys, but in strict mode it must wait for at least
             // one.
-            let delay = timing == .quick ? Duration.zero : settings.loopWait
+            let delay = timing == .bestCase ? Duration.zero : settings.loopWait
             members[index].commitsSucceedFrom =
                 settings.isSynchronousModeStrict ? nil : now + delay + timing.reconnectionTime
         }

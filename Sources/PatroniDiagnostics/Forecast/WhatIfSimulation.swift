@@ -10,20 +10,20 @@ struct WhatIfSimulation {
     /// Selects best-case or worst-case durations for simulated operations such as a promotion or a shutdown. Real
     /// durations lie between the two.
     enum Timing: CaseIterable {
-        case quick, slow
+        case bestCase, worstCase
 
         /// How long members take to detect a free leader lock and query the others, including waiting for a dead
         /// member.
-        var freeLockDetectionTime: Duration { self == .quick ? .milliseconds(10) : .seconds(2) }
+        var freeLockDetectionTime: Duration { self == .bestCase ? .milliseconds(10) : .seconds(2) }
         /// How late the DCS removes an expired key.
-        var keyExpiryDelay: Duration { self == .quick ? .zero : .seconds(1) }
-        var promotionTime: Duration { self == .quick ? .milliseconds(100) : .seconds(2) }
-        var stopTime: Duration { self == .quick ? .milliseconds(50) : .seconds(3) }
+        var keyExpiryDelay: Duration { self == .bestCase ? .zero : .seconds(1) }
+        var promotionTime: Duration { self == .bestCase ? .milliseconds(100) : .seconds(2) }
+        var stopTime: Duration { self == .bestCase ? .milliseconds(50) : .seconds(3) }
         /// How long a replica takes to stream from a new leader. A rejected WAL receiver waits five seconds before it
         /// retries.
-        var reconnectionTime: Duration { self == .quick ? .milliseconds(50) : .seconds(5) }
+        var reconnectionTime: Duration { self == .bestCase ? .milliseconds(50) : .seconds(5) }
         /// The minimum interval between two HA cycles, because each one writes to the DCS.
-        var minimumCycleInterval: Duration { self == .quick ? .milliseconds(10) : .milliseconds(300) }
+        var minimumCycleInterval: Duration { self == .bestCase ? .milliseconds(10) : .milliseconds(300) }
     }
 
     let settings: ClusterSettings
@@ -93,7 +93,7 @@ struct WhatIfSimulation {
     /// failure. In the worst case it has just been renewed.
     private mutating func initializeLease(_ live: LiveCluster) {
         let left =
-            timing == .quick ? max(live.minimumLeaderLockLifetime - settings.loopWait, .seconds(1)) : settings.ttl
+            timing == .bestCase ? max(live.minimumLeaderLockLifetime - settings.loopWait, .seconds(1)) : settings.ttl
         lockExpiry = now + left + timing.keyExpiryDelay
         let isSealing = live.cluster.sealedFailoverObstacleForReports(settings) == nil
         let unanswered = live.cluster.leaderMember?.sealedFailoverStatus?.unresponsiveMembers ?? []
@@ -104,7 +104,7 @@ struct WhatIfSimulation {
             } else if isSealing, !unanswered.contains(members[index].name), let leader = live.leader {
                 members[index].leaderMonitor.recordHeartbeat(
                     from: leader, takeoverListVersion: takeoverList.versionQualifiedByKey,
-                    at: timing == .quick ? now - Heartbeat.period : now, settings)
+                    at: timing == .bestCase ? now - Heartbeat.period : now, settings)
             }
         }
     }
@@ -217,12 +217,12 @@ struct WhatIfSimulation {
             peersThatMustConsent: failsafeMap.peersThatMustConsent(for: player.name),
             promise: player.lease.failsafePromise,
             lastLeader: player.lastClusterWithLeader?.leader.map { .init(name: $0.name, at: startTime) })
-        observation.sealing.unreachableLeader = player.leaderMonitor.unreachableLeader(at: now)
-        observation.sealing.haveAllStandbysHadTimeToDetectFailure = player.leaderMonitor
+        observation.sealedFailover.unreachableLeader = player.leaderMonitor.unreachableLeader(at: now)
+        observation.sealedFailover.haveAllStandbysHadTimeToDetectFailure = player.leaderMonitor
             .haveAllStandbysHadTimeToDetectFailure(at: now)
-        observation.sealing.maySeal = player.leaderMonitor.maySeal(on: takeoverList, at: now)
-        observation.sealing.seal = player.seal
-        observation.sealing.isSealed = player.seal != nil
+        observation.sealedFailover.maySeal = player.leaderMonitor.maySeal(on: takeoverList, at: now)
+        observation.sealedFailover.seal = player.seal
+        observation.sealedFailover.isSealed = player.seal != nil
         return observation
     }
 

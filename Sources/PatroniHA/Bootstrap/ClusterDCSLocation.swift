@@ -62,20 +62,20 @@ package enum ClusterDCSLocation: Sendable, Hashable {
     )
         -> ClusterDCSLocation
     {
-        var home = ClusterDCSLocation.atConfiguredLocation
+        var clusterLocation = ClusterDCSLocation.atConfiguredLocation
         for location in locations {
             switch location.searchResult {
             case .unreachable(let failure):
-                if home == .atConfiguredLocation { home = .alternateLocationUnreachable(location, failure) }
+                if clusterLocation == .atConfiguredLocation { clusterLocation = .alternateLocationUnreachable(location, failure) }
             case .cluster(let cluster):
                 guard isOwnCluster(cluster, directory) else { continue }
                 let isPaused = cluster.configuration?.values["pause"].flatMap(Tags.parseBoolean) ?? false
-                let isLeft = cluster.members.allSatisfy { $0.name == me } && [nil, me].contains(cluster.leader?.name)
-                if !isPaused || !isLeft { return .atAlternateLocation(location) }
-                home = .moved(from: location)
+                let isUnusedByOtherMembers = cluster.members.allSatisfy { $0.name == me } && [nil, me].contains(cluster.leader?.name)
+                if !isPaused || !isUnusedByOtherMembers { return .atAlternateLocation(location) }
+                clusterLocation = .moved(from: location)
             }
         }
-        return home
+        return clusterLocation
     }
 
     /// Whether this member belongs to `cluster`. If the member has data, the system identifiers must match. A member

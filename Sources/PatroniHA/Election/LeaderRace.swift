@@ -99,7 +99,7 @@ enum LeaderRace {
             guard situation.isPaused, !situation.isPrimary,
                 situation.failoverRequest?.candidate != situation.me || situation.failoverRequest?.scheduledAt != nil
             else { return nil }
-            return .endCycle(.notHealthiestWhilePaused)
+            return .endCycle(.notPromotingInMaintenanceMode)
         },
         Rule("paused-foreign-primary", "In maintenance mode only a primary of this cluster may keep leading (HA-088).")
         { situation in
@@ -120,7 +120,7 @@ enum LeaderRace {
             "paused-replaced-primary",
             "The standbys have given it up and one of them has led since: in maintenance mode it stands still, and doesn't get the key."
         ) { situation in
-            situation.isPaused && situation.isPrimary && situation.observation.sealing.isReplacedAsLeader
+            situation.isPaused && situation.isPrimary && situation.observation.sealedFailover.isReplacedAsLeader
                 ? .endCycle(.primaryWithoutLockWhilePaused) : nil
         },
         Rule("older-primary", "Another member led a newer timeline: this primary is the past (HA-087).") { situation in

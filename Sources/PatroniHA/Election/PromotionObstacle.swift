@@ -149,7 +149,7 @@ extension Reason {
         case .peerHasPriority(let peer, let theirs, let ours):
             .lowerPriority(than: peer, theirs: theirs, ours: ours)
         case .primaryStillAlive(let peer): .otherMemberStillPrimary(peer)
-        case .notHealthiestWhilePaused, .dataDirectoryEmptyWhilePaused, .notRunningWhilePaused: .maintenanceMode
+        case .notPromotingInMaintenanceMode, .dataDirectoryEmptyWhilePaused, .notRunningWhilePaused: .maintenanceMode
         case .primaryWithoutLockWhilePaused: .primaryWithoutLock
         case .backingOffAfterFailedPromotion: .backingOffAfterFailedPromotion
         case .raceBackoff(let left): .raceBackoff(left: left)
@@ -166,7 +166,7 @@ extension Reason {
         case .lostRace: .lostRace
         case .lockAcquisitionOutcomeUnknown: .lockOutcomeUnknown
         case .waitingForLeaderToBootstrap, .cloneFailed, .releasedLockDataDirectoryEmpty: .withoutData
-        case .starting, .stillStarting, .startingAfterDemotion, .startingPrimary, .startingAsSecondary,
+        case .starting, .stillStarting, .startingAfterDemotion, .startingPrimary, .startingAsReplica,
             .startingReadOnlyWithoutDCS:
             .starting
         case .startFailed: .notRunning

@@ -176,10 +176,10 @@ enum RaceComparison {
     /// This happens in a standby cluster, including one that was promoted while it had no leader. It also happens when
     /// a primary keeps writing after its agent has died.
     private static func isSlightlyBehindWhileStreaming(_ situation: Situation, comparedTo peer: PeerStatus) -> Bool {
-        let isFed =
+        let isUpstreamStillSending =
             isReplicatingFromRemote(situation)
             || peer.response?.isReceivingWAL == true && !usesSynchronousReplication(situation)
-        guard isFed, let position = peer.response?.position, situation.runningServer?.isStreaming == true,
+        guard isUpstreamStillSending, let position = peer.response?.position, situation.runningServer?.isStreaming == true,
             !situation.hasElapsed(lessThan: situation.settings.loopWait, since: situation.ruleState.leaderLockFreeSince)
         else { return false }
         return situation.ownLSN.lag(behind: position) <= situation.settings.maximumLagOnFailover

@@ -10,11 +10,11 @@ package enum OwnTimelineState: Sendable, Hashable, Codable {
     case createdByOwnPromotion(Timeline)
     /// PostgreSQL was a primary before this agent started, and the agent has not read its timeline ID yet. This member
     /// counts as the timeline's creator until PostgreSQL receives WAL from another server.
-    case predatesAgentAndUnread
+    case predatesAgentWithUnknownID
     case predatesAgent(Timeline)
 
     private enum CodingKeys: String, CodingKey {
-        case promotionStarted = "awaited", createdByOwnPromotion = "begun", predatesAgentAndUnread = "left",
+        case promotionStarted = "awaited", createdByOwnPromotion = "begun", predatesAgentWithUnknownID = "left",
             predatesAgent = "found"
     }
 }

@@ -19,7 +19,7 @@ package struct Observation: Sendable, Hashable, Codable {
     package var server: ServerStatus
     /// The entry in the timeline history file that records the switch to the running server's current timeline. The
     /// value is nil on timeline 1 or if the file is unreadable.
-    package var historyRowStartingTimeline: TimelineHistory.Row?
+    package var lastTimelineSwitch: TimelineHistory.Row?
     /// The running job, if any. At most one job runs at a time.
     package var job: RunningJob?
     package var lease: Lease
@@ -36,7 +36,7 @@ package struct Observation: Sendable, Hashable, Codable {
     /// The agent has received a request to exit.
     package var isAgentShuttingDown: Bool
     package var failsafe: FailsafeView
-    package var sealing = SealedFailoverView()
+    package var sealedFailover = SealedFailoverView()
     /// Set while another agent uses, or might be using, this member's name.
     package var nameConflict: NameConflict?
     /// Set after the DCS was restored from a backup, until a leader has rewritten the restored keys.
@@ -49,18 +49,18 @@ package struct Observation: Sendable, Hashable, Codable {
     private enum CodingKeys: String, CodingKey {
         case now, wallTime, me, tags, settings, dcs = "store", lastClusterWithLeader, dataDirectory = "directory",
             server,
-            historyRowStartingTimeline = "ownBeginning", job
+            lastTimelineSwitch = "ownBeginning", job
         case lease, mayBootstrap, mayCloneWithoutLeader, missingLogicalSlots = "missingSlots", streamingObstacle =
             "streamObstacle",
             watchdogProblem, isAgentShuttingDown = "isShuttingDown"
-        case failsafe, sealing, nameConflict, dcsRollback = "rollback", hasPendingPromotionRequest =
+        case failsafe, sealedFailover = "sealing", nameConflict, dcsRollback = "rollback", hasPendingPromotionRequest =
             "hasPromotionRequest", postgresSuspendedSince = "suspendedSince"
     }
 
     package init(
         now: Moment, wallTime: WallTime, me: MemberName, tags: Tags = Tags(),
         settings: ClusterSettings = ClusterSettings(), dcs: DCSView, lastClusterWithLeader: Cluster? = nil,
-        dataDirectory: DataDirectoryState, server: ServerStatus, historyRowStartingTimeline: TimelineHistory.Row? = nil,
+        dataDirectory: DataDirectoryState, server: ServerStatus, lastTimelineSwitch: TimelineHistory.Row? = nil,
         job: RunningJob? = nil,
         lease: Lease = .none,
         mayBootstrap: Bool = true, mayCloneWithoutLeader: Bool = false, missingLogicalSlots: [String] = [],
@@ -75,7 +75,7 @@ package struct Observation: Sendable, Hashable, Codable {
         self.lastClusterWithLeader = lastClusterWithLeader
         self.dataDirectory = dataDirectory
         self.server = server
-        self.historyRowStartingTimeline = historyRowStartingTimeline
+        self.lastTimelineSwitch = lastTimelineSwitch
         self.job = job
         self.lease = lease
         self.mayBootstrap = mayBootstrap

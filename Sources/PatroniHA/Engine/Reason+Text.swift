@@ -10,7 +10,7 @@ extension Reason {
         switch self {
         case .leading: "no action. I am (\(me)), the leader with the lock"
         case .primaryWithoutLockWhilePaused: "continue to run as primary without lock"
-        case .loginRefused(let leader, let refusal):
+        case .agentConnectionRejected(let leader, let refusal):
             (leader == me ? Reason.leading : .following(leader: leader)).logLine(for: me) + ". \(refusal)"
         case .following(let leader): "no action. I am (\(me)), a secondary, and following a leader (\(leader))"
         case .notStreaming(let leader, let obstacle):
@@ -57,7 +57,7 @@ extension Reason {
     /// Whether this is a routine result, which Patroni logs as "no action" (HA-345, CFG-065).
     package var isLoggedAsNoAction: Bool {
         switch self {
-        case .leading, .loginRefused, .following, .notStreaming, .followingNobody, .standbyLeading,
+        case .leading, .agentConnectionRejected, .following, .notStreaming, .followingNobody, .standbyLeading,
             .standbyLeadingNotStreaming, .followingStandbyLeader, .changingUpstream(.member),
             .changingUpstream(.nobody):
             true
@@ -84,7 +84,7 @@ extension Reason {
             "following a different leader because i am not the healthiest node: Wal position of \(peer) is ahead of my wal position"
         case .peerHasPriority(let peer, let theirs, let ours):
             "following a different leader because i am not the healthiest node: \(peer) has equally tolerable WAL position and priority \(theirs), while this node has priority \(ours)"
-        case .notHealthiestWhilePaused: "following a different leader because i am not the healthiest node"
+        case .notPromotingInMaintenanceMode: "following a different leader because i am not the healthiest node"
         case .backingOffAfterFailedPromotion:
             "backoff: skip leader race after pre_promote script failure and releasing the lock voluntarily"
         case .healthiestInLeaderRace: "no reachable member is ahead of me, acquiring the leader key"
@@ -119,10 +119,10 @@ extension Reason {
             "nothing is heard of the leader (\(leader)) here, but \(other) hears it: it stays the leader"
         case .disconnectingFromFormerLeader: "receiving nothing more from the leader that has lost its lock"
         case .sealed(let leader): "giving the silent leader (\(leader)) up"
-        case .tooFewSeals(let count, let needed):
+        case .tooFewSealedStandbys(let count, let needed):
             "waiting for more synchronous standbys to give the silent leader up: \(count) have, \(needed) are needed"
         case .yieldingTakeover(let other): "\(other) takes over from the silent leader"
-        case .enoughSeals(let members, let needed):
+        case .takingOverWithEnoughSealedStandbys(let members, let needed):
             "taking over from the silent leader: \(members.map(\.text).joined(separator: " and ")) "
                 + "\(members.count == 1 ? "has" : "have") given it up (\(needed) needed), and no acknowledged commit is missing here"
         case .takingOverAsMostAdvancedReplica:
@@ -172,7 +172,7 @@ extension Reason {
         switch self {
         case .startingPrimary: "starting primary after failure"
         case .startingReadOnlyWithLock: "starting as readonly because i had the session lock"
-        case .startingAsSecondary: "starting as a secondary"
+        case .startingAsReplica: "starting as a secondary"
         case .startingAsStandbyLeader: "starting as a standby leader because i had the session lock"
         case .followingRemoteMember: "trying to follow a remote member because standby cluster is unhealthy"
         case .startingReadOnlyWithoutDCS: "starting as readonly because DCS is not accessible"

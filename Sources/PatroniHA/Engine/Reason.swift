@@ -9,7 +9,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case leading
     case primaryWithoutLockWhilePaused
     /// PostgreSQL is running normally but rejects the agent's connection.
-    case loginRefused(leader: MemberName, LoginRefusal)
+    case agentConnectionRejected(leader: MemberName, LoginRefusal)
     case following(leader: MemberName)
     case notStreaming(leader: MemberName, StreamingFailure)
     case followingNobody
@@ -49,7 +49,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case primaryStillAlive(MemberName)
     case peerIsAhead(MemberName)
     case peerHasPriority(MemberName, theirs: Int, ours: Int)
-    case notHealthiestWhilePaused
+    case notPromotingInMaintenanceMode
     case backingOffAfterFailedPromotion
     case healthiestInLeaderRace
     case lostRace
@@ -68,9 +68,9 @@ package enum Reason: Sendable, Hashable, Codable {
     case sealed(against: MemberName)
     /// This member is disconnecting from the former leader, so that its LSN stops changing before the election.
     case disconnectingFromFormerLeader
-    case tooFewSeals(Int, needed: Int)
+    case tooFewSealedStandbys(Int, needed: Int)
     case yieldingTakeover(to: MemberName)
-    case enoughSeals([MemberName], needed: Int)
+    case takingOverWithEnoughSealedStandbys([MemberName], needed: Int)
     case takingOverAsMostAdvancedReplica
     case alreadyLeaderInSyncKey
     case promotedInSealedFailover
@@ -100,7 +100,7 @@ package enum Reason: Sendable, Hashable, Codable {
     // Starting and stopping
     case startingPrimary
     case startingReadOnlyWithLock
-    case startingAsSecondary
+    case startingAsReplica
     case startingAsStandbyLeader
     case followingRemoteMember
     case startingReadOnlyWithoutDCS
@@ -191,7 +191,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case cycleStepLimitExceeded
 
     private enum CodingKeys: String, CodingKey {
-        case leading, primaryWithoutLockWhilePaused = "leadingWithoutKeyWhilePaused", loginRefused, following,
+        case leading, primaryWithoutLockWhilePaused = "leadingWithoutKeyWhilePaused", agentConnectionRejected = "loginRefused", following,
             notStreaming, followingNobody
         case standbyLeading, standbyLeadingNotStreaming, followingStandbyLeader, followingOldStandbyLeader
         case becameStandbyLeaderByAcquiringLock = "standbyLeaderByAcquiring", becameStandbyLeaderWhileHoldingLock =
@@ -206,14 +206,14 @@ package enum Reason: Sendable, Hashable, Codable {
             reinitializingDiverged, reinitializingMissingWAL = "reinitializingWithoutLog"
         case copyingSlots, taggedNoFailover = "notAllowedToLead", watchdogUnusable = "withoutWatchdog",
             releasedLockWatchdogUnusable = "releasedWithoutWatchdog", olderTimeline, tooFarBehind
-        case primaryStillAlive, peerIsAhead, peerHasPriority, notHealthiestWhilePaused, backingOffAfterFailedPromotion =
+        case primaryStillAlive, peerIsAhead, peerHasPriority, notPromotingInMaintenanceMode = "notHealthiestWhilePaused", backingOffAfterFailedPromotion =
             "backingOff", healthiestInLeaderRace = "healthiest", lostRace
         case lockAcquisitionOutcomeUnknown = "raceUndecided", yieldingToCandidate = "yieldingTo", notSynchronous,
             raceBackoff, notInFailsafeMap, mayHaveFailsafePromise =
             "mayHavePromised", boundByFailsafePromise = "promisedToWait"
         case tooFewVotes, leaderUnreachable = "leaderMissed", leaderReachableByOtherMember = "leaderHeard", sealed,
-            disconnectingFromFormerLeader = "leavesFormerLeader", tooFewSeals, yieldingTakeover = "leavesTakeover"
-        case enoughSeals, takingOverAsMostAdvancedReplica = "mostAdvancedSuccessor", alreadyLeaderInSyncKey =
+            disconnectingFromFormerLeader = "leavesFormerLeader", tooFewSealedStandbys = "tooFewSeals", yieldingTakeover = "leavesTakeover"
+        case takingOverWithEnoughSealedStandbys = "enoughSeals", takingOverAsMostAdvancedReplica = "mostAdvancedSuccessor", alreadyLeaderInSyncKey =
             "leadsInSync", promotedInSealedFailover = "promotedBySeals", demotingBecauseUnreachable =
             "unheard", demotingBecauseReplaced = "replaced", demotedWithoutLock = "demotedWithoutKey"
         case demotedByLosingRace, demotedAfterFailedLockRenewal = "demotedByFailedUpdate", demotedNotHealthiest,
@@ -224,7 +224,7 @@ package enum Reason: Sendable, Hashable, Codable {
         case lockLostBeforePromotion = "promotionLost", lockLostDuringJob = "jobLost", dcsUnreachable = "storeSilent",
             dcsUnreachableLeaseValid = "storeSilentLeaseValid", continuingInFailsafe, failsafeNotAccepted
         case releasedLockBecauseNotPrimary = "releasedNotPrimary", startingPrimary, startingReadOnlyWithLock =
-            "startingWithKey", startingAsSecondary,
+            "startingWithKey", startingAsReplica = "startingAsSecondary",
             startingAsStandbyLeader
         case followingRemoteMember, startingReadOnlyWithoutDCS = "startedReadOnly", releasedLockAfterFailedStart =
             "releasedAfterFailedStart", startFailed, stoppedToFailOver
@@ -263,7 +263,7 @@ package enum Reason: Sendable, Hashable, Codable {
             failoverRequestNeedsCandidate = "requestNeedsCandidate", failoverRequestStale = "requestStale"
         case noHealthyCandidate, failoverRequestFulfilled = "requestFulfilled", cycleStepLimitExceeded = "tooManySteps"
     }
-    private enum LoginRefusedCodingKeys: String, CodingKey { case leader, _1 }
+    private enum AgentConnectionRejectedCodingKeys: String, CodingKey { case leader, _1 }
     private enum FollowingCodingKeys: String, CodingKey { case leader }
     private enum NotStreamingCodingKeys: String, CodingKey { case leader, _1 }
     private enum RenewedLockCodingKeys: String, CodingKey { case during }
@@ -274,9 +274,9 @@ package enum Reason: Sendable, Hashable, Codable {
     private enum TooFewVotesCodingKeys: String, CodingKey { case _0, quorum }
     private enum LeaderReachableByOtherMemberCodingKeys: String, CodingKey { case _0, by }
     private enum SealedCodingKeys: String, CodingKey { case against }
-    private enum TooFewSealsCodingKeys: String, CodingKey { case _0, needed }
+    private enum TooFewSealedStandbysCodingKeys: String, CodingKey { case _0, needed }
     private enum YieldingTakeoverCodingKeys: String, CodingKey { case to }
-    private enum EnoughSealsCodingKeys: String, CodingKey { case _0, needed }
+    private enum TakingOverWithEnoughSealedStandbysCodingKeys: String, CodingKey { case _0, needed }
     private enum DemotingBecauseUnreachableCodingKeys: String, CodingKey { case by }
     private enum DemotingBecauseReplacedCodingKeys: String, CodingKey { case by }
     private enum CannotBePrimaryInStandbyClusterCodingKeys: String, CodingKey { case holdsKey }
@@ -294,7 +294,7 @@ extension Reason {
     /// Whether the reason is logged as a warning, so that operators see it without reading the regular log lines.
     package var isWarning: Bool {
         switch self {
-        case .loginRefused, .notStreaming, .standbyLeadingNotStreaming, .reinitializingMissingWAL,
+        case .agentConnectionRejected, .notStreaming, .standbyLeadingNotStreaming, .reinitializingMissingWAL,
             .reinitializingDiverged, .needsReinit,
             .rewindFailed, .cloneFailed, .bootstrapFailed, .startFailed:
             true
@@ -310,7 +310,7 @@ extension Reason {
             .waitingForPrimaryInEmptyDCS:
             true
         case .dcsUnreachable, .dcsUnreachableLeaseValid, .continuingInFailsafe, .failsafeNotAccepted: true
-        case .leaderUnreachable, .leaderReachableByOtherMember, .sealed, .tooFewSeals, .enoughSeals, .yieldingTakeover,
+        case .leaderUnreachable, .leaderReachableByOtherMember, .sealed, .tooFewSealedStandbys, .takingOverWithEnoughSealedStandbys, .yieldingTakeover,
             .demotingBecauseUnreachable,
             .demotingBecauseReplaced,
             .takingOverAsMostAdvancedReplica:

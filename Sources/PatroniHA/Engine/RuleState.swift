@@ -202,11 +202,11 @@ extension RuleState {
             case .initialized(let control) = observation.dataDirectory,
             control.state.wasPrimary
         {
-            ownTimeline = .predatesAgentAndUnread
+            ownTimeline = .predatesAgentWithUnknownID
         }
         guard role == .uninitialized, case .initialized(let control) = observation.dataDirectory else { return }
         role = control.state.wasPrimary ? .primary : .replica
-        if control.state.wasPrimary, ownTimeline == nil { ownTimeline = .predatesAgentAndUnread }
+        if control.state.wasPrimary, ownTimeline == nil { ownTimeline = .predatesAgentWithUnknownID }
     }
 
     private mutating func recordLeaderStreamedFrom(_ server: RunningServer, _ observation: Observation) {
@@ -221,7 +221,7 @@ extension RuleState {
         switch ownTimeline {
         case .promotionStarted where server.isPrimary:
             ownTimeline = server.timeline.map(OwnTimelineState.createdByOwnPromotion)
-        case .predatesAgentAndUnread:
+        case .predatesAgentWithUnknownID:
             ownTimeline = server.standby?.received == nil ? server.timeline.map(OwnTimelineState.predatesAgent) : nil
         default: break
         }
@@ -308,7 +308,7 @@ extension RuleState {
             mayHavePromotionRequestFromPreviousAgent = false
             // Treat the demoted primary's timeline as created by this member, even if the promotion happened before
             // this agent started. The timeline might contain WAL that no replica received (HA-145).
-            if role == .primary, ownTimeline == nil { ownTimeline = .predatesAgentAndUnread }
+            if role == .primary, ownTimeline == nil { ownTimeline = .predatesAgentWithUnknownID }
             role = .demoted
             stoppedSince = now
             divergence = .unchecked

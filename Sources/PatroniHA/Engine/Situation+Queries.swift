@@ -35,7 +35,7 @@ extension Situation {
     package var hasConflictingTimeline: Bool {
         timeline != nil
             && ruleState.conflictingHistoryRow(
-                in: cluster, me: me, ownHistoryRow: observation.historyRowStartingTimeline)?
+                in: cluster, me: me, ownHistoryRow: observation.lastTimelineSwitch)?
                 .timeline.next == timeline
     }
 

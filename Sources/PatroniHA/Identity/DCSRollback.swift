@@ -59,7 +59,7 @@ package struct DCSRollbackDetector: Sendable, Hashable {
 
     /// Whether the DCS state `view` is older than what this member has already read or written. A true result proves a
     /// rollback only if `view` comes from a quorum read that started after this copy of the detector was made.
-    package func hasSeenChangesMissing(from view: Cluster) -> Bool {
+    package func hasSeenNewerState(than view: Cluster) -> Bool {
         // A missing `successors` key does not indicate a rollback, because a leader deletes that key when etcd is full.
         // Only an older version of the key indicates a rollback.
         let successors = view.successors.version ?? successorsKeyVersion

@@ -86,7 +86,7 @@ enum RestoredDCSRules {
                     && (peer.response?.isInRecovery == false
                         || now.promotionEligibility.permanentPromotionObstacle(for: peer) == nil)
             }
-            return better.map { .endCycle($0.reasonToYieldElection, again: .seconds(1)) }
+            return better.map { .endCycle($0.reasonToLetPeerWinElection, again: .seconds(1)) }
         },
         ruleAfterRollback(
             "unconfirmed-after-restore",
@@ -138,7 +138,7 @@ enum RestoredDCSRules {
 
 extension PeerStatus {
     /// The reason to stay out of the election when this peer is ahead.
-    var reasonToYieldElection: Reason {
+    var reasonToLetPeerWinElection: Reason {
         response?.isInRecovery == false ? .primaryStillAlive(name) : .peerIsAhead(name)
     }
 }

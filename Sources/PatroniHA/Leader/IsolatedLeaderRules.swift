@@ -47,7 +47,7 @@ enum IsolatedLeaderRules {
         ])
 
     private static func isIsolated(_ situation: Situation) -> Bool {
-        situation.mayBeWritable && !situation.observation.sealing.isReachableByAnyMember
+        situation.mayBeWritable && !situation.observation.sealedFailover.isReachableByAnyMember
     }
 
     /// Returns the member that has replaced this leader. With asynchronous replication the fencer might already have
@@ -55,7 +55,7 @@ enum IsolatedLeaderRules {
     private static func memberThatReplacedThisLeader(_ situation: Situation) -> MemberName? {
         guard let cluster = situation.cluster else { return nil }
         if situation.ruleState.role == .primary,
-            let name = situation.observation.sealing.replacementLeader
+            let name = situation.observation.sealedFailover.replacementLeader
                 ?? cluster.memberThatReplaced(leader: situation.me, in: cluster.successors)
         {
             return name
@@ -63,7 +63,7 @@ enum IsolatedLeaderRules {
         guard situation.mayBeWritable else { return nil }
         // If `/sync` names another leader, treat that member as the successor even if `synchronous_mode` is now off.
         // Otherwise this primary would stay suspended forever, because a suspended primary cannot rewrite `/sync`.
-        if situation.observation.sealing.isReplacedAsLeader,
+        if situation.observation.sealedFailover.isReplacedAsLeader,
             !situation.settings.isSynchronous || situation.runningServer == nil,
             let name = cluster.sync.leader, !name.matches(situation.me)
         {

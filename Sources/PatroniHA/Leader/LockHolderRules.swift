@@ -22,7 +22,7 @@ enum LockHolderRules {
                 "PostgreSQL answers and lets this agent not in: it is alive and serves its clients, so it keeps the key."
             ) { situation in
                 guard situation.isPrimary, let refusal = situation.server.loginRefusal else { return nil }
-                return .endCycle(.loginRefused(leader: situation.me, refusal))
+                return .endCycle(.agentConnectionRejected(leader: situation.me, refusal))
             },
             Rule("no-action", "A primary with the key: all is well (HA-125).") { situation in
                 situation.isPrimary ? .endCycle(.leading) : nil

@@ -80,6 +80,6 @@ enum UnrecordedPeerTimelineCheck {
             else { return false }
             return !response.isInRecovery || response.position ?? .zero > situation.ownLSN
         }
-        return better.map { .endCycle($0.reasonToYieldElection, again: .seconds(1)) }
+        return better.map { .endCycle($0.reasonToLetPeerWinElection, again: .seconds(1)) }
     }
 }

@@ -79,13 +79,13 @@ package struct LeaderLease: Sendable, Hashable {
 
     /// The deadline for the running job. A bootstrap needs no lease, because no other member has the data yet.
     package var jobDeadline: Deadline {
-        let isFree =
+        let needsNoLease =
             switch job {
             case .bootstrap, .bootstrapStandbyLeader: true
             case .promote: isPaused && isPromotionRequested
             default: isPaused
             }
-        if isFree { return .unlimited }
+        if needsNoLease { return .unlimited }
         return if case .held(let end) = currentLease { .until(end) } else { .until(Moment(nanoseconds: 0)) }
     }
 
@@ -230,10 +230,10 @@ package struct LeaderLease: Sendable, Hashable {
     package mutating func observe(_ cluster: Cluster, me: MemberName) {
         hasSeenDCS = true
         raceSnapshot?.observe(cluster, me: me)
-        let areThere =
+        let hasOtherMembers =
             cluster.members.contains { $0.name != me }
             || cluster.status.retainedSlots?.contains { $0 != me.slotName } == true
-        hasHadOtherMembers = hasHadOtherMembers == true || areThere
+        hasHadOtherMembers = hasHadOtherMembers == true || hasOtherMembers
         updateDeadlines()
     }
 

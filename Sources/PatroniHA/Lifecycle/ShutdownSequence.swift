@@ -111,7 +111,7 @@ package struct ShutdownSequence: Sendable, Hashable {
         case notStarted
         case stopping
         case handingOverLock(LeaderLockHandover, HandoverPhase)
-        case releasingLock(position: LSN?, thenStopped: Bool)
+        case releasingLock(position: LSN?, hasPostmasterExited: Bool)
         case awaitingExitAfterLockRelease
         case releasingLockAfterExit(LSN?)
         case publishingMemberAsStopped
@@ -121,7 +121,7 @@ package struct ShutdownSequence: Sendable, Hashable {
     private enum HandoverPhase: Sendable, Hashable {
         case queryCandidates
         case waitBeforeRetry(Duration)
-        case writeLastLSNToDCS(then: Duration?)
+        case writeLastLSNToDCS(retryDelay: Duration?)
         case waitForPostmasterExit
     }
 
@@ -203,7 +203,7 @@ package struct ShutdownSequence: Sendable, Hashable {
         let handover = LeaderLockHandover(
             me: me, cluster: cluster, settings: settings, checkpoint: checkpoint, shutDownSince: now)
         phase = .handingOverLock(
-            handover, handover.candidates.isEmpty ? .writeLastLSNToDCS(then: nil) : .queryCandidates)
+            handover, handover.candidates.isEmpty ? .writeLastLSNToDCS(retryDelay: nil) : .queryCandidates)
     }
 
     /// Returns the LSN to write to the DCS as the leader's last position. If the cluster is becoming a standby cluster,
@@ -215,18 +215,18 @@ package struct ShutdownSequence: Sendable, Hashable {
     private mutating func evaluateHandover(_ handover: LeaderLockHandover, _ peers: [PeerStatus], _ now: Moment) {
         switch handover.evaluate(peers, at: now) {
         case .releaseLock:
-            phase = .releasingLock(position: lastLeaderLSN(from: handover.checkpoint), thenStopped: false)
+            phase = .releasingLock(position: lastLeaderLSN(from: handover.checkpoint), hasPostmasterExited: false)
         // After one second of waiting, the LSN of the last WAL record is written to the DCS for the other members.
         case .retry(let pause) where !hasWrittenLastLSNToDCS && now - handover.shutDownSince >= .seconds(1):
-            phase = .handingOverLock(handover, .writeLastLSNToDCS(then: pause))
+            phase = .handingOverLock(handover, .writeLastLSNToDCS(retryDelay: pause))
         case .retry(let pause): phase = .handingOverLock(handover, .waitBeforeRetry(pause))
-        case .noCandidates: phase = .handingOverLock(handover, .writeLastLSNToDCS(then: nil))
+        case .noCandidates: phase = .handingOverLock(handover, .writeLastLSNToDCS(retryDelay: nil))
         }
     }
 
     private mutating func handleServerStop(_ checkpoint: ShutdownCheckpoint?) {
         if case .releasingLock(let position, _) = phase {
-            phase = .releasingLock(position: position, thenStopped: true)
+            phase = .releasingLock(position: position, hasPostmasterExited: true)
         } else if case .publishingMemberAsStopped = phase {
             return
         } else {

@@ -108,7 +108,7 @@ enum StoppedServerRules {
             ) { situation in
                 let target = UpstreamTimelineCheck.upstreamAtStartup(
                     desired: FollowerRules.upstreamWhileLeaderless(situation), situation)
-                return .act(.startJob(.start(.standby(target))), because: .startingAsSecondary)
+                return .act(.startJob(.start(.standby(target))), because: .startingAsReplica)
             },
         ])
 

@@ -74,7 +74,7 @@ enum FollowerRules {
                 guard isStreamingTheLeadersTimeline(situation), let refusal = situation.server.loginRefusal,
                     let leader = situation.leader
                 else { return nil }
-                return .endCycle(.loginRefused(leader: leader, refusal))
+                return .endCycle(.agentConnectionRejected(leader: leader, refusal))
             },
             Rule("streams", "A standby that streams the leader's timeline can't have diverged from it.") { situation in
                 isStreamingTheLeadersTimeline(situation) ? endCycleAsReplica(situation) : nil

@@ -10,7 +10,7 @@ extension Situation {
     /// The value is false once this agent has seen another leader, because the cluster has then continued without the
     /// restore.
     var isRestoredToEarlierPoint: Bool {
-        guard let row = observation.historyRowStartingTimeline, let timeline,
+        guard let row = observation.lastTimelineSwitch, let timeline,
             timeline > cluster?.timeline ?? Timeline(1),
             observation.lastClusterWithLeader?.leader?.name ?? me == me
         else { return false }

@@ -120,7 +120,7 @@ enum RejoinLeaderRules {
         guard situation.server == .stopped, situation.leader != nil, !situation.holdsLeaderLock else { return nil }
         let target = UpstreamTimelineCheck.upstreamAtStartup(
             desired: FollowerRules.desiredUpstream(situation), situation)
-        return .act(.startJob(.start(.standby(target))), because: .startingAsSecondary)
+        return .act(.startJob(.start(.standby(target))), because: .startingAsReplica)
     }
 
     /// Returns the server to compare timelines with, or nil if no other member is the leader. In a standby cluster, all

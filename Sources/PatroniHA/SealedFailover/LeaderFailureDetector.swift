@@ -12,7 +12,7 @@ package struct LeaderFailureDetector: Sendable, Hashable {
         case unreachable(at: Moment)
         /// The leader's PostgreSQL responded. The associated value is the time of the next probe, which is set only if
         /// the leader's fencer is about to terminate PostgreSQL. Otherwise probing stops until the next heartbeat.
-        case alive(askAgain: Moment?)
+        case alive(nextProbeAt: Moment?)
     }
 
     package private(set) var leader: MemberName?
@@ -32,19 +32,19 @@ package struct LeaderFailureDetector: Sendable, Hashable {
     package init() {}
 
     package mutating func recordHeartbeat(
-        from leader: MemberName, takeoverListVersion stamp: KeyVersion?, at now: Moment, _ settings: ClusterSettings
+        from leader: MemberName, takeoverListVersion listVersion: KeyVersion?, at now: Moment, _ settings: ClusterSettings
     ) {
         let end = now + settings.heartbeatPromiseDuration
         promisedNoTakeoverUntil = leader == self.leader ? max(promisedNoTakeoverUntil, end) : end
-        (self.leader, lastHeartbeatAt, lastHeartbeatTakeoverListVersion, probeResult) = (leader, now, stamp, .notProbed)
+        (self.leader, lastHeartbeatAt, lastHeartbeatTakeoverListVersion, probeResult) = (leader, now, listVersion, .notProbed)
         (heartbeatSilenceTimeout, isLeaderFencedOnHeartbeatLoss) = (
-            settings.effectiveSealedFailoverSilence, stamp != nil && settings.takeoverListKey == .successors
+            settings.effectiveSealedFailoverSilence, listVersion != nil && settings.takeoverListKey == .successors
         )
     }
 
     /// Records whether the leader's PostgreSQL responded to a probe.
     package mutating func recordProbe(isServerAlive: Bool, at now: Moment) {
-        guard now - lastHeartbeatAt >= Heartbeat.noTakeoverPromiseDuration / 2, probeResult != .alive(askAgain: nil)
+        guard now - lastHeartbeatAt >= Heartbeat.noTakeoverPromiseDuration / 2, probeResult != .alive(nextProbeAt: nil)
         else {
             return
         }
@@ -52,7 +52,7 @@ package struct LeaderFailureDetector: Sendable, Hashable {
             isLeaderFencedOnHeartbeatLoss
             && now - lastHeartbeatAt < heartbeatSilenceTimeout + Heartbeat.noTakeoverPromiseDuration
         probeResult =
-            isServerAlive ? .alive(askAgain: awaitsFencer ? now + Heartbeat.period : nil) : .unreachable(at: now)
+            isServerAlive ? .alive(nextProbeAt: awaitsFencer ? now + Heartbeat.period : nil) : .unreachable(at: now)
     }
 
     /// When the leader's PostgreSQL should be probed next, or nil if no probe is needed.

@@ -108,14 +108,14 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
     /// heartbeats do not enable a sealed failover and only collect the standbys' promises not to take over.
     package mutating func beginHeartbeatRound(at now: Moment, by me: MemberName) -> KeyVersion? {
         startFirstResponseTimeout(at: now)
-        guard takeoverList.isLed(by: me), let stamp = takeoverList.versionQualifiedByKey else { return nil }
+        guard takeoverList.isLed(by: me), let listVersion = takeoverList.versionQualifiedByKey else { return nil }
         if !isEarlyTakeoverPossible {
             // Do not send the list version until enough standbys have promised not to take over. Otherwise the write
             // deadline would pass immediately and force another write of the list.
-            guard let end = tooFewPromisesAt, end > now else { return nil }
+            guard let end = requiredPromisesExpireAt, end > now else { return nil }
             takeoverRisk = .possibleSince(now)
         }
-        return stamp
+        return listVersion
     }
 
     package mutating func recordNoTakeoverPromise(by name: MemberName, for span: Duration, heartbeatSentAt sent: Moment)
@@ -184,7 +184,7 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
 
     /// The time at which too few standbys will still have a valid promise not to take over. The value is nil if there
     /// have never been enough promises.
-    private var tooFewPromisesAt: Moment? {
+    private var requiredPromisesExpireAt: Moment? {
         lastMomentWithEnoughPromises(takeoverList.standbys.compactMap(promiseExpiry))
     }
 
@@ -203,10 +203,10 @@ package struct PrimaryWriteDeadline: Sendable, Hashable {
             return Moment(nanoseconds: 0)
         }
         if requiredPromiseCount <= 0 { return nil }
-        if let promisesRevokedBefore, promisesRevokedBefore >= began { return tooFewPromisesAt ?? began }
+        if let promisesRevokedBefore, promisesRevokedBefore >= began { return requiredPromisesExpireAt ?? began }
         // The deadline is at least one promise duration after the first heartbeat, because no standby can take over
         // sooner.
-        return max(began + Heartbeat.noTakeoverPromiseDuration, tooFewPromisesAt ?? began)
+        return max(began + Heartbeat.noTakeoverPromiseDuration, requiredPromisesExpireAt ?? began)
     }
 
     /// Returns when a takeover becomes possible, based on the full duration of the standbys' promises. A host that

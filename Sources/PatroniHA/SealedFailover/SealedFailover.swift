@@ -30,7 +30,7 @@ enum SealedFailover {
         // lack acknowledged commits.
         guard situation.observation.dcsRollback == nil else { return false }
         if situation.isSealed || situation.hasPerformed(.takeOverInSealedFailover) { return true }
-        guard situation.observation.sealing.unreachableLeader == leader else { return false }
+        guard situation.observation.sealedFailover.unreachableLeader == leader else { return false }
         if situation.settings.takeoverListKey == .successors {
             return cluster.successors.isLed(by: leader) && cluster.successors.hasStandby(situation.me)
                 && cluster.sealedFailoverObstacle(situation.settings) == nil
@@ -83,7 +83,7 @@ enum SealedFailover {
         },
         Rule("leader-shows-itself", "It writes the list, so it lives, and decides itself whether it gives way.") {
             situation in
-            guard !situation.isSealed, !situation.observation.sealing.maySeal, let leader = situation.leader else {
+            guard !situation.isSealed, !situation.observation.sealedFailover.maySeal, let leader = situation.leader else {
                 return nil
             }
             return .endCycle(.leaderUnreachable(leader), again: .milliseconds(200))
@@ -93,7 +93,7 @@ enum SealedFailover {
             "They have heard the same last heartbeat, and say in a moment that they miss the next."
         ) {
             situation in
-            guard !situation.isSealed, !situation.observation.sealing.haveAllStandbysHadTimeToDetectFailure,
+            guard !situation.isSealed, !situation.observation.sealedFailover.haveAllStandbysHadTimeToDetectFailure,
                 !membersPossiblyReachingLeader(situation).isEmpty,
                 let leader = situation.leader
             else { return nil }
@@ -140,7 +140,7 @@ enum SealedFailover {
         Rule("too-few-seals", "The standbys that have not sealed could still confirm a commit.") { situation in
             guard let quorum = situation.takeoverList?.quorum else { return nil }
             let count = sealedStandbys(situation).count + 1
-            return count > quorum ? nil : .endCycle(.tooFewSeals(count, needed: quorum + 1), again: .milliseconds(200))
+            return count > quorum ? nil : .endCycle(.tooFewSealedStandbys(count, needed: quorum + 1), again: .milliseconds(200))
         },
         Rule("not-allowed", "A member tagged nofailover is never promoted, whatever it knows (HA-089).") { situation in
             situation.isEligibleForPromotion ? nil : .endCycle(.taggedNoFailover, again: .seconds(1))
@@ -196,7 +196,7 @@ enum SealedFailover {
         Rule("take-over", "Nothing that was acknowledged is missing here: replace the leader in /sync.") { situation in
             guard let sync = situation.cluster?.sync else { return nil }
             let members = (sealedStandbys(situation).map(\.name) + [situation.me]).sorted()
-            return .act(.takeOverInSealedFailover, because: .enoughSeals(members, needed: sync.quorum + 1))
+            return .act(.takeOverInSealedFailover, because: .takingOverWithEnoughSealedStandbys(members, needed: sync.quorum + 1))
         },
     ]
 
@@ -236,15 +236,15 @@ extension Situation {
     /// Whether this member has sealed against `leader`, that is, has committed to receive no more WAL from it. If the
     /// DCS is unreachable, the seal is assumed to still apply.
     func hasSealed(against leader: MemberName) -> Bool {
-        guard let seal = observation.sealing.seal, seal.leader == leader else { return false }
+        guard let seal = observation.sealedFailover.seal, seal.leader == leader else { return false }
         return cluster.map(seal.applies) ?? true
     }
 
     /// Whether this member has stopped receiving WAL from the leader for a sealed failover, and the takeover list in
     /// the DCS has not changed since.
     var isSealed: Bool {
-        guard let seal = observation.sealing.seal else { return false }
-        return observation.sealing.isSealed && seal.leader == leader
+        guard let seal = observation.sealedFailover.seal else { return false }
+        return observation.sealedFailover.isSealed && seal.leader == leader
             && seal.takeoverListVersion == takeoverList?.versionQualifiedByKey
     }
 }

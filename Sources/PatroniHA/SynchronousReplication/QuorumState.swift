@@ -24,20 +24,20 @@ package struct QuorumState: Sendable, Hashable {
     /// The standbys that should be synchronous.
     package var desiredStandbys: Set<String>
     /// The desired number of standbys that must confirm each commit.
-    package var desiredCount: Int
+    package var desiredConfirmations: Int
 
     package init(
         voters: Set<String>, quorum: Int, requiredConfirmations: Int, synchronousStandbyNames: Set<String>,
         caughtUpStandbys: Set<String>,
-        desiredStandbys: Set<String>, desiredCount: Int
+        desiredStandbys: Set<String>, desiredConfirmations: Int
     ) {
         self.voters = voters
         self.quorum = quorum
         self.requiredConfirmations = min(requiredConfirmations, synchronousStandbyNames.count)
         self.synchronousStandbyNames = synchronousStandbyNames
         self.caughtUpStandbys = caughtUpStandbys
-        self.desiredStandbys = desiredCount > 0 ? desiredStandbys : []
-        self.desiredCount = desiredCount
+        self.desiredStandbys = desiredConfirmations > 0 ? desiredStandbys : []
+        self.desiredConfirmations = desiredConfirmations
     }
 
     package enum Transition: Sendable, Hashable {
@@ -65,9 +65,9 @@ package struct QuorumState: Sendable, Hashable {
     }
 
     /// The number of standbys that commits should eventually wait for.
-    package var achievableConfirmations: Int { min(desiredCount, desiredStandbys.count) }
+    package var achievableConfirmations: Int { min(desiredConfirmations, desiredStandbys.count) }
     /// Whether PostgreSQL waits for the desired standbys and the desired number of them.
-    package var hasDesiredNames: Bool {
+    package var hasDesiredStandbyNames: Bool {
         synchronousStandbyNames == desiredStandbys && requiredConfirmations == achievableConfirmations
     }
     /// The minimum number of standbys in `synchronous_standby_names` that have each acknowledged commit, including
@@ -85,7 +85,7 @@ package struct QuorumState: Sendable, Hashable {
                     voters: synchronousStandbyNames,
                     quorum: synchronousStandbyNames.count - guaranteedCopiesOfEachCommit))
         }
-        guard hasDesiredNames else { return transitionTowardsDesiredNames() }
+        guard hasDesiredStandbyNames else { return transitionTowardsDesiredNames() }
         if voters == desiredStandbys, quorum == desiredStandbys.count - achievableConfirmations { return .done }
         let least = desiredStandbys.count - guaranteedCopiesOfEachCommit
         // If only some standbys have caught up, publish an intermediate `/sync` with a higher quorum. An election then

@@ -5,7 +5,7 @@ import PatroniClusterModel
 extension SynchronousReplication {
     /// Returns the next change to `/sync` or `synchronous_standby_names` that moves quorum commit towards `goal`.
     /// ``QuorumState`` determines the safe order of the changes.
-    mutating func quorumStep(_ view: StepInput, _ goal: QuorumGoal) -> Step {
+    mutating func nextStepInQuorumMode(_ view: StepInput, _ goal: QuorumGoal) -> Step {
         let inForce = updateConfirmedVoters(view)
         guard view.sync.leader?.matches(view.me) == true else {
             return stepToWriteSyncKey(
@@ -19,7 +19,7 @@ extension SynchronousReplication {
             synchronousStandbyNames: inForce.hasWildcard ? [] : Set(inForce.names.map(\.lowercasedApplicationName)),
             caughtUpStandbys: caughtUpStandbys,
             desiredStandbys: Set(goal.members.map(\.lowercasedApplicationName)),
-            desiredCount: goal.requiredConfirmations)
+            desiredConfirmations: goal.requiredConfirmations)
         if !state.isSafe {
             // If a change of `synchronous_standby_names` might still be pending, remove all standbys from `/sync`. The
             // pending value might give even weaker guarantees than the current one.
@@ -39,7 +39,7 @@ extension SynchronousReplication {
         if requestedStandbyNames == nil, !view.sync.standbys.isEmpty, !desired.isEquivalent(to: inForce) {
             return .setSynchronousStandbyNames(inForce)
         }
-        if state.hasDesiredNames, requestedStandbyNames == nil || !desired.isEquivalent(to: inForce) {
+        if state.hasDesiredStandbyNames, requestedStandbyNames == nil || !desired.isEquivalent(to: inForce) {
             return .setSynchronousStandbyNames(desired)
         }
         return step(for: state.nextTransition(), view, goal, names)

@@ -11,7 +11,7 @@ import Synchronization
 package final class DNSCache: Sendable {
     /// A lookup that is running or has just finished.
     struct Lookup: Sendable {
-        let start: NIODeadline
+        let startedAt: NIODeadline
         /// The addresses, which are empty if the name could not be resolved.
         let result: EventLoopFuture<[String]>
         /// The result of the last successful lookup, or empty if there is no recent one.
@@ -27,7 +27,7 @@ package final class DNSCache: Sendable {
     /// Uses the system resolver.
     package static let shared = DNSCache { HostResolver.addresses(of: $0) }
 
-    private static let retention = TimeAmount.minutes(10)
+    private static let cacheLifetime = TimeAmount.minutes(10)
     private let resolve: @Sendable (String) -> [String]
     private let entries = Mutex<[String: Entry]>([:])
 
@@ -42,7 +42,7 @@ package final class DNSCache: Sendable {
             entries = entries.filter { $0.value.runningLookup != nil || $0.value.expiry > now }
             let promise = PatroniEventLoop.shared.next().makePromise(of: [String].self)
             let lookup = Lookup(
-                start: now, result: promise.futureResult, previousAddresses: entries[host]?.addresses ?? [])
+                startedAt: now, result: promise.futureResult, previousAddresses: entries[host]?.addresses ?? [])
             let code = DedicatedThread.start(name: "resolver") { promise.succeed(self.resolveAndStore(host)) }
             if code == 0 {
                 entries[host, default: Entry()].runningLookup = lookup
@@ -57,7 +57,7 @@ package final class DNSCache: Sendable {
         let addresses = resolve(host)
         entries.withLock { entries in
             entries[host]?.runningLookup = nil
-            if !addresses.isEmpty { entries[host] = Entry(addresses: addresses, expiry: .now() + Self.retention) }
+            if !addresses.isEmpty { entries[host] = Entry(addresses: addresses, expiry: .now() + Self.cacheLifetime) }
         }
         return addresses
     }

@@ -20,7 +20,7 @@ struct ConnectionOptions: Sendable {
     /// The maximum time that a connection can be idle and still be reused. HTTP servers close idle connections after a
     /// minute or more.
     var maximumIdleTime: Duration
-    var hostCache: DNSCache
+    var dnsCache: DNSCache
 }
 
 /// A pool of HTTP connections that have the same TLS settings. The connections are closed when the last reference to
@@ -38,9 +38,9 @@ final class HTTPConnectionPool: Sendable {
     let tls: ClientTLSSettings
     /// The metadata of the certificate files when they were loaded, used to detect renewed files.
     let certificateFileStamps: [FileStamp?]
-    private let settings: TLSConfiguration
+    private let tlsConfiguration: TLSConfiguration
     /// The TLS context. It is created on the first TLS request, because loading the system CAs takes time and memory.
-    private let context = Mutex<NIOSSLContext?>(nil)
+    private let tlsContext = Mutex<NIOSSLContext?>(nil)
     private let state = Mutex(State())
 
     /// Reads the certificates. This call blocks.
@@ -48,8 +48,8 @@ final class HTTPConnectionPool: Sendable {
         self.tls = tls
         self.options = options
         // Record the file metadata before reading the files, so that a change in between is detected at the next check.
-        certificateFileStamps = FileStamp.all(tls.files)
-        settings = try TLSConfiguration(tls)
+        certificateFileStamps = FileStamp.stamps(of: tls.files)
+        tlsConfiguration = try TLSConfiguration(tls)
         if tls.identity != nil {
             // Create the TLS context now to verify that the certificate and key match. They can be mismatched briefly
             // during a renewal.
@@ -62,8 +62,8 @@ final class HTTPConnectionPool: Sendable {
 
     /// Creates and caches the TLS context. This call blocks.
     private func makeContext() throws -> NIOSSLContext {
-        let made = try NIOSSLContext(configuration: settings)
-        context.withLock { $0 = made }
+        let made = try NIOSSLContext(configuration: tlsConfiguration)
+        tlsContext.withLock { $0 = made }
         return made
     }
 
@@ -140,13 +140,13 @@ final class HTTPConnectionPool: Sendable {
     ) async throws -> (channel: any Channel, deadline: NIODeadline) {
         let context: NIOSSLContext? =
             if origin.isSecure {
-                if let made = context.withLock({ $0 }) { made } else { try await offPool { try self.makeContext() } }
+                if let made = tlsContext.withLock({ $0 }) { made } else { try await offPool { try self.makeContext() } }
             } else { nil }
         let host = options.addressOverrides[origin.host] ?? origin.host
         let accepted = options.acceptsCertificateForOverrideAddress ? [origin.host, host] : [origin.host]
         let names = tls.checksHostName ? accepted : []
         let target = request.redactedURL
-        let connector = TCPConnector(hostCache: options.hostCache, port: origin.port, targetDescription: target) {
+        let connector = TCPConnector(dnsCache: options.dnsCache, port: origin.port, targetDescription: target) {
             channel in
             let pipeline = channel.pipeline.syncOperations
             if let context {

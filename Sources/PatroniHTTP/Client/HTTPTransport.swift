@@ -26,14 +26,14 @@ package final class HTTPTransport: Sendable {
     package init(
         tls: ClientTLSSettings = ClientTLSSettings(), addressOverrides: [String: String] = [:],
         acceptsAddressCertificates: Bool = false, hosts: DNSCache = .shared,
-        time: any TimeSource = SystemTime(), logger: Logger? = nil,
+        time: any TimeSource = SystemClock(), logger: Logger? = nil,
         checkingFilesEvery certificateFileCheckInterval: Duration = .seconds(10),
         idleLimit: Duration = .seconds(45)
     ) throws(HTTPFailure) {
         let options = ConnectionOptions(
             addressOverrides: addressOverrides, acceptsCertificateForOverrideAddress: acceptsAddressCertificates,
             maximumIdleTime: idleLimit,
-            hostCache: hosts)
+            dnsCache: hosts)
         pools = Mutex(CertificatePoolRotation(try HTTPConnectionPool(tls, options)))
         self.addressOverrides = addressOverrides
         self.time = time
@@ -57,7 +57,7 @@ package final class HTTPTransport: Sendable {
         _ tls: ClientTLSSettings, ifChangedFrom before: HTTPConnectionPool
     ) async throws(HTTPFailure) -> HTTPConnectionPool? {
         try await offPool { () throws(HTTPFailure) -> HTTPConnectionPool? in
-            if tls == before.tls, FileStamp.all(tls.files) == before.certificateFileStamps { return nil }
+            if tls == before.tls, FileStamp.stamps(of: tls.files) == before.certificateFileStamps { return nil }
             return try HTTPConnectionPool(tls, before.options)
         }
     }
@@ -92,7 +92,7 @@ package final class HTTPTransport: Sendable {
         try await withCertificateFallback { connections in
             do throws(HTTPFailure) {
                 return .success(
-                    try await connections.perform(request, by: ioDeadline(deadline), maximumBody: maximumBody).buffered)
+                    try await connections.perform(request, by: nioDeadline(deadline), maximumBody: maximumBody).buffered)
             } catch { return .failure(await addingCertificateRejectionReason(to: error, for: request)) }
         }.get()
     }
@@ -102,7 +102,7 @@ package final class HTTPTransport: Sendable {
     package func stream(_ request: HTTPRequest, headBy deadline: Moment) async throws(HTTPFailure) -> HTTPStream {
         try await withCertificateFallback { connections in
             do throws(HTTPFailure) {
-                let response = try await connections.perform(request, by: ioDeadline(deadline), maximumBody: nil)
+                let response = try await connections.perform(request, by: nioDeadline(deadline), maximumBody: nil)
                 return .success(HTTPStream(response, request.redactedURL, connections))
             } catch { return .failure(error) }
         }.get()
@@ -141,7 +141,7 @@ package final class HTTPTransport: Sendable {
         return .tlsFailed("\(request.redactedURL): \(reason) (\(TLSErrorMessages.verificationFailedErrorCode))")
     }
 
-    private func ioDeadline(_ deadline: Moment) -> NIODeadline {
+    private func nioDeadline(_ deadline: Moment) -> NIODeadline {
         // Limit the timeout to one day, because SwiftNIO's arithmetic traps on overflow.
         .now() + .nanoseconds(min(max(0, (deadline - time.now).inNanoseconds), 86_400_000_000_000))
     }

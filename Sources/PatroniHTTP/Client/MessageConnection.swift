@@ -53,7 +53,7 @@ package final class MessageConnector: Sendable {
     /// Returns the TLS context, which is reloaded if the files have changed. This call blocks.
     private func context() throws(HTTPFailure) -> NIOSSLContext? {
         guard let settings else { return nil }
-        let stamps = FileStamp.all(settings.files)
+        let stamps = FileStamp.stamps(of: settings.files)
         let last = cachedCertificates.withLock { $0 }
         if let last, last.stamps == stamps { return last.context }
         do {

@@ -9,7 +9,7 @@ struct TCPConnector: Sendable {
     /// How long a lookup can take before the host's previous addresses are tried.
     private static let dnsWaitBeforeUsingCachedAddresses = TimeAmount.milliseconds(200)
 
-    var hostCache = DNSCache.shared
+    var dnsCache = DNSCache.shared
     let port: Int
     /// The URL or address of the server, used as the prefix of error messages.
     let targetDescription: String
@@ -22,11 +22,11 @@ struct TCPConnector: Sendable {
     ) async throws -> (channel: any Channel, deadline: NIODeadline) {
         if IPAddress(host) != nil { return (try await open([host], by: deadline), deadline) }
         let start = NIODeadline.now()
-        let lookup = hostCache.lookUp(host)
+        let lookup = dnsCache.lookUp(host)
         var extended: NIODeadline { deadline + min(lookupAllowance, .now() - start) }
         var previousFailure: (any Error)?
         if !lookup.previousAddresses.isEmpty,
-            try await lookup.addresses(by: min(deadline, lookup.start + Self.dnsWaitBeforeUsingCachedAddresses)) == nil
+            try await lookup.addresses(by: min(deadline, lookup.startedAt + Self.dnsWaitBeforeUsingCachedAddresses)) == nil
         {
             let end = extended
             do { return (try await open(lookup.previousAddresses, by: end), end) } catch { previousFailure = error }

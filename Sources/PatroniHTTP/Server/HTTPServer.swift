@@ -25,7 +25,7 @@ package actor HTTPServer {
     private let certificateFileCheckInterval: Duration
 
     package init(
-        handler: any RequestHandler, log: Logger, time: any TimeSource = SystemTime(),
+        handler: any RequestHandler, log: Logger, time: any TimeSource = SystemClock(),
         checkingFilesEvery pause: Duration = .seconds(10)
     ) {
         state = HTTPServerState(handler: handler, time: time)
@@ -51,15 +51,15 @@ package actor HTTPServer {
             limits: new.limits, log: log)
         let previous = state.settings
         if listener == nil || new.listen != options?.listen || new.backlog != options?.backlog {
-            state.use(settings)
+            state.setSettings(settings)
             do throws(ServerFailure) {
                 try await rebind(new)
             } catch {
-                if let previous { state.use(previous) }
+                if let previous { state.setSettings(previous) }
                 throw error
             }
         }
-        state.use(settings)
+        state.setSettings(settings)
         options = new
         state.setStopping(false)
         certificateReloadTask?.cancel()
@@ -86,7 +86,7 @@ package actor HTTPServer {
         }
         do throws(ServerFailure) {
             settings.tls = try ServerTLS(tls)
-            state.use(settings)
+            state.setSettings(settings)
         } catch {
             log.warning("the renewed certificate can't be used yet, the old one stays: \(error)")
         }
@@ -95,7 +95,7 @@ package actor HTTPServer {
 
     private static func certificateFileStamps(_ options: ServerOptions) async -> [FileStamp?] {
         let files = options.tls.map { [$0.identity.certificateFile, $0.identity.keyFile, $0.clientCAFile] } ?? []
-        return await offPool { FileStamp.all(files.compactMap(\.self)) }
+        return await offPool { FileStamp.stamps(of: files.compactMap(\.self)) }
     }
 
     /// Stops listening immediately. Responses in progress have until `deadline` to finish.

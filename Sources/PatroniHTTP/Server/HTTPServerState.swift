@@ -26,7 +26,7 @@ final class HTTPServerState: Sendable {
     }
 
     var settings: Settings? { currentSettings.withLock { $0 } }
-    func use(_ settings: Settings) { currentSettings.withLock { $0 = settings } }
+    func setSettings(_ settings: Settings) { currentSettings.withLock { $0 = settings } }
 
     var isStopping: Bool { stopping.withLock { $0 } }
     func setStopping(_ value: Bool) { stopping.withLock { $0 = value } }

@@ -31,12 +31,12 @@ package struct IPAddress: Sendable, Hashable, CustomStringConvertible {
 /// A network such as `10.0.0.0/8`; host bits are ignored.
 package struct IPNetwork: Sendable, Hashable {
     package let address: IPAddress
-    package let prefix: Int
+    package let prefixLength: Int
 
     /// Creates a network that contains a single address.
     package init(_ address: IPAddress) {
         self.address = address
-        prefix = address.bytes.count * 8
+        prefixLength = address.bytes.count * 8
     }
 
     /// Parses an address, `address/bits` or `address/mask`.
@@ -45,14 +45,14 @@ package struct IPNetwork: Sendable, Hashable {
         guard let address = parts.first.flatMap({ IPAddress(String($0)) }) else { return nil }
         self.address = address
         switch parts.count {
-        case 1: prefix = address.bytes.count * 8
+        case 1: prefixLength = address.bytes.count * 8
         case 2:
             if let bits = Int(parts[1]), (0...address.bytes.count * 8).contains(bits) {
-                prefix = bits
+                prefixLength = bits
             } else if let mask = IPAddress(String(parts[1])), mask.bytes.count == address.bytes.count,
-                let bits = Self.prefixLength(mask.bytes)
+                let bits = Self.prefixLength(ofMask: mask.bytes)
             {
-                prefix = bits
+                prefixLength = bits
             } else {
                 return nil
             }
@@ -63,7 +63,7 @@ package struct IPNetwork: Sendable, Hashable {
     package func contains(_ other: IPAddress) -> Bool {
         guard other.bytes.count == address.bytes.count else { return false }
         for (index, byte) in address.bytes.enumerated() {
-            let bits = min(8, prefix - index * 8)
+            let bits = min(8, prefixLength - index * 8)
             if bits <= 0 { return true }
             let mask = UInt8(truncatingIfNeeded: 0xFF00 >> bits)
             if byte & mask != other.bytes[index] & mask { return false }
@@ -71,7 +71,7 @@ package struct IPNetwork: Sendable, Hashable {
         return true
     }
 
-    private static func prefixLength(_ mask: [UInt8]) -> Int? {
+    private static func prefixLength(ofMask mask: [UInt8]) -> Int? {
         let ones = mask.reduce(0) { $0 + $1.nonzeroBitCount }
         let isContiguous = mask.enumerated().allSatisfy { index, byte in
             byte == UInt8(truncatingIfNeeded: 0xFF00 >> max(0, min(8, ones - index * 8)))

@@ -19,7 +19,7 @@ final class ServerConnection: ChannelDuplexHandler {
     private struct IncomingRequest {
         var head: HTTPRequestHead
         var body = ByteBuffer()
-        var started: Moment
+        var startedAt: Moment
     }
 
     private enum Phase {
@@ -138,7 +138,7 @@ final class ServerConnection: ChannelDuplexHandler {
     }
 
     private func handleRequestHead(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
-        phase = .readingRequestBody(IncomingRequest(head: head, started: server.time.now))
+        phase = .readingRequestBody(IncomingRequest(head: head, startedAt: server.time.now))
         let declared = head.headers.first(name: "content-length").flatMap { Int($0) } ?? 0
         if declared > settings.limits.maximumBodySize { return sendErrorPageAndClose(status: 413, context) }
         setTimeout(context, isIdle: true, settings.limits.bodyTimeout)
@@ -212,7 +212,7 @@ final class ServerConnection: ChannelDuplexHandler {
             """
             API thread: \(clientAddress) - - "\(head.method.rawValue) \(head.uri) HTTP/\(head.version.major).\
             \(head.version.minor)" \(response.status) - latency: \
-            \(Self.milliseconds(server.time.now - incoming.started)) ms
+            \(Self.milliseconds(server.time.now - incoming.startedAt)) ms
             """)
     }
 

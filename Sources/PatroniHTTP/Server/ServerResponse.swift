@@ -130,7 +130,7 @@ struct ResponseWriter: Sendable {
     /// The `Server` header (API-008).
     private let serverHeaderLine: [UInt8]
     private let extraHeaders: [UInt8]
-    private let dateLine = DateHeaderCache()
+    private let dateHeaderCache = DateHeaderCache()
 
     init(serverToken: String, extraHeaders: [(name: String, value: String)]) {
         serverHeaderLine = Self.headerLine(name: "Server", value: serverToken)
@@ -149,7 +149,7 @@ struct ResponseWriter: Sendable {
         out += (isHTTP11 ? "HTTP/1.1 " : "HTTP/1.0 ").utf8
         out += status.utf8
         out += serverHeaderLine
-        out += dateLine.bytes(date)
+        out += dateHeaderCache.bytes(date)
         if closes { out += "Connection: close\r\n".utf8 }
         out += Self.headerLine(name: "Content-Type", value: response.contentType)
         for (name, value) in response.headers { out += Self.headerLine(name: name, value: value) }

@@ -22,7 +22,7 @@ struct EC2InstanceIdentity: Equatable {
         _ address: String = ProcessEnvironment.read()["AWS_EC2_METADATA_SERVICE_ENDPOINT"] ?? "http://169.254.169.254"
     ) async throws(LookupError) -> Self {
         let base = address.hasSuffix("/") ? String(address.dropLast()) : address
-        let time = SystemTime()
+        let time = SystemClock()
         let timeout = Duration.seconds(2.1)
         do throws(HTTPFailure) {
             let http = try HTTPTransport()

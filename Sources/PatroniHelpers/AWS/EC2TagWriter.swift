@@ -51,7 +51,7 @@ struct EC2TagWriter: Sendable {
     /// Runs an EC2 command. AWS throttles frequent requests, so failures are retried for five minutes with growing
     /// delays (TOOL-013).
     private func runEC2CommandWithRetries(_ arguments: [String]) async throws(Failure) -> String {
-        let time = SystemTime()
+        let time = SystemClock()
         let end = time.now + .seconds(300)
         var pause = Duration.seconds(1)
         while true {

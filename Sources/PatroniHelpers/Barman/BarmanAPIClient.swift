@@ -16,7 +16,7 @@ struct BarmanAPIClient: Sendable {
     let maximumAttempts: Int
     let retryDelay: Duration
     let logger: Logger
-    private let time = SystemTime()
+    private let time = SystemClock()
 
     /// The API is ready if its status is the string "OK".
     func readiness() async -> Readiness {

@@ -15,7 +15,7 @@ struct WALERestore {
 
     let options: WALERestoreCommand
     let logger: Logger
-    let time: SystemTime
+    let time: SystemClock
 
     /// The arguments for `envdir` that precede the WAL-E subcommand.
     private var envdirArguments: [String] {

@@ -54,7 +54,7 @@ struct WALERestoreCommand: HelperCommand {
     }
 
     func execute() async -> Int32 {
-        let time = SystemTime()
+        let time = SystemClock()
         let restore = WALERestore(options: self, logger: Logger(label: "patroni_wale_restore"), time: time)
         var status = WALERestore.retryExitStatus
         // Only a failure of WAL-E itself is retried (TOOL-030).

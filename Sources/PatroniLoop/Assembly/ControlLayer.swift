@@ -6,7 +6,7 @@ struct ControlLayer {
     let startup: Startup
     let eventWatcher: EventWatcher
     let missingDataWarning: MissingDataWarning
-    let drill: FailoverDrill
+    let failoverDrill: FailoverDrill
     let requestExecutor: RequestExecutor
     let scheduler: CycleScheduler
 
@@ -17,7 +17,7 @@ struct ControlLayer {
         startup = Startup(
             config: state.config, postgres: state.postgres, memory: state.memory, requests: state.requests,
             leaseKeeper: leadership.leaseKeeper, leaseFile: status.leaseFile, failsafe: state.failsafe,
-            seals: status.seals, stateFiles: services.stateFiles, postgresObserver: services.postgresObserver,
+            seals: status.sealKeeper, stateFiles: services.stateFiles, postgresObserver: services.postgresObserver,
             flightRecord: state.flightRecord, lostWALReporter: status.lostWALReporter, instance: ports.instance,
             dcs: ports.dcs, peers: ports.peers, upgrader: ports.server.upgrader, time: ports.time, log: ports.logger)
         eventWatcher = EventWatcher(
@@ -26,15 +26,15 @@ struct ControlLayer {
         missingDataWarning = MissingDataWarning(
             config: state.config, cluster: state.cluster, postgres: state.postgres, jobs: state.jobs,
             requests: state.requests, time: ports.time, log: ports.logger)
-        drill = FailoverDrill(
+        failoverDrill = FailoverDrill(
             config: state.config, postgres: state.postgres, jobs: state.jobs, lease: state.lease,
             leaseKeeper: leadership.leaseKeeper, requests: state.requests, postgresObserver: services.postgresObserver,
-            board: status.board, flightRecord: state.flightRecord, dcs: ports.dcs,
+            board: status.statusBoard, flightRecord: state.flightRecord, dcs: ports.dcs,
             postmaster: ports.server.postmaster, time: ports.time, log: ports.logger)
         requestExecutor = RequestExecutor(
             postgres: state.postgres, jobs: state.jobs, jobRunner: services.jobRunner,
-            jobDispatcher: operations.jobDispatcher, requests: state.requests, observations: leadership.observations,
-            deletionCheck: services.deletionCheck, drill: drill, flightRecord: state.flightRecord,
+            jobDispatcher: operations.jobDispatcher, requests: state.requests, observations: leadership.observationBuilder,
+            deletionCheck: services.deletionCheck, drill: failoverDrill, flightRecord: state.flightRecord,
             wakeUp: state.wakeUp, time: ports.time, log: ports.logger)
         scheduler = CycleScheduler(
             config: state.config, lease: state.lease, requests: state.requests, requestExecutor: requestExecutor,

@@ -5,8 +5,8 @@ import PatroniPorts
 struct CycleLayer {
     let clusterObserver: ClusterObserver
     let cycleObserver: CycleObserver
-    let facts: FactFetcher
-    let actions: ActionExecutor
+    let factFetcher: FactFetcher
+    let actionExecutor: ActionExecutor
     let cycleReporter: CycleReporter
     let slotMaintenance: SlotMaintenance
     let notifications: NotificationService
@@ -19,23 +19,23 @@ struct CycleLayer {
     ) {
         clusterObserver = ClusterObserver(
             config: state.config, cluster: state.cluster, jobs: state.jobs, lease: state.lease,
-            leaseKeeper: leadership.leaseKeeper, applier: services.applier, rollback: leadership.rollback,
+            leaseKeeper: leadership.leaseKeeper, applier: services.configApplier, rollback: leadership.dcsRollbackHandler,
             failsafe: state.failsafe, takeoverLists: state.takeoverLists, leaderMonitor: status.leaderMonitor,
             walReceiver: status.walReceiver, dcs: ports.dcs, time: ports.time, log: ports.logger)
         cycleObserver = CycleObserver(
             config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
             jobs: state.jobs, leaseKeeper: leadership.leaseKeeper, clusterObserver: clusterObserver,
-            postgresObserver: services.postgresObserver, observations: leadership.observations,
-            duplicates: status.duplicates, walReceiver: status.walReceiver, lifecycle: operations.lifecycle,
+            postgresObserver: services.postgresObserver, observations: leadership.observationBuilder,
+            duplicates: status.memberKeyGuard, walReceiver: status.walReceiver, lifecycle: operations.postgresLifecycle,
             bootstrapper: ports.server.bootstrapper, time: ports.time)
-        facts = FactFetcher(
+        factFetcher = FactFetcher(
             config: state.config, cluster: state.cluster, leaderMonitor: status.leaderMonitor,
             failsafeService: leadership.failsafeService, peers: ports.peers, monitor: ports.server.monitor,
             replication: ports.server.replication, time: ports.time)
-        actions = ActionExecutor(
+        actionExecutor = ActionExecutor(
             config: state.config, cluster: state.cluster, postgres: state.postgres, lease: state.lease,
             leaseKeeper: leadership.leaseKeeper, jobRunner: services.jobRunner, jobDispatcher: operations.jobDispatcher,
-            seals: status.seals, syncReplication: leadership.syncReplication, publisher: status.publisher,
+            seals: status.sealKeeper, syncReplication: leadership.syncReplication, publisher: status.publisher,
             dcs: ports.dcs, replication: ports.server.replication, bootstrapper: ports.server.bootstrapper,
             callbacks: ports.callbacks, time: ports.time, log: ports.logger)
         cycleReporter = CycleReporter(
@@ -51,15 +51,15 @@ struct CycleLayer {
         cycleFinisher = CycleFinisher(
             config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
             jobs: state.jobs, leaseKeeper: leadership.leaseKeeper, heartbeats: leadership.heartbeats,
-            board: status.board, publisher: status.publisher, checkpointer: services.checkpointer,
+            board: status.statusBoard, publisher: status.publisher, checkpointer: services.checkpointer,
             slotMaintenance: slotMaintenance, upgradeCleanup: services.upgradeCleanup,
             citusCoordinator: status.citusCoordinator, walReceiver: status.walReceiver,
-            observations: leadership.observations, notifications: notifications, stateFiles: services.stateFiles,
-            syncReplication: leadership.syncReplication, applier: services.applier, time: ports.time)
+            observations: leadership.observationBuilder, notifications: notifications, stateFiles: services.stateFiles,
+            syncReplication: leadership.syncReplication, applier: services.configApplier, time: ports.time)
         haCycle = HACycle(
             config: state.config, postgres: state.postgres, memory: state.memory, jobs: state.jobs,
             jobRunner: services.jobRunner, fencing: leadership.fencing, suspension: leadership.suspension,
-            cycleObserver: cycleObserver, facts: facts, actions: actions, cycleReporter: cycleReporter,
+            cycleObserver: cycleObserver, facts: factFetcher, actions: actionExecutor, cycleReporter: cycleReporter,
             cycleFinisher: cycleFinisher, upgradeCoordinator: operations.upgradeCoordinator, rules: ports.rules,
             observer: ports.observer, time: ports.time, log: ports.logger)
     }

@@ -6,11 +6,11 @@ struct LeadershipLayer {
     let fencing: FencingController
     let suspension: SuspensionController
     let heartbeats: HeartbeatService
-    let rollback: DCSRollbackHandler
+    let dcsRollbackHandler: DCSRollbackHandler
     let lockClient: LeaderLockClient
     let leaseKeeper: LeaseKeeper
     let syncReplication: SyncReplicationManager
-    let observations: ObservationBuilder
+    let observationBuilder: ObservationBuilder
     let failsafeService: FailsafeService
 
     init(ports: AgentPorts, state: StateLayer, status: StatusLayer) {
@@ -19,40 +19,40 @@ struct LeadershipLayer {
             flightRecord: state.flightRecord, leaseGuard: ports.leaseGuard, time: ports.time, log: ports.logger)
         suspension = SuspensionController(
             config: state.config, memory: state.memory, jobs: state.jobs, lease: state.lease,
-            takeoverLists: state.takeoverLists, fencing: fencing, board: status.board,
+            takeoverLists: state.takeoverLists, fencing: fencing, board: status.statusBoard,
             flightRecord: state.flightRecord, postmaster: ports.server.postmaster, time: ports.time,
             log: ports.logger)
         heartbeats = HeartbeatService(
             config: state.config, cluster: state.cluster, memory: state.memory, lease: state.lease,
-            takeoverLists: state.takeoverLists, leaderMonitor: status.leaderMonitor, seals: status.seals,
+            takeoverLists: state.takeoverLists, leaderMonitor: status.leaderMonitor, seals: status.sealKeeper,
             suspension: suspension, fencing: fencing, heartbeatFailures: state.heartbeatFailures,
-            syncPlanner: state.syncPlanner, board: status.board, wakeUp: state.wakeUp, dcs: ports.dcs,
+            syncPlanner: state.syncPlanner, board: status.statusBoard, wakeUp: state.wakeUp, dcs: ports.dcs,
             peers: ports.peers, time: ports.time, log: ports.logger)
-        rollback = DCSRollbackHandler(
+        dcsRollbackHandler = DCSRollbackHandler(
             config: state.config, cluster: state.cluster, postgres: state.postgres, lease: state.lease,
-            duplicates: status.duplicates, syncPlanner: state.syncPlanner, takeoverLists: state.takeoverLists,
+            duplicates: status.memberKeyGuard, syncPlanner: state.syncPlanner, takeoverLists: state.takeoverLists,
             dcs: ports.dcs, time: ports.time, log: ports.logger)
         lockClient = LeaderLockClient(
             config: state.config, cluster: state.cluster, lease: state.lease, publisher: status.publisher,
-            board: status.board, rollback: rollback, syncPlanner: state.syncPlanner, takeoverLists: state.takeoverLists,
+            board: status.statusBoard, rollback: dcsRollbackHandler, syncPlanner: state.syncPlanner, takeoverLists: state.takeoverLists,
             heartbeats: heartbeats, dcs: ports.dcs, peers: ports.peers, time: ports.time, log: ports.logger)
         leaseKeeper = LeaseKeeper(
             config: state.config, cluster: state.cluster, jobs: state.jobs, lease: state.lease, lockClient: lockClient,
             leaseFile: status.leaseFile, fencing: fencing, suspension: suspension, heartbeats: heartbeats,
-            board: status.board, observer: ports.observer, time: ports.time, log: ports.logger)
+            board: status.statusBoard, observer: ports.observer, time: ports.time, log: ports.logger)
         syncReplication = SyncReplicationManager(
             config: state.config, cluster: state.cluster, postgres: state.postgres, jobs: state.jobs,
             lease: state.lease, syncPlanner: state.syncPlanner, takeoverLists: state.takeoverLists,
-            heartbeats: heartbeats, board: status.board, wakeUp: state.wakeUp, dcs: ports.dcs,
-            synchronous: ports.server.synchronous, time: ports.time, log: ports.logger)
-        observations = ObservationBuilder(
+            heartbeats: heartbeats, board: status.statusBoard, wakeUp: state.wakeUp, dcs: ports.dcs,
+            synchronous: ports.server.synchronousCommit, time: ports.time, log: ports.logger)
+        observationBuilder = ObservationBuilder(
             config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
             jobs: state.jobs, lease: state.lease, requests: state.requests, failsafe: state.failsafe,
-            seals: status.seals, suspension: suspension, duplicates: status.duplicates, walReceiver: status.walReceiver,
+            seals: status.sealKeeper, suspension: suspension, duplicates: status.memberKeyGuard, walReceiver: status.walReceiver,
             leaseGuard: ports.leaseGuard, time: ports.time)
         failsafeService = FailsafeService(
             config: state.config, cluster: state.cluster, postgres: state.postgres, lease: state.lease,
-            leaseKeeper: leaseKeeper, failsafe: state.failsafe, observations: observations, publisher: status.publisher,
-            board: status.board, wakeUp: state.wakeUp, peers: ports.peers, time: ports.time, log: ports.logger)
+            leaseKeeper: leaseKeeper, failsafe: state.failsafe, observations: observationBuilder, publisher: status.publisher,
+            board: status.statusBoard, wakeUp: state.wakeUp, peers: ports.peers, time: ports.time, log: ports.logger)
     }
 }

@@ -3,8 +3,8 @@
 import PatroniPorts
 
 struct OperationLayer {
-    let divergence: DivergenceResolver
-    let lifecycle: PostgresLifecycle
+    let divergenceResolver: DivergenceResolver
+    let postgresLifecycle: PostgresLifecycle
     let promoter: Promoter
     let demoter: Demoter
     let provisioner: DataProvisioner
@@ -13,14 +13,14 @@ struct OperationLayer {
 
     init(ports: AgentPorts, state: StateLayer, status: StatusLayer, leadership: LeadershipLayer, services: ServiceLayer)
     {
-        divergence = DivergenceResolver(
+        divergenceResolver = DivergenceResolver(
             config: state.config, cluster: state.cluster, memory: state.memory, postmaster: ports.server.postmaster,
             rewinder: ports.server.rewinder, time: ports.time, log: ports.logger)
-        lifecycle = PostgresLifecycle(
+        postgresLifecycle = PostgresLifecycle(
             config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
-            lease: state.lease, observations: leadership.observations, suspension: leadership.suspension,
+            lease: state.lease, observations: leadership.observationBuilder, suspension: leadership.suspension,
             syncReplication: leadership.syncReplication, syncPlanner: state.syncPlanner, publisher: status.publisher,
-            walReceiver: status.walReceiver, divergence: divergence, citusWorker: status.citusWorker,
+            walReceiver: status.walReceiver, divergence: divergenceResolver, citusWorker: status.citusWorker,
             postmaster: ports.server.postmaster, replication: ports.server.replication, slots: ports.server.slots,
             callbacks: ports.callbacks, time: ports.time)
         promoter = Promoter(
@@ -44,11 +44,11 @@ struct OperationLayer {
         upgradeCoordinator = UpgradeCoordinator(
             config: state.config, cluster: state.cluster, postgres: state.postgres, jobs: state.jobs,
             lease: state.lease, upgradePlan: services.upgradePlan, upgradeActivator: services.upgradeActivator,
-            lifecycle: lifecycle, checkpointer: services.checkpointer, citusWorker: status.citusWorker, dcs: ports.dcs,
+            lifecycle: postgresLifecycle, checkpointer: services.checkpointer, citusWorker: status.citusWorker, dcs: ports.dcs,
             upgrader: ports.server.upgrader, postmaster: ports.server.postmaster, monitor: ports.server.monitor,
             time: ports.time, log: ports.logger)
         jobDispatcher = JobDispatcher(
-            jobRunner: services.jobRunner, lifecycle: lifecycle, promoter: promoter, demoter: demoter,
-            provisioner: provisioner, divergence: divergence, upgradeCoordinator: upgradeCoordinator)
+            jobRunner: services.jobRunner, lifecycle: postgresLifecycle, promoter: promoter, demoter: demoter,
+            provisioner: provisioner, divergence: divergenceResolver, upgradeCoordinator: upgradeCoordinator)
     }
 }

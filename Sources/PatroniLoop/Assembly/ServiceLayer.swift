@@ -3,7 +3,7 @@
 import PatroniPorts
 
 struct ServiceLayer {
-    let applier: ConfigurationApplier
+    let configApplier: ConfigurationApplier
     let stateFiles: StateFiles
     let postgresObserver: PostgresObserver
     let jobRunner: JobRunner
@@ -15,7 +15,7 @@ struct ServiceLayer {
     let upgradeCleanup: UpgradeCleanup
 
     init(ports: AgentPorts, state: StateLayer, status: StatusLayer, leadership: LeadershipLayer) {
-        applier = ConfigurationApplier(
+        configApplier = ConfigurationApplier(
             config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
             lease: state.lease, leaseKeeper: leadership.leaseKeeper, requests: state.requests, dcs: ports.dcs,
             configurator: ports.server.configuration, leaseGuard: ports.leaseGuard, callbacks: ports.callbacks,
@@ -29,13 +29,13 @@ struct ServiceLayer {
             suspension: leadership.suspension, monitor: ports.server.monitor, time: ports.time)
         jobRunner = JobRunner(
             config: state.config, memory: state.memory, jobs: state.jobs, leaseKeeper: leadership.leaseKeeper,
-            board: status.board, flightRecord: state.flightRecord, lostWALReporter: status.lostWALReporter,
+            board: status.statusBoard, flightRecord: state.flightRecord, lostWALReporter: status.lostWALReporter,
             stateFiles: stateFiles, wakeUp: state.wakeUp, time: ports.time, log: ports.logger)
         shutdown = ShutdownCoordinator(
             cluster: state.cluster, postgres: state.postgres, memory: state.memory, jobs: state.jobs,
             jobRunner: jobRunner, lease: state.lease, leaseKeeper: leadership.leaseKeeper,
-            observations: leadership.observations, postgresObserver: postgresObserver,
-            suspension: leadership.suspension, publisher: status.publisher, board: status.board,
+            observations: leadership.observationBuilder, postgresObserver: postgresObserver,
+            suspension: leadership.suspension, publisher: status.publisher, board: status.statusBoard,
             citusWorker: status.citusWorker, flightRecord: state.flightRecord, dcs: ports.dcs, peers: ports.peers,
             postmaster: ports.server.postmaster, monitor: ports.server.monitor, callbacks: ports.callbacks,
             time: ports.time, log: ports.logger)
@@ -48,7 +48,7 @@ struct ServiceLayer {
             config: state.config, cluster: state.cluster, lease: state.lease, dcs: ports.dcs, time: ports.time,
             log: ports.logger)
         upgradeActivator = UpgradeActivator(
-            cluster: state.cluster, lease: state.lease, applier: applier, stateFiles: stateFiles, dcs: ports.dcs,
+            cluster: state.cluster, lease: state.lease, applier: configApplier, stateFiles: stateFiles, dcs: ports.dcs,
             upgrader: ports.server.upgrader, time: ports.time)
         upgradeCleanup = UpgradeCleanup(
             cluster: state.cluster, postgres: state.postgres, jobs: state.jobs, lease: state.lease,

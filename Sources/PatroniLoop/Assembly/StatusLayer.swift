@@ -4,13 +4,13 @@ import PatroniPorts
 
 struct StatusLayer {
     let leaderMonitor: LeaderMonitor
-    let seals: SealKeeper
-    let duplicates: MemberKeyGuard
+    let sealKeeper: SealKeeper
+    let memberKeyGuard: MemberKeyGuard
     let walReceiver: WALReceiverMonitor
     let citusWorker: CitusWorker
     let citusCoordinator: CitusCoordinator
     let memberStatus: MemberStatus
-    let board: StatusBoard
+    let statusBoard: StatusBoard
     let leaseFile: LeaseFile
     let syncOptOut: SyncStandbyOptOut
     let publisher: StatusPublisher
@@ -20,11 +20,11 @@ struct StatusLayer {
         leaderMonitor = LeaderMonitor(
             config: state.config, cluster: state.cluster, wakeUp: state.wakeUp, monitor: ports.server.monitor,
             time: ports.time)
-        seals = SealKeeper(
+        sealKeeper = SealKeeper(
             config: state.config, cluster: state.cluster, postgres: state.postgres, leaderMonitor: leaderMonitor,
             takeoverLists: state.takeoverLists, replication: ports.server.replication, host: ports.host,
             time: ports.time, log: ports.logger)
-        duplicates = MemberKeyGuard(
+        memberKeyGuard = MemberKeyGuard(
             instance: ports.instance, config: state.config, cluster: state.cluster, postgres: state.postgres,
             lease: state.lease, dcs: ports.dcs, time: ports.time, log: ports.logger)
         walReceiver = WALReceiverMonitor(
@@ -39,10 +39,10 @@ struct StatusLayer {
         memberStatus = MemberStatus(
             config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
             jobs: state.jobs)
-        board = StatusBoard(
+        statusBoard = StatusBoard(
             config: state.config, cluster: state.cluster, postgres: state.postgres, lease: state.lease,
             requests: state.requests, memberStatus: memberStatus, rateLimiter: state.rateLimiter,
-            failsafe: state.failsafe, heartbeatFailures: state.heartbeatFailures, duplicates: duplicates,
+            failsafe: state.failsafe, heartbeatFailures: state.heartbeatFailures, duplicates: memberKeyGuard,
             citusCoordinator: citusCoordinator, statusHolder: ports.status, leaseGuard: ports.leaseGuard,
             host: ports.host)
         leaseFile = LeaseFile(
@@ -54,12 +54,12 @@ struct StatusLayer {
         publisher = StatusPublisher(
             config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
             lease: state.lease, leaseFile: leaseFile, requests: state.requests, memberStatus: memberStatus,
-            board: board, duplicates: duplicates, failsafe: state.failsafe, seals: seals,
+            board: statusBoard, duplicates: memberKeyGuard, failsafe: state.failsafe, seals: sealKeeper,
             heartbeatFailures: state.heartbeatFailures, syncOptOut: syncOptOut, citusWorker: citusWorker,
             dcs: ports.dcs, monitor: ports.server.monitor, leaseGuard: ports.leaseGuard, time: ports.time,
             log: ports.logger)
         lostWALReporter = LostWALReporter(
-            config: state.config, board: board, flightRecord: state.flightRecord, lostWAL: ports.server.lostWAL,
+            config: state.config, board: statusBoard, flightRecord: state.flightRecord, lostWAL: ports.server.lostWAL,
             notifier: ports.notifier, time: ports.time)
     }
 }

@@ -70,7 +70,7 @@ final class HACycle {
         let observation = await cycleObserver.observe()
         if await upgradeCoordinator.resolveInterruptedUpgrade() { return .completed(rerunAfter: .zero) }
         memory.adjustHangTimer(
-            cycleStart: observation.now, wasSuspended: suspension.wasActive(since: postgres.observedAt),
+            cycleStart: observation.now, wasSuspended: suspension.wasSuspended(since: postgres.observedAt),
             ttl: settings.ttl)
         var cycle = DecisionCycle(observation, memory.current)
         var record = CycleRecord(observation: observation, ruleState: memory.current, steps: [])

@@ -90,7 +90,7 @@ final class Startup {
             if requests.isShuttingDown { return false }
             log.error("waiting on DCS: \(error)")
             await postgresObserver.refresh()
-            if let savedLease { inherit(savedLease) }
+            if let savedLease { inheritLease(savedLease) }
         }
         return !requests.isShuttingDown
     }
@@ -106,7 +106,7 @@ final class Startup {
     }
 
     /// Continues the previous agent process's lease if PostgreSQL is still running as a primary.
-    private func inherit(_ savedLease: PersistedLease, isolation: isolated any Actor = #isolation) {
+    private func inheritLease(_ savedLease: PersistedLease, isolation: isolated any Actor = #isolation) {
         memory.recordPreviousAgentWasLeader()
         guard postgres.latest.mayBeWritable, let remaining = leaseKeeper.inherit(savedLease) else { return }
         if let members = savedLease.failsafePeers { failsafe.restore(members) }

@@ -26,7 +26,7 @@ final class WakeUpSignal: Sendable {
 
     private struct State {
         /// The earliest event that occurred while no task was waiting. The next wait returns it immediately.
-        var pending: Cause?
+        var pendingCause: Cause?
         /// The continuation of the waiting task. It is resumed with the cause of the wake-up, or with nil at the
         /// deadline.
         var waiter: CheckedContinuation<Cause?, Never>?
@@ -39,7 +39,7 @@ final class WakeUpSignal: Sendable {
     /// Requests a cycle. If a cycle is running, the next one starts as soon as it ends.
     func wake(_ cause: Cause) {
         let waiter = state.withLock { state in
-            if state.waiter == nil { state.pending = state.pending ?? cause }
+            if state.waiter == nil { state.pendingCause = state.pendingCause ?? cause }
             return state.waiter.take()
         }
         waiter?.resume(returning: cause)
@@ -53,7 +53,7 @@ final class WakeUpSignal: Sendable {
         return await withCheckedContinuation { continuation in
             let (waitID, pending) = state.withLock { state -> (Int, Cause?) in
                 state.waitID += 1
-                let pending = state.pending.take()
+                let pending = state.pendingCause.take()
                 if pending == nil { state.waiter = continuation }
                 return (state.waitID, pending)
             }

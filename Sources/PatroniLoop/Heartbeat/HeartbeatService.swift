@@ -17,7 +17,7 @@ final class HeartbeatService {
     private var isRunning = false
     private var nextHeartbeatAt = Moment(nanoseconds: 0)
     /// Whether any member was acknowledging heartbeats at the last check.
-    private var wasAcknowledged = true
+    private var wereHeartbeatsAcknowledged = true
     private var isRewritingSyncKey = false
     private var isWritingSuccessors = false
 
@@ -68,14 +68,14 @@ final class HeartbeatService {
     private var settings: ClusterSettings { config.settings }
     private var now: Moment { time.now }
 
-    private var allowances: CombinedWriteDeadlines { takeoverLists.allowances }
+    private var writeDeadlines: CombinedWriteDeadlines { takeoverLists.writeDeadlines }
 
     /// Whether heartbeats must be sent or monitored. After sealed failover is disabled, the leader keeps sending
     /// heartbeats until the takeover list in the DCS allows no standby to take over. This is needed because a standby
     /// might still use the old settings, or might have taken over already.
     private var areHeartbeatsNeeded: Bool {
         if lease.allowsWrites {
-            return takeoverLists.allowsSealing || allowances.isEarlyTakeoverPossible
+            return takeoverLists.allowsSealing || writeDeadlines.isEarlyTakeoverPossible
                 || suspension.isSuspensionRequiredOrInEffect
         }
         return takeoverLists.isSealedFailoverActive && leaderMonitor.lastHeartbeatSender != nil
@@ -111,10 +111,10 @@ final class HeartbeatService {
         leaderMonitor.reset()
         if now >= nextHeartbeatAt { await sendHeartbeats() } else { await suspendOrResumeAsPromisesRequire() }
         // If no member acknowledges the heartbeats any more, the leader might have to step down.
-        let isAcknowledged = allowances.isInContactWithAnyMember(at: now)
-        if wasAcknowledged, !isAcknowledged { wakeUp.wake(.heartbeatStatusChanged) }
-        wasAcknowledged = isAcknowledged
-        let deadlines = [allowances.nextStepChangeTime(after: now, me: me), allowances.inContactWithAnyMemberUntil]
+        let isAcknowledged = writeDeadlines.isInContactWithAnyMember(at: now)
+        if wereHeartbeatsAcknowledged, !isAcknowledged { wakeUp.wake(.heartbeatStatusChanged) }
+        wereHeartbeatsAcknowledged = isAcknowledged
+        let deadlines = [writeDeadlines.nextStepChangeTime(after: now, me: me), writeDeadlines.inContactWithAnyMemberUntil]
         return deadlines.compactMap { $0 }.filter { $0 > now }.reduce(nextHeartbeatAt, min)
     }
 
@@ -186,7 +186,7 @@ final class HeartbeatService {
     /// is based on the old version.
     private func suspendOrResumeAsPromisesRequire(isolation: isolated any Actor = #isolation) async {
         guard lease.allowsWrites else { return }
-        let allowances = allowances
+        let allowances = writeDeadlines
         fencing.setFencerSuspensionDeadline()
         let isSyncInUse = takeoverLists.allowsSealing && settings.takeoverListKey == .sync
         if allowances.forSyncKey.requiredStep(at: now, me: me) != .allowWrites
@@ -220,7 +220,7 @@ final class HeartbeatService {
     /// Writes the `successors` key in the background if the list has changed or `force` is true. The new key version
     /// cancels the standbys' seals and blocks any takeover that is based on the old version.
     func updateSuccessors(force: Bool = false, isolation: isolated any Actor = #isolation) {
-        let allowance = allowances.forSuccessorsKey
+        let allowance = writeDeadlines.forSuccessorsKey
         let list = allowance.takeoverList
         guard list.leader != nil || settings.takeoverListKey == .successors, lease.allowsWrites else { return }
         fencing.refreshDeadlines(isSuspended: suspension.isPostgresSuspended)
@@ -246,7 +246,7 @@ final class HeartbeatService {
     /// Rewrites `/sync` with the same content, in the background. The new key version cancels the standbys' seals and
     /// blocks any takeover that is based on the old version.
     private func rewriteSyncKey(isolation: isolated any Actor = #isolation) {
-        let list = allowances.forSyncKey.takeoverList
+        let list = writeDeadlines.forSyncKey.takeoverList
         let sync = SyncState(leader: list.leader, quorum: list.quorum, standbys: list.standbys, version: list.version)
         guard list.isLed(by: me), sync.version != nil, !isRewritingSyncKey else { return }
         isRewritingSyncKey = true

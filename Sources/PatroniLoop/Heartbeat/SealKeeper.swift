@@ -51,7 +51,7 @@ final class SealKeeper {
 
     /// The input for the rules of sealed failover.
     var view: SealedFailoverView {
-        let allowances = takeoverLists.allowances
+        let allowances = takeoverLists.writeDeadlines
         var view = SealedFailoverView()
         view.unreachableLeader = leaderMonitor.unresponsiveLeader
         view.haveAllStandbysHadTimeToDetectFailure = leaderMonitor.isLeaderUnresponsiveForAllStandbys

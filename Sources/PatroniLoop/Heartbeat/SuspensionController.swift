@@ -59,7 +59,7 @@ final class SuspensionController {
     var isPostgresSuspended: Bool { state.isRequiredAndSignalSent && !isSignalling }
 
     /// Returns whether a status query that began at `start` might have failed because of the suspension.
-    func wasActive(since start: Moment) -> Bool { state.wasActive(since: start) }
+    func wasSuspended(since start: Moment) -> Bool { state.wasSuspended(since: start) }
 
     /// Updates the suspension state from the result of a PostgreSQL status query.
     func observe(isSuspended: Bool, isStopped: Bool) {
@@ -121,7 +121,7 @@ final class SuspensionController {
     /// Starts PostgreSQL as a primary. A new postmaster would accept writes, so the start waits while a suspension is required.
     func startPrimary(timeout: Duration) async throws(JobFailure) {
         while lease.isValid, !settings.isPaused, !JobToken.current.isCancelled, takeoverLists.requiresSuspension {
-            if takeoverLists.allowances.forSuccessorsKey.isReplacedAsLeader(me) {
+            if takeoverLists.writeDeadlines.forSuccessorsKey.isReplacedAsLeader(me) {
                 throw JobFailure("another member has taken over")
             }
             await time.sleep(until: now + .milliseconds(50))

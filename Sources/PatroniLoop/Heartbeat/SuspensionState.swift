@@ -17,7 +17,7 @@ struct SuspensionState {
     /// when the agent sends its first signal or sees the postmaster exit.
     private var canAdoptPreviousSuspension = true
     private var resumedAt: Moment?
-    private var verifiedAt: Moment?
+    private var suspensionVerifiedAt: Moment?
 
     /// Whether PostgreSQL must be suspended or has not been resumed yet.
     var isRequiredOrInEffect: Bool { requiredSince != nil || lastSignal == .suspend }
@@ -31,9 +31,9 @@ struct SuspensionState {
     }
 
     /// Returns whether a status query that began at `start` might have failed because of the suspension.
-    func wasActive(since start: Moment) -> Bool { isRequiredOrInEffect || resumedAt.map { $0 >= start } == true }
+    func wasSuspended(since start: Moment) -> Bool { isRequiredOrInEffect || resumedAt.map { $0 >= start } == true }
 
-    mutating func begin(at now: Moment) { (requiredSince, verifiedAt) = (now, now) }
+    mutating func begin(at now: Moment) { (requiredSince, suspensionVerifiedAt) = (now, now) }
 
     /// Ends the requirement to suspend PostgreSQL. Returns when the suspension began, or nil if there was none.
     mutating func end() -> Moment? {
@@ -58,8 +58,8 @@ struct SuspensionState {
     /// Returns whether it is time to verify that PostgreSQL is still suspended. During a suspension, this is true once
     /// per heartbeat period.
     mutating func beginVerificationIfDue(at now: Moment) -> Bool {
-        guard isRequiredAndSignalSent, let last = verifiedAt, now - last >= Heartbeat.period else { return false }
-        verifiedAt = now
+        guard isRequiredAndSignalSent, let last = suspensionVerifiedAt, now - last >= Heartbeat.period else { return false }
+        suspensionVerifiedAt = now
         return true
     }
 

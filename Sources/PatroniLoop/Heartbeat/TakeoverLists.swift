@@ -9,7 +9,7 @@ import PatroniSupport
 
 /// Computes how long this leader can accept writes before a standby might take over.
 final class TakeoverLists {
-    private(set) var allowances = CombinedWriteDeadlines()
+    private(set) var writeDeadlines = CombinedWriteDeadlines()
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
@@ -52,7 +52,7 @@ final class TakeoverLists {
     }
 
     /// Whether PostgreSQL must be suspended, because a standby might take over.
-    var requiresSuspension: Bool { allowances.mustSuspendWrites(at: now, me: me) }
+    var requiresSuspension: Bool { writeDeadlines.mustSuspendWrites(at: now, me: me) }
 
     /// The desired content of the `successors` key: the members that are eligible for promotion and respond to
     /// heartbeats. An unresponsive standby is removed while its last promise is still valid, so that the leader does
@@ -61,7 +61,7 @@ final class TakeoverLists {
         guard settings.takeoverListKey == .successors, allowsSealing else { return .noSuccessors }
         let others = cluster.lastKnown?.members.filter { $0.name != me && $0.isEligibleForPromotion } ?? []
         let isPrimary = memory.role == .primary && !jobs.isPromoting
-        let names = allowances.forSuccessorsKey.standbysEligibleForTakeoverList(
+        let names = writeDeadlines.forSuccessorsKey.standbysEligibleForTakeoverList(
             among: isPrimary ? others.map(\.name) : [], at: now)
         return TakeoverList(of: me, names, after: settings.effectiveSealedFailoverSilence)
     }
@@ -70,7 +70,7 @@ final class TakeoverLists {
 
     /// Records the takeover lists in `state`. `start` is when the DCS read that returned `state` began.
     func observe(_ state: Cluster, requestedAt start: Moment) {
-        allowances.observe(
+        writeDeadlines.observe(
             state, requestedAt: start, receivedAt: now, by: me, isPrimary: memory.role == .primary, settings)
     }
 
@@ -78,18 +78,18 @@ final class TakeoverLists {
     /// take over using a lost version of a list, and a successor of this leader cannot have written an older list.
     func revert(to restored: Cluster, requestedAt start: Moment) {
         let lists = [
-            (TakeoverList(restored.sync), allowances.forSyncKey), (restored.successors, allowances.forSuccessorsKey),
+            (TakeoverList(restored.sync), writeDeadlines.forSyncKey), (restored.successors, writeDeadlines.forSuccessorsKey),
         ]
         for (list, allowance) in lists where list.version.precedes(allowance.takeoverList.version) {
-            allowances.recordListWrite(list, .written(list.version), receivedAt: start)
+            writeDeadlines.recordListWrite(list, .written(list.version), receivedAt: start)
         }
     }
 
     func recordWrite(_ list: TakeoverList, _ outcome: WriteOutcome) {
-        allowances.recordListWrite(list, outcome, receivedAt: now)
+        writeDeadlines.recordListWrite(list, outcome, receivedAt: now)
     }
 
-    func recordLockHeld(at requestTime: Moment) { allowances.recordLockHeld(at: requestTime) }
+    func recordLockHeld(at requestTime: Moment) { writeDeadlines.recordLockHeld(at: requestTime) }
 
     /// Replaces the key `successors` by compare-and-swap. The caller must pass the outcome to
     /// ``HeartbeatService/handleTakeoverListWrite(_:outcome:isolation:)``.
@@ -117,19 +117,19 @@ final class TakeoverLists {
     /// promise not to take over.
     func beginHeartbeatRound() -> KeyVersion? {
         guard allowsSealing, let key = settings.takeoverListKey else { return nil }
-        return allowances.beginHeartbeatRound(key, at: now, by: me)
+        return writeDeadlines.beginHeartbeatRound(key, at: now, by: me)
     }
 
     func recordPromise(by name: MemberName, for duration: Duration, sentAt sent: Moment) {
-        allowances.recordNoTakeoverPromise(
+        writeDeadlines.recordNoTakeoverPromise(
             by: name, for: min(duration, settings.heartbeatPromiseDuration), heartbeatSentAt: sent)
     }
 
     /// Records that a member refused a heartbeat. Returns true if an earlier promise from that member still appears
     /// valid.
     func recordRefusal(by name: MemberName, sentAt sent: Moment) -> Bool {
-        allowances.recordHeartbeatRefusal(by: name, heartbeatSentAt: sent, at: now)
+        writeDeadlines.recordHeartbeatRefusal(by: name, heartbeatSentAt: sent, at: now)
     }
 
-    func recordHeartbeatsStopped() { allowances.stopHeartbeats() }
+    func recordHeartbeatsStopped() { writeDeadlines.stopHeartbeats() }
 }

@@ -67,7 +67,7 @@ final class DCSRollbackHandler {
         guard case .lostTo = response, leaderLockReclaimDeadline != nil else { return response }
         let known = newestKnownVersions
         guard let state = try? await dcs.readLatestCluster(by: now + .seconds(1)),
-            known.hasSeenChangesMissing(from: state)
+            known.hasSeenNewerState(than: state)
         else {
             return response
         }
@@ -77,7 +77,7 @@ final class DCSRollbackHandler {
     /// The deadline for reclaiming the leader lock after the DCS has lost changes, or nil if this member is not the
     /// leader. In maintenance mode, a primary counts as the leader even without a lease.
     private var leaderLockReclaimDeadline: Moment? {
-        guard !takeoverLists.allowances.isReplacedAsLeader(me) else { return nil }
+        guard !takeoverLists.writeDeadlines.isReplacedAsLeader(me) else { return nil }
         if let expiry = lease.expiry, now < expiry {
             return max(expiry - settings.shutdownMarginBeforeLeaseExpiry, min(expiry, now + .seconds(1)))
         }

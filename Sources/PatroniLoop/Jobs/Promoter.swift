@@ -160,7 +160,7 @@ final class Promoter {
         for _ in 0..<3 {
             guard let list = state?.successors, list.leader != nil else { return nil }
             if list.isLed(by: me), list.standbys.isEmpty,
-                !takeoverLists.allowances.forSuccessorsKey.isEarlyTakeoverPossible
+                !takeoverLists.writeDeadlines.forSuccessorsKey.isEarlyTakeoverPossible
             {
                 return nil
             }

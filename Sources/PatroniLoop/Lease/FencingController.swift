@@ -53,7 +53,7 @@ final class FencingController {
     func setFencerSuspensionDeadline() {
         // Never pass a deadline in the past. The fencer would conclude that the host had been frozen and had missed the
         // deadline.
-        let takeover = takeoverLists.allowances.earliestTakeoverTime(from: me)
+        let takeover = takeoverLists.writeDeadlines.earliestTakeoverTime(from: me)
         leaseGuard.setSuspensionDeadline(takeover.map { max(now, $0 - Heartbeat.suspensionMargin) })
     }
 
@@ -74,7 +74,7 @@ final class FencingController {
     /// asynchronous primary whose agent has died would acknowledge writes after its successor's promotion.
     private func updateWriteDeadlines(previousLease: LeaderLease, isSuspended: Bool) {
         // The successors' promises do not limit a promotion, because a promotion first rewrites the successor list.
-        let promised = jobs.isPromoting ? nil : takeoverLists.allowances.forSuccessorsKey.writeDeadline(for: me)
+        let promised = jobs.isPromoting ? nil : takeoverLists.writeDeadlines.forSuccessorsKey.writeDeadline(for: me)
         jobs.allowPrimaryRole(until: lease.current.jobDeadline.end.map { min($0, promised ?? $0) })
         guard let limit = lease.current.fencingDeadlineUpdate(since: previousLease, at: now) else { return }
         // A job might start a new postmaster, which is not suspended.

@@ -9,7 +9,7 @@ import PatroniSupport
 
 final class LeaseFile {
     /// The content of the file.
-    private var saved: PersistedLease?
+    private var savedLease: PersistedLease?
     /// The lease that was current when `ttl` was lowered. It must not be saved, because the next renewal can shorten
     /// it.
     private var leaseExcludedFromFile = Lease.none
@@ -44,8 +44,8 @@ final class LeaseFile {
 
     /// Returns the lease of the previous agent process, unless it has expired.
     func load() async -> PersistedLease? {
-        saved = await host.loadLease(of: me, in: config.local.postgres.dataDirectory)
-        return saved.flatMap { now < $0.until ? $0 : nil }
+        savedLease = await host.loadLease(of: me, in: config.local.postgres.dataDirectory)
+        return savedLease.flatMap { now < $0.until ? $0 : nil }
     }
 
     /// Keeps the current lease out of the lease file until a renewal replaces that lease.
@@ -53,7 +53,7 @@ final class LeaseFile {
 
     /// Updates the file without making the caller wait for the disk.
     func saveInBackground(isolation: isolated any Actor = #isolation) {
-        guard desiredContent != saved else { return }
+        guard desiredContent != savedLease else { return }
         Task {
             _ = isolation
             await save()
@@ -68,13 +68,13 @@ final class LeaseFile {
         isSaving = true
         defer { isSaving = false }
         let content = desiredContent
-        if content == saved { return true }
+        if content == savedLease { return true }
         let directory = config.local.postgres.dataDirectory
         // If the write fails, try to remove the file instead, which works even on a full disk.
         let attempts: [PersistedLease?] = content == nil ? [nil] : [content, nil]
         for attempt in attempts {
             if await host.save(attempt, in: directory, by: now + .seconds(1), time: time) {
-                saved = attempt
+                savedLease = attempt
                 return true
             }
         }
@@ -87,7 +87,7 @@ final class LeaseFile {
         guard let expiry = lease.expiry, lease.current.currentLease != leaseExcludedFromFile,
             case .initialized = postgres.latest.directory,
             !jobs.isRewritingDataDirectory, settings.takeoverListKey == nil,
-            !takeoverLists.allowances.isEarlyTakeoverPossible
+            !takeoverLists.writeDeadlines.isEarlyTakeoverPossible
         else { return nil }
         return PersistedLease(member: me, until: expiry, failsafePeers: failsafe.membersRequiredToConsent)
     }

@@ -125,7 +125,7 @@ final class UpgradeCoordinator {
             do throws(JobFailure) { try await self.runPgUpgradeAndCommit(plan) } catch { return error }
             return nil
         }
-        let conversion = ChildJob { () async throws(JobFailure) in
+        let conversion = JobSubtask { () async throws(JobFailure) in
             if let failure = await runConversion() { throw failure }
         }
         let abortWatcher = Task {
@@ -152,7 +152,7 @@ final class UpgradeCoordinator {
         if lease.isValid { await citusWorker.pauseClients() }
         // Stop PostgreSQL in a separate task, so that aborting the upgrade does not interrupt the shutdown.
         let token = JobToken.current
-        try await ChildJob { [postmaster] () async throws(JobFailure) in try await postmaster.stop(.fast, by: nil) }
+        try await JobSubtask { [postmaster] () async throws(JobFailure) in try await postmaster.stop(.fast, by: nil) }
             .waitUntilFinished(forwardingCancellation: { token.isCancelled })
         plan = try await upgradePlan.advance(plan, to: plan.advanced(to: .runPgUpgrade))
         let result = try await upgrader.runPgUpgrade(by: now + UpgradePlanClient.stepTimeout)

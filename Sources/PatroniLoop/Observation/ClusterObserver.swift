@@ -65,9 +65,9 @@ final class ClusterObserver {
     private func readDetectingRollback(by deadline: Moment) async throws(DCSError) -> Cluster {
         let (known, start) = (rollback.newestKnownVersions, now)
         var state = try await read(by: deadline)
-        if known.hasSeenChangesMissing(from: state) {
+        if known.hasSeenNewerState(than: state) {
             state = try await dcs.readLatestCluster(by: deadline)
-            if known.hasSeenChangesMissing(from: state) { rollback.recordRollback(to: state, requestedAt: start) }
+            if known.hasSeenNewerState(than: state) { rollback.recordRollback(to: state, requestedAt: start) }
         }
         cluster.trackVersions(in: state, me: me, at: now, ttl: settings.ttl)
         return state

@@ -63,14 +63,14 @@ final class ObservationBuilder {
         var observation = Observation(
             now: now, wallTime: time.wallTime, me: me, tags: config.local.tags, settings: settings, dcs: view,
             lastClusterWithLeader: cluster.lastWithLeader, dataDirectory: server.directory, server: server.status,
-            historyRowStartingTimeline: server.timelineOrigin, job: ignoringJob ? nil : jobs.current,
+            lastTimelineSwitch: server.timelineOrigin, job: ignoringJob ? nil : jobs.current,
             lease: lease.current.currentLease,
             mayBootstrap: config.local.bootstrap != nil, mayCloneWithoutLeader: postgres.canCloneWithoutLeader,
             missingLogicalSlots: server.logicalSlotsToCopy, isAgentShuttingDown: requests.isShuttingDown,
             failsafe: failsafe.view)
         observation.streamingObstacle = walReceiver.streamingObstacle
         observation.watchdogProblem = leaseGuard.stepDownReason
-        observation.sealing = seals.view
+        observation.sealedFailover = seals.view
         observation.nameConflict = duplicates.conflict
         observation.dcsRollback = cluster.rollbackDetector.rollback
         observation.hasPendingPromotionRequest = server.hasPromotionRequest ? true : nil

@@ -85,7 +85,7 @@ final class SyncReplicationManager {
             guard settings.managesSynchronousStandbys || !state.sync.isEmpty || syncPlanner.hasAttemptedChange else {
                 return await restoreConfiguredStandbyNames() ? nil : .seconds(1)
             }
-            if settings.isSynchronous, takeoverLists.allowances.forSuccessorsKey.isEarlyTakeoverPossible {
+            if settings.isSynchronous, takeoverLists.writeDeadlines.forSuccessorsKey.isEarlyTakeoverPossible {
                 return .milliseconds(100)
             }
             guard let status = await synchronous.synchronousStatus(by: now + Timeouts.query) else {
@@ -113,7 +113,7 @@ final class SyncReplicationManager {
     {
         // Refuse the write while an asynchronous standby could still take over through `successors`. Such a takeover
         // would break the guarantee of `/sync` that no acknowledged commit is lost.
-        if !state.isEmpty, takeoverLists.allowances.forSuccessorsKey.isEarlyTakeoverPossible {
+        if !state.isEmpty, takeoverLists.writeDeadlines.forSuccessorsKey.isEarlyTakeoverPossible {
             return .unknown(DCSError(.unavailable, "standbys that commits don't wait for may still take over"))
         }
         let outcome = await dcs.writeSync(state, ifVersion: version, by: lease.dcsRequestDeadline())

@@ -85,7 +85,7 @@ final class StatusBoard {
             nextCycleDueAt: rateLimiter.lastCycleStart + settings.loopWait,
             hasWatchdogFailed: leaseGuard.stepDownReason != nil)
         snapshot.programVersion = .current
-        snapshot.conditions = server.conditions
+        snapshot.diagnosticConditions = server.diagnosticConditions
         snapshot.slotProblems = server.slotProblems
         snapshot.sealedFailoverCounts = sealedFailoverCounts
         // Add the unresponsive members to this leader's entry directly, because its member key in the cached cluster

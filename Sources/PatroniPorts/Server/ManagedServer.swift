@@ -12,7 +12,7 @@ package struct ManagedServer: Sendable {
     package var postmaster: any PostmasterControl
     package var configuration: any ServerConfiguring
     package var replication: any ReplicationControl
-    package var synchronous: any SynchronousCommitControl
+    package var synchronousCommit: any SynchronousCommitControl
     package var slots: any SlotManaging
     package var rewinder: any Rewinding
     package var bootstrapper: any Bootstrapping
@@ -22,7 +22,7 @@ package struct ManagedServer: Sendable {
 
     package init(
         monitor: any ServerMonitoring, postmaster: any PostmasterControl, configuration: any ServerConfiguring,
-        replication: any ReplicationControl, synchronous: any SynchronousCommitControl, slots: any SlotManaging,
+        replication: any ReplicationControl, synchronousCommit: any SynchronousCommitControl, slots: any SlotManaging,
         rewinder: any Rewinding, bootstrapper: any Bootstrapping, archiver: any WALArchiving,
         lostWAL: any LostWALKeeping, upgrader: any MajorUpgrading
     ) {
@@ -30,7 +30,7 @@ package struct ManagedServer: Sendable {
         self.postmaster = postmaster
         self.configuration = configuration
         self.replication = replication
-        self.synchronous = synchronous
+        self.synchronousCommit = synchronousCommit
         self.slots = slots
         self.rewinder = rewinder
         self.bootstrapper = bootstrapper
@@ -42,7 +42,7 @@ package struct ManagedServer: Sendable {
     /// Uses one value, such as a simulated server, for every capability.
     package init(_ server: some AllServerCapabilities) {
         self.init(
-            monitor: server, postmaster: server, configuration: server, replication: server, synchronous: server,
+            monitor: server, postmaster: server, configuration: server, replication: server, synchronousCommit: server,
             slots: server, rewinder: server, bootstrapper: server, archiver: server, lostWAL: server, upgrader: server)
     }
 }

@@ -30,7 +30,7 @@ package struct ServerObservation: Sendable {
     package var hasPromotionRequest = false
     /// Whether the postmaster was suspended by this agent or by the previous agent process.
     package var isSuspended = false
-    package var conditions = ServerDiagnosticConditions()
+    package var diagnosticConditions = ServerDiagnosticConditions()
 
     package init(
         directory: DataDirectoryState, status: ServerStatus, slotLSNs: [String: LSN] = [:],

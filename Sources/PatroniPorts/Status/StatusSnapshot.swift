@@ -36,7 +36,7 @@ package struct StatusSnapshot: Sendable, Hashable {
     /// Why a slot that this member should have is missing or unusable, by slot name.
     package var slotProblems: [String: String] = [:]
     package var scheduledRestart: ScheduledRestart?
-    package var conditions = ServerDiagnosticConditions()
+    package var diagnosticConditions = ServerDiagnosticConditions()
 
     // MARK: Cluster
 

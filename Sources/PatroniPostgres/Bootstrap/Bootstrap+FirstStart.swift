@@ -11,7 +11,7 @@ extension Bootstrap {
     func firstStartConfiguration(_ parameters: Parameters) -> DesiredConfiguration {
         let plan = plan
         var desired = DesiredConfiguration(parameters: parameters, recovery: plan.recovery)
-        desired.keepsExistingRecoverySettings = plan.keepsExistingRecovery
+        desired.keepsExistingRecoverySettings = plan.keepsExistingRecoverySettings
         if plan.disablesHotStandby { desired.parameters["hot_standby"] = "off" }
         if plan.isCustom { desired.authenticationRules = .trust }
         return desired
@@ -26,7 +26,7 @@ extension Bootstrap {
         do throws(FileError) {
             if plan.isCustom, server.settings.hbaLines?.isEmpty != false {
                 // If no pg_hba.conf rules are configured, the restored cluster's original rules are reinstated.
-                let path = server.files.hostBasedAuthentication
+                let path = server.files.hbaFile
                 try await offPool { () throws(FileError) in try DurableFile.remove(path) }
                 try await configuration.restoreFromBackups(parameters)
             }

@@ -47,7 +47,7 @@ struct BootstrapPlan: Sendable, Hashable {
     var method: Method
     /// The recovery settings from the custom method's `recovery_conf`, or nil if none apply.
     var recovery: RecoverySettings?
-    var keepsExistingRecovery = false
+    var keepsExistingRecoverySettings = false
     /// Whether the first start uses `hot_standby = off`. This applies to a restored backup that promotes itself after
     /// recovery, because a hot standby could refuse to start if some settings are too low.
     var disablesHotStandby = false
@@ -70,13 +70,13 @@ struct Bootstrap: Sendable {
         let section = settings.customMethodSections[settings.method]?.object ?? JSONObject()
         var plan = BootstrapPlan(method: .custom(name: settings.method))
         if hasMethodCompletedRecovery { return plan }
-        plan.keepsExistingRecovery = section["keep_existing_recovery_conf"].flatMap(Tags.parseBoolean) ?? false
+        plan.keepsExistingRecoverySettings = section["keep_existing_recovery_conf"].flatMap(Tags.parseBoolean) ?? false
         if let recovery = section["recovery_conf"]?.object {
             plan.recovery = RecoveryConfiguration.settings(fromBootstrapMethod: recovery)
-            plan.keepsExistingRecovery = false
+            plan.keepsExistingRecoverySettings = false
         }
         plan.disablesHotStandby =
-            plan.keepsExistingRecovery || plan.recovery?.parameters["recovery_target_action"] == "promote"
+            plan.keepsExistingRecoverySettings || plan.recovery?.parameters["recovery_target_action"] == "promote"
         return plan
     }
 
@@ -154,7 +154,7 @@ struct Bootstrap: Sendable {
             // copies, and remove anything that would trigger an immediate promotion (HA-060).
             let configuration = ServerConfiguration(server)
             try await configuration.prepareRestoredDataDirectory(ServerParameters.desired(server))
-            if leftover != nil || !plan.keepsExistingRecovery && plan.recovery == nil {
+            if leftover != nil || !plan.keepsExistingRecoverySettings && plan.recovery == nil {
                 try await configuration.removeSignalFiles()
             }
         } catch { throw .file(error) }

@@ -83,7 +83,7 @@ package enum DataDirectoryRemoval {
         if pidFile.pid < 0, ProcessTable.workingDirectory(of: -pidFile.pid) == FileReading.realPath(path) {
             throw .serverRunning(pid: -pidFile.pid)
         }
-        switch pidFile.identifyPIDOwner(in: path, programName: PostgresProgram.postgres.rawValue) {
+        switch pidFile.pidStatus(in: path, programName: PostgresProgram.postgres.rawValue) {
         case .postmaster(let pid): throw .serverRunning(pid: pid)
         case .inconclusive(let why): throw .serverPossiblyRunning(why)
         case .noProcess, .reusedByUnrelatedProcess: return
@@ -119,7 +119,7 @@ package enum DataDirectoryRemoval {
             path.appending("global/pg_control"), path.appending(IncompleteDataDirectory.removalMarker)
         )
         if FileReading.exists(control) { return try DurableFile.move(control, to: mark) }
-        let isEmpty = try FileReading.names(in: path).allSatisfy { $0.hasPrefix(".") }
+        let isEmpty = try FileReading.entryNames(in: path).allSatisfy { $0.hasPrefix(".") }
         if isEmpty || FileReading.exists(mark) { return }
         try GroupAccess.createDirectory(path.appending("global"))
         try AtomicFile.write(mark, "", mode: GroupAccess.fileMode(for: mark))
@@ -141,9 +141,9 @@ package enum DataDirectoryRemoval {
     /// removal as unfinished.
     private static func removeContents(_ path: FilePath) throws(FileError) {
         let global = path.appending("global")
-        for name in try FileReading.names(in: path) where name != "global" { try FileTree.remove(path.appending(name)) }
+        for name in try FileReading.entryNames(in: path) where name != "global" { try FileTree.remove(path.appending(name)) }
         if try FileReading.kind(global, followsLinks: false) == .directory {
-            for name in try FileReading.names(in: global)
+            for name in try FileReading.entryNames(in: global)
             where "global/\(name)" != IncompleteDataDirectory.removalMarker {
                 try FileTree.remove(global.appending(name))
             }

@@ -33,7 +33,7 @@ package struct ExternalDirectory: Sendable, Hashable {
         var links: [(Kind, FilePath)] = [(.wal, data.appending("pg_wal"))]
         let spaces = data.appending("pg_tblspc")
         if try FileReading.kind(spaces) == .directory {
-            links += try FileReading.names(in: spaces).map { (.tablespace, spaces.appending($0)) }
+            links += try FileReading.entryNames(in: spaces).map { (.tablespace, spaces.appending($0)) }
         }
         return links.compactMap { kind, link in
             guard let target = FileReading.linkTarget(link) else { return nil }
@@ -58,7 +58,7 @@ package struct ExternalDirectory: Sendable, Hashable {
     /// Removes this cluster's files from the directory. Returns a message if any files remain, and otherwise nil.
     package func removeClusterFiles(_ cluster: ClusterOnDisk, _ others: [ClusterOnDisk]) throws(FileError) -> String? {
         guard try FileReading.kind(path) == .directory else { return nil }
-        let names = try FileReading.names(in: path)
+        let names = try FileReading.entryNames(in: path)
         let own = names.filter { isClusterFile($0, version: cluster.version) }
         if !own.isEmpty, let other = others.first(where: { $0.uses(self, version: cluster.version) }) {
             return "\(path) belongs to the database in \(other.dataDirectory): it stays as it is"
@@ -79,7 +79,7 @@ package struct ExternalDirectory: Sendable, Hashable {
         let isVolumeRoot = FileReading.exists(path.appending("lost+found"))
         let aside = isVolumeRoot ? path.appending(".failed") : path.appendingSuffix(".failed")
         if try FileReading.kind(path) == .directory {
-            let names = try FileReading.names(in: path)
+            let names = try FileReading.entryNames(in: path)
             let own = names.filter { isClusterFile($0, version: cluster.version) }
             if others.contains(where: { $0.uses(self, version: cluster.version) }) { return }
             try FileTree.remove(aside)
@@ -112,7 +112,7 @@ package struct ClusterOnDisk: Sendable, Hashable {
     /// directories of `data`.
     package static func otherClustersOnHost(excluding data: FilePath) -> [ClusterOnDisk] {
         let parent = (FileReading.realPath(data) ?? data).parent
-        let neighbours = ((try? FileReading.names(in: parent)) ?? []).map { parent.appending($0) }
+        let neighbours = ((try? FileReading.entryNames(in: parent)) ?? []).map { parent.appending($0) }
         // The working directory of every PostgreSQL process is its data directory.
         let running = Set(ProcessTable.all().compactMap { ProcessTable.workingDirectory(of: $0.pid) })
         let own = FileReading.realPath(data)

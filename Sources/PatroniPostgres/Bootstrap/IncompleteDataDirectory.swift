@@ -41,7 +41,7 @@ enum IncompleteDataDirectory {
     }
 
     private static func hasFileOpenForWriting(_ pid: Int32, below paths: Set<FilePath>) -> Bool {
-        for number in (try? FileReading.names(in: FilePath("/proc/\(pid)/fd"))) ?? [] {
+        for number in (try? FileReading.entryNames(in: FilePath("/proc/\(pid)/fd"))) ?? [] {
             guard let file = FileReading.linkTarget(FilePath("/proc/\(pid)/fd/\(number)")),
                 paths.contains(where: { file.starts(with: $0) }),
                 let information = try? FileReading.text(FilePath("/proc/\(pid)/fdinfo/\(number)"))
@@ -53,5 +53,5 @@ enum IncompleteDataDirectory {
         return false
     }
 
-    private static func hasFiles(_ data: FilePath) -> Bool { (try? FileReading.names(in: data))?.isEmpty == false }
+    private static func hasFiles(_ data: FilePath) -> Bool { (try? FileReading.entryNames(in: data))?.isEmpty == false }
 }

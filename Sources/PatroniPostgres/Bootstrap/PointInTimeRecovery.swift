@@ -42,8 +42,8 @@ struct PointInTimeRecovery: Sendable {
         options["logging_collector"] = "off"
         options["log_destination"] = "stderr"
         options["unix_socket_directories"] = desired["unix_socket_directories"]
-        options["hba_file"] = desired["hba_file"] ?? server.files.hostBasedAuthentication.string
-        options["ident_file"] = desired["ident_file"] ?? server.files.identityMap.string
+        options["hba_file"] = desired["hba_file"] ?? server.files.hbaFile.string
+        options["ident_file"] = desired["ident_file"] ?? server.files.identFile.string
         let restored = OfflineSettingsReader(files: server.files, binaries: binaries)
         if await restored.value("restore_command", by: time.now + .seconds(60)) == "" {
             options["restore_command"] = ServerParameters.recoveryConfiguration(server)["restore_command"]
@@ -71,12 +71,12 @@ struct PointInTimeRecovery: Sendable {
             _ = await Task { await postmaster.stop(.immediate, by: time.now + .seconds(10)) }.value
             throw JobFailure("the recovery was cancelled")
         }
-        guard postmaster.process.exitStatus == 0 else {
+        guard postmaster.process.waitStatus == 0 else {
             let failure = FailedStartDiagnoser(
                 launch: launch, binaries: binaries, version: server.version / 10000,
                 currentLogfilesStampBeforeStart: await FailedStartDiagnoser.currentLogfilesStamp(
                     in: launch.dataDirectory))
-            throw JobFailure(await failure.message(status: postmaster.process.exitStatus, by: time.now + .seconds(3)))
+            throw JobFailure(await failure.message(status: postmaster.process.waitStatus, by: time.now + .seconds(3)))
         }
     }
 

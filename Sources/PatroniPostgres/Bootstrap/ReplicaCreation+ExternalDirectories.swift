@@ -24,7 +24,7 @@ extension ReplicaCreation {
         let (data, all) = (server.files.dataDirectory, directories)
         return await offPool { () -> [String] in
             let nonEmpty = all.filter {
-                FileReading.exists($0.path) && (try? FileReading.names(in: $0.path))?.isEmpty != true
+                FileReading.exists($0.path) && (try? FileReading.entryNames(in: $0.path))?.isEmpty != true
             }
             // Keep the directories that an earlier clone recorded in the marker file. A replica creation method with
             // `keep_data` resumes the earlier clone.

@@ -40,7 +40,7 @@ package struct ReplicaCreation: Sendable {
     package init(
         _ server: LocalServer, _ binaries: PostgresBinaries, in standbyCluster: StandbyClusterSource? = nil,
         logger: Logger,
-        time: any TimeSource = SystemTime()
+        time: any TimeSource = SystemClock()
     ) {
         self.server = server
         methods = standbyCluster?.createReplicaMethods ?? server.settings.replicaCreationMethods

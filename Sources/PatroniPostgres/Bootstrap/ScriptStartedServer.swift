@@ -15,7 +15,7 @@ struct ScriptStartedServer: Sendable {
     /// returns nil, and the next attempt to start PostgreSQL then fails.
     static func find(in dataDirectory: FilePath, binaries: PostgresBinaries) async -> ScriptStartedServer? {
         let search = await Postmaster.find(
-            dataDirectory: dataDirectory, binaries: binaries, by: SystemTime().now + .seconds(10))
+            dataDirectory: dataDirectory, binaries: binaries, by: SystemClock().now + .seconds(10))
         guard case .found(let postmaster) = search else { return nil }
         return ScriptStartedServer(postmaster: postmaster, binaries: binaries)
     }

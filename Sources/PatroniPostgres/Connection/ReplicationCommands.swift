@@ -17,7 +17,7 @@ package enum ReplicationCommands {
     /// Runs IDENTIFY_SYSTEM on a new connection. `parameters` is a replication connection string from
     /// ``PostgresSettings``.
     package static func identifySystem(
-        _ parameters: ConnectionString, by deadline: Moment, time: any TimeSource = SystemTime()
+        _ parameters: ConnectionString, by deadline: Moment, time: any TimeSource = SystemClock()
     ) async throws(SQLError) -> SystemIdentity {
         let connection = try await SQLConnection.open(parameters, by: deadline, time: time)
         return try await identifySystem(connection, by: deadline)

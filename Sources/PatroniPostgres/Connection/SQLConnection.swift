@@ -28,7 +28,7 @@ package actor SQLConnection {
 
     /// Opens a connection. If there are several hosts or addresses, the time until the deadline is divided among them.
     package static func open(
-        _ parameters: ConnectionString, by deadline: Moment, time: any TimeSource = SystemTime()
+        _ parameters: ConnectionString, by deadline: Moment, time: any TimeSource = SystemClock()
     ) async throws(SQLError) -> SQLConnection {
         let connection = try SQLConnection(time)
         // libpq resolves host names synchronously and without a timeout. Shortly after the deadline, the attempt is
@@ -196,7 +196,7 @@ extension SQLConnection {
     ///
     /// - Parameter connectionString: Keywords and values, or a URI.
     package static func openClientSession(_ connectionString: String) async throws(SQLError) -> SQLConnection {
-        let connection = try SQLConnection(SystemTime())
+        let connection = try SQLConnection(SystemClock())
         try await connection.runCancellably { connection throws(SQLError) in
             connection.handle = try LibpqHandle.connect(connectionString)
         }

@@ -20,7 +20,7 @@ struct StreamProbe: Sendable {
     /// Returns the reason why streaming fails, or nil if the upstream would send WAL. Streaming is tested without the
     /// replication slot first, because a slot serves only one connection at a time. If that works, it is tested with
     /// the slot.
-    func findStreamingObstacle(by deadline: Moment, time: any TimeSource = SystemTime()) async -> StreamingFailure? {
+    func findStreamingObstacle(by deadline: Moment, time: any TimeSource = SystemClock()) async -> StreamingFailure? {
         let rest = "PHYSICAL \(startLSN) TIMELINE \(timeline)"
         if let found = await probe("START_REPLICATION \(rest)", by: deadline, time) { return found }
         guard let slot else { return nil }

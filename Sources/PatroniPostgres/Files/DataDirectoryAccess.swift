@@ -56,7 +56,7 @@ package enum DataDirectoryAccess {
         _ path: FilePath, user: UInt32 = SystemInfo.userID
     ) throws(DataDirectoryAccessError) -> Correction? {
         guard user != 0, let found = try ownership(path) else { return nil }
-        guard found.user == user else { throw .wrongOwner(path: path, owner: found.user, us: user) }
+        guard found.userID == user else { throw .wrongOwner(path: path, owner: found.userID, us: user) }
         if isModeAcceptedByPostgres(found.mode) { return nil }
         // Use initdb's default mode, because the group permissions that the directory originally had are unknown.
         do throws(FileError) { try FileOwnership.setMode(0o700, of: path) } catch {
@@ -71,7 +71,7 @@ package enum DataDirectoryAccess {
     /// Sets the mode of the agent's own files in the data directory to 0600 or 0640, to match the directory's group
     /// access. Earlier releases always used 0600. This call blocks.
     static func correctAgentFileModes(in path: FilePath) {
-        for name in (try? FileReading.names(in: path)) ?? [] where agentFiles.contains(name) {
+        for name in (try? FileReading.entryNames(in: path)) ?? [] where agentFiles.contains(name) {
             try? FileOwnership.setMode(GroupAccess.fileMode(in: path), of: path.appending(name))
         }
     }

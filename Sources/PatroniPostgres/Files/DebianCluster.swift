@@ -33,7 +33,7 @@ package struct DebianCluster: Sendable, Equatable {
             let result = try? await ProgramRun(
                 ["perl", "-MPgCommon", "-e", dataDirectoryLookupScript, "--", version, name],
                 environment: ["PG_CLUSTER_CONF_ROOT": root.string]
-            ).result(by: SystemTime().now + .seconds(30))
+            ).result(by: SystemClock().now + .seconds(30))
             let fields = (result?.isSuccess == true ? result?.output ?? "" : "")
                 .split(separator: "\0", omittingEmptySubsequences: false).map(String.init)
             let data = fields.first.flatMap { $0.isEmpty ? nil : $0 } ?? "/var/lib/postgresql/\(version)/\(name)"
@@ -52,7 +52,7 @@ package struct DebianCluster: Sendable, Equatable {
 
     private static func registeredClusters(in root: FilePath) -> [(version: String, name: String)] {
         func names(_ directory: FilePath) -> [String] {
-            ((try? FileReading.names(in: directory)) ?? []).sorted()
+            ((try? FileReading.entryNames(in: directory)) ?? []).sorted()
         }
         return names(root).flatMap { version in
             names(root.appending(version)).filter { name in

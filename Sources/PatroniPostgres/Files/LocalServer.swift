@@ -33,9 +33,9 @@ package struct ServerFiles: Sendable, Equatable {
     package var dataDirectory: FilePath
     package var configurationDirectory: FilePath
     var mainConfigurationFile: FilePath
-    package var baseConfiguration: FilePath
-    package var hostBasedAuthentication: FilePath
-    package var identityMap: FilePath
+    package var baseConfigurationFile: FilePath
+    package var hbaFile: FilePath
+    package var identFile: FilePath
     var autoConfFile: FilePath
     var standbySignal: FilePath
     var recoverySignal: FilePath
@@ -46,9 +46,9 @@ package struct ServerFiles: Sendable, Equatable {
         dataDirectory = settings.dataDirectory
         configurationDirectory = settings.configDirectory.isEmpty ? dataDirectory : settings.configDirectory
         mainConfigurationFile = configurationDirectory.appending("\(settings.configBaseName).conf")
-        baseConfiguration = configurationDirectory.appending("\(settings.configBaseName).base.conf")
-        hostBasedAuthentication = configurationDirectory.appending("pg_hba.conf")
-        identityMap = configurationDirectory.appending("pg_ident.conf")
+        baseConfigurationFile = configurationDirectory.appending("\(settings.configBaseName).base.conf")
+        hbaFile = configurationDirectory.appending("pg_hba.conf")
+        identFile = configurationDirectory.appending("pg_ident.conf")
         autoConfFile = dataDirectory.appending("postgresql.auto.conf")
         standbySignal = dataDirectory.appending("standby.signal")
         recoverySignal = dataDirectory.appending("recovery.signal")
@@ -58,14 +58,14 @@ package struct ServerFiles: Sendable, Equatable {
 
     /// Returns the path of a configuration file's backup copy in the data directory. A cloned replica restores the file
     /// from this copy (CFG-257).
-    func backup(of file: FilePath) -> FilePath { dataDirectory.appending(file.fileName + ".backup") }
+    func backupPath(of file: FilePath) -> FilePath { dataDirectory.appending(file.fileName + ".backup") }
 
     /// Returns the paths in the data directory from which `file` can be restored: the agent's backup copy, then the
     /// file that initdb wrote.
     func restoreSources(of file: FilePath) -> [FilePath] {
         let own =
             file == mainConfigurationFile ? [file.fileName, "postgresql.conf"] : [file.fileName]
-        return ([backup(of: file)] + own.map { dataDirectory.appending($0) }).filter { $0 != file }
+        return ([backupPath(of: file)] + own.map { dataDirectory.appending($0) }).filter { $0 != file }
     }
 
 }

@@ -12,9 +12,9 @@ extension ServerConfiguration {
             (parameters[parameter] ?? path.string) == path.string
         }
         var saved = [files.mainConfigurationFile]
-        if server.settings.customConfigurationFile == nil { saved.append(files.baseConfiguration) }
-        if isOwn("hba_file", files.hostBasedAuthentication) { saved.append(files.hostBasedAuthentication) }
-        if isOwn("ident_file", files.identityMap) { saved.append(files.identityMap) }
+        if server.settings.customConfigurationFile == nil { saved.append(files.baseConfigurationFile) }
+        if isOwn("hba_file", files.hbaFile) { saved.append(files.hbaFile) }
+        if isOwn("ident_file", files.identFile) { saved.append(files.identFile) }
         return saved
     }
 
@@ -27,8 +27,8 @@ extension ServerConfiguration {
             let writer = ServerFileWriter(files: files)
             for path in saved where FileReading.exists(path) {
                 // The temporary trust rules of a custom bootstrap must never be restored from a backup copy.
-                if path == files.hostBasedAuthentication, (try? FileReading.text(path)) == trust { continue }
-                try writer.copy(path, to: files.backup(of: path))
+                if path == files.hbaFile, (try? FileReading.text(path)) == trust { continue }
+                try writer.copy(path, to: files.backupPath(of: path))
             }
         }
     }
@@ -45,7 +45,7 @@ extension ServerConfiguration {
             for path in saved where !FileReading.exists(path) {
                 if let source = files.restoreSources(of: path).first(where: FileReading.exists) {
                     try writer.copy(source, to: path)
-                } else if path == files.identityMap {
+                } else if path == files.identFile {
                     _ = try writer.createEmptyFileIfMissing(path)
                 }
             }
@@ -55,7 +55,7 @@ extension ServerConfiguration {
     /// Appends the `bootstrap.pg_hba` rules to initdb's pg_hba.conf. Does nothing if `postgresql.pg_hba` is set or if
     /// `hba_file` specifies a different file (CFG-131).
     func appendHBARules(_ lines: [String], _ parameters: Parameters) async throws(FileError) {
-        let path = server.files.hostBasedAuthentication
+        let path = server.files.hbaFile
         let isConfigured =
             server.settings.hbaLines?.isEmpty == false || (parameters["hba_file"] ?? path.string) != path.string
         if lines.isEmpty || isConfigured { return }

@@ -64,7 +64,7 @@ package struct ServerConfiguration: Sendable {
     package func text(_ desired: DesiredConfiguration) -> (text: String, warnings: [String]) {
         var parameters = desired.parameters.filter { !ParameterRules.isRecoverySetting($0) }
         if desired.enforcesHotStandbyFeedback { parameters["hot_standby_feedback"] = "on" }
-        let include = server.settings.customConfigurationFile?.string ?? files.baseConfiguration.fileName
+        let include = server.settings.customConfigurationFile?.string ?? files.baseConfigurationFile.fileName
         var text = ConfigurationText.header + "include \(ConfigurationText.quoted(include))\n\n"
         var warnings: [String] = []
         let isTrusting = desired.authenticationRules != .configured
@@ -76,9 +76,9 @@ package struct ServerConfiguration: Sendable {
             if let value = checked.value { text += ConfigurationText.setting(name, value) }
         }
         if isTrusting || parameters["hba_file"] == nil {
-            text += ConfigurationText.setting("hba_file", files.hostBasedAuthentication.string)
+            text += ConfigurationText.setting("hba_file", files.hbaFile.string)
         }
-        if parameters["ident_file"] == nil { text += ConfigurationText.setting("ident_file", files.identityMap.string) }
+        if parameters["ident_file"] == nil { text += ConfigurationText.setting("ident_file", files.identFile.string) }
         if let recovery = desired.recovery {
             let section = RecoveryConfiguration.text(recovery, server)
             text += section.text
@@ -128,9 +128,9 @@ package struct ServerConfiguration: Sendable {
         }
         let access = authenticationFileContents(desired)
         if let text = access.hostBased {
-            record(.hostBasedAuthentication, try writer.writeIfChanged(files.hostBasedAuthentication, text))
+            record(.hostBasedAuthentication, try writer.writeIfChanged(files.hbaFile, text))
         }
-        if let text = access.identityMap { record(.identityMap, try writer.writeIfChanged(files.identityMap, text)) }
+        if let text = access.identityMap { record(.identityMap, try writer.writeIfChanged(files.identFile, text)) }
         return change
     }
 
@@ -145,8 +145,8 @@ package struct ServerConfiguration: Sendable {
             return HostBasedAuthentication.text(lines)
         }
         return (
-            text(server.settings.hbaLines, "hba_file", files.hostBasedAuthentication),
-            text(server.settings.identLines, "ident_file", files.identityMap)
+            text(server.settings.hbaLines, "hba_file", files.hbaFile),
+            text(server.settings.identLines, "ident_file", files.identFile)
         )
     }
 
@@ -154,12 +154,12 @@ package struct ServerConfiguration: Sendable {
     /// PostgreSQL rejects the agent's login, because the other settings cannot be compared without a connection.
     func applyAuthenticationFiles(_ parameters: Parameters) async throws(FileError) -> Bool {
         let access = authenticationFileContents(DesiredConfiguration(parameters: parameters))
-        return try await changeFileUnlessJobCancelled(files.hostBasedAuthentication) { () throws(FileError) -> Bool in
+        return try await changeFileUnlessJobCancelled(files.hbaFile) { () throws(FileError) -> Bool in
             var isWritten = false
-            if let text = access.hostBased, try writer.writeIfChanged(files.hostBasedAuthentication, text) {
+            if let text = access.hostBased, try writer.writeIfChanged(files.hbaFile, text) {
                 isWritten = true
             }
-            if let text = access.identityMap, try writer.writeIfChanged(files.identityMap, text) { isWritten = true }
+            if let text = access.identityMap, try writer.writeIfChanged(files.identFile, text) { isWritten = true }
             return isWritten
         }
     }

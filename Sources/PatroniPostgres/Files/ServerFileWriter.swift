@@ -59,16 +59,16 @@ package struct ServerFileWriter: Sendable {
     /// Creates a missing postgresql.base.conf from initdb's postgresql.conf. The base file holds the operator's own
     /// settings and is included by the agent's generated postgresql.conf.
     func ensureBaseConfiguration() throws(FileError) {
-        if FileReading.exists(files.baseConfiguration) { return }
-        let include = "include '\(files.baseConfiguration.fileName)'"
+        if FileReading.exists(files.baseConfigurationFile) { return }
+        let include = "include '\(files.baseConfigurationFile.fileName)'"
         let all =
-            [files.mainConfigurationFile] + files.restoreSources(of: files.baseConfiguration)
+            [files.mainConfigurationFile] + files.restoreSources(of: files.baseConfigurationFile)
             + files.restoreSources(of: files.mainConfigurationFile)
         for path in all where FileReading.exists(path) {
             // A file that includes the base configuration cannot serve as the base configuration.
             if try FileReading.text(path, limit: Self.maximumFileSize).contains(include) { continue }
-            if path != files.mainConfigurationFile { return try copy(path, to: files.baseConfiguration) }
-            return try DurableFile.move(path, to: files.baseConfiguration)
+            if path != files.mainConfigurationFile { return try copy(path, to: files.baseConfigurationFile) }
+            return try DurableFile.move(path, to: files.baseConfigurationFile)
         }
         throw FileError(
             "find the server's own settings, as initdb writes them, at", files.mainConfigurationFile, .notFound)
@@ -80,7 +80,7 @@ package struct ServerFileWriter: Sendable {
 
     private func setOwner(of path: FilePath, toOwnerOf other: FilePath) {
         guard SystemInfo.isSuperuser, let owner = try? FileOwnership.of(other) else { return }
-        _ = chown(path.string, owner.user, owner.group)
+        _ = chown(path.string, owner.userID, owner.groupID)
     }
 
     /// Returns the mode for a file. In the data directory it is 0600 or 0640, matching the directory. Elsewhere the

@@ -30,7 +30,7 @@ struct DesiredWatchdogState: Sendable, Equatable {
     }
 
     /// The number of seconds without a keepalive after which the device resets the node.
-    var timeout: Int { settings.safetyMargin.map { ttl - $0 } ?? ttl / 2 }
+    var timeout: Int { settings.safetyMarginSeconds.map { ttl - $0 } ?? ttl / 2 }
     /// The number of seconds by which an HA cycle can exceed `loop_wait` before the node is reset.
     var slackSeconds: Int { timeout - loopWait }
 

@@ -127,7 +127,7 @@ final class FencerGuard: Sendable {
     var requiredFencerProblem: String? {
         get async {
             guard isRequired else { return nil }
-            let time = SystemTime()
+            let time = SystemClock()
             let end = time.now + .seconds(1)
             while state.withLock({ $0.isFencerStillLocatingPostmaster }), time.now < end {
                 await time.sleep(until: time.now + .milliseconds(5))
@@ -158,7 +158,7 @@ final class FencerGuard: Sendable {
             let strike = state.fencer?.lastKill ?? state.unreportedKill
             state.fencer?.clearLastKill()
             state.unreportedKill = nil
-            return strike.map { FencingEvent(at: $0.at, terminatedProcessCount: $0.processCount) }
+            return strike.map { FencingEvent(at: $0.killedAt, terminatedProcessCount: $0.killedProcessCount) }
         }
     }
 

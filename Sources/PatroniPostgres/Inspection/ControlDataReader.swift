@@ -19,7 +19,7 @@ package struct ControlDataReader: Sendable {
     package var binaries: PostgresBinaries
     private let time: any TimeSource
 
-    package init(dataDirectory: FilePath, binaries: PostgresBinaries, time: any TimeSource = SystemTime()) {
+    package init(dataDirectory: FilePath, binaries: PostgresBinaries, time: any TimeSource = SystemClock()) {
         self.dataDirectory = dataDirectory
         self.binaries = binaries
         self.time = time
@@ -134,7 +134,7 @@ package struct ControlDataReader: Sendable {
             if try FileReading.kind(file) == .file {
                 return readError(for: file).map { .inaccessible($0) } ?? .otherFiles
             }
-            let names = try FileReading.names(in: directory)
+            let names = try FileReading.entryNames(in: directory)
             return names.allSatisfy { $0.hasPrefix(".") || $0 == "lost+found" } ? .empty : .otherFiles
         } catch {
             return error.cause == .system(.notFound) ? .empty : .inaccessible(error.description)
@@ -146,7 +146,7 @@ package struct ControlDataReader: Sendable {
     /// This call blocks.
     private static func readError(for file: FilePath) -> String? {
         do throws(FileError) {
-            _ = try FileReading.part(of: file, from: 0, count: 1)
+            _ = try FileReading.readRange(of: file, from: 0, count: 1)
             return nil
         } catch { return error.isNotFound ? nil : error.description }
     }

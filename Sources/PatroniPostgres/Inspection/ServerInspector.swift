@@ -41,7 +41,7 @@ actor ServerInspector {
         var postmasterStart: WallTime?
     }
 
-    init(_ settings: PostgresSettings, _ purpose: ConnectionPurpose, time: any TimeSource = SystemTime()) {
+    init(_ settings: PostgresSettings, _ purpose: ConnectionPurpose, time: any TimeSource = SystemClock()) {
         self.settings = settings
         self.purpose = purpose
         self.time = time

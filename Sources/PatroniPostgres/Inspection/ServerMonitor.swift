@@ -94,7 +94,7 @@ final class ServerMonitor {
         observation.hasPreUpgradeDataCopy = upgrade.hasOldClusterCopyToDelete
         observation.hasPromotionRequest = await promotion.updatePendingRequest(for: status, by: deadline)
         observation.isSuspended = tracker.postmaster?.isSuspended == true
-        observation.conditions = await conditions(by: deadline)
+        observation.diagnosticConditions = await conditions(by: deadline)
         if instance.cluster.useSlots, status.running != nil { observation.slotProblems = slots.problemsBySlotName }
         return observation
     }

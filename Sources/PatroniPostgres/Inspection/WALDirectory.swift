@@ -16,12 +16,12 @@ package struct WALDirectory: WALSource, Sendable {
         self.path = path
         self.timelines = timelines
         var problem = WALReadError.invalidSegmentHeader
-        let files = ((try? FileReading.names(in: path)) ?? []).filter {
+        let files = ((try? FileReading.entryNames(in: path)) ?? []).filter {
             $0.utf8.count == 24 && OfflineWALArchiver.isSegmentFileName($0)
         }
         for file in files {
             // Preallocated segments have no valid header.
-            let first = (try? FileReading.part(of: path.appending(file), from: 0, count: WALFileHeader.size)) ?? []
+            let first = (try? FileReading.readRange(of: path.appending(file), from: 0, count: WALFileHeader.size)) ?? []
             do throws(WALReadError) {
                 header = try WALFileHeader(first)
                 return
@@ -54,7 +54,7 @@ package struct WALDirectory: WALSource, Sendable {
     /// record. Returns nil if there is none. `position` must be the start of a record.
     package func endOfLastRecord(from position: LSN) -> LSN? {
         let first = segment(of: position)
-        let later = ((try? FileReading.names(in: path)) ?? []).compactMap(segment(named:)).filter { $0 > first }
+        let later = ((try? FileReading.entryNames(in: path)) ?? []).compactMap(segment(named:)).filter { $0 > first }
         for segment in Set(later).sorted(by: >).filter(isSegmentWritten) + [first] {
             var reader = WALReader(header, self, from: max(position, start(of: segment)))
             var end: LSN?
@@ -79,7 +79,7 @@ package struct WALDirectory: WALSource, Sendable {
         guard let file = fileName(of: segment(of: position)) else { return [] }
         let offset = Int(position.rawValue % segmentSize)
         return
-            (try? FileReading.part(
+            (try? FileReading.readRange(
                 of: path.appending(file), from: offset, count: min(count, Int(segmentSize) - offset)))
             ?? []
     }

@@ -10,7 +10,7 @@ struct ParameterRule: Sendable, Equatable {
         case real(Double, Double, unit: String?)
         case enumeration([String])
         /// A Boolean or one of the given keywords.
-        case boolOrWord([String])
+        case boolOrKeyword([String])
         case text
     }
 
@@ -39,8 +39,8 @@ extension ParameterRule {
     static func enumeration(_ name: String, _ words: [String], from: Int = 0, until: Int = .max) -> ParameterRule {
         ParameterRule(name: name, kind: .enumeration(words), firstVersion: from, removedInVersion: until)
     }
-    static func boolOrWord(_ name: String, _ words: [String], from: Int = 0, until: Int = .max) -> ParameterRule {
-        ParameterRule(name: name, kind: .boolOrWord(words), firstVersion: from, removedInVersion: until)
+    static func boolOrKeyword(_ name: String, _ words: [String], from: Int = 0, until: Int = .max) -> ParameterRule {
+        ParameterRule(name: name, kind: .boolOrKeyword(words), firstVersion: from, removedInVersion: until)
     }
     static func text(_ name: String, from: Int = 0, until: Int = .max) -> ParameterRule {
         ParameterRule(name: name, kind: .text, firstVersion: from, removedInVersion: until)
@@ -76,7 +76,7 @@ extension ParameterRule {
         case .bool:
             return ParameterText.boolean(value) == nil
                 ? .dropped(warning: "removing \(name) = '\(value)': it is on or off") : .accepted(value)
-        case .boolOrWord(let words):
+        case .boolOrKeyword(let words):
             return ParameterText.boolean(value) == nil && !words.contains(value.lowercased())
                 ? .dropped(warning: "removing \(name) = '\(value)': it is on, off or \(Self.list(words))")
                 : .accepted(value)

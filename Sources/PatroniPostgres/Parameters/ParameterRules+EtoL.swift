@@ -38,7 +38,7 @@ extension ParameterRule {
         .text("external_pid_file"),
         .integer("extra_float_digits", -15, 3),
         .enumeration("file_copy_method", ["copy", "clone"], from: 18_0000),
-        .boolOrWord("force_parallel_mode", ["regress"], until: 16_0000),
+        .boolOrKeyword("force_parallel_mode", ["regress"], until: 16_0000),
         .integer("from_collapse_limit", 1, 2_147_483_647),
         .bool("fsync"),
         .bool("full_page_writes"),
@@ -57,7 +57,7 @@ extension ParameterRule {
         .text("hosts_file", from: 19_0000),
         .bool("hot_standby"),
         .bool("hot_standby_feedback"),
-        .boolOrWord("huge_pages", ["try"]),
+        .boolOrKeyword("huge_pages", ["try"]),
         .integer("huge_page_size", 0, 2_147_483_647, unit: "kB", from: 14_0000),
         .enumeration(
             "icu_validation_level",

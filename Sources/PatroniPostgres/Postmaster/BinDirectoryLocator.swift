@@ -8,7 +8,7 @@ package enum BinDirectoryLocator {
     /// another user. This call blocks.
     package static func directory(ofServerIn dataDirectory: FilePath) -> FilePath? {
         guard let file = PostmasterFile.read(dataDirectory),
-            case .postmaster(let pid) = file.identifyPIDOwner(
+            case .postmaster(let pid) = file.pidStatus(
                 in: dataDirectory, programName: PostgresProgram.postgres.rawValue)
         else { return nil }
         // If `/proc/PID/exe` cannot be read, take the executable's path from the command line.
@@ -22,7 +22,7 @@ package enum BinDirectoryLocator {
     package static func installedDirectory() -> FilePath? {
         if hasRequiredBinaries("") { return "" }
         let directories = [(FilePath("/usr/lib/postgresql"), ""), ("/usr", "pgsql-")].flatMap { parent, prefix in
-            ((try? FileReading.names(in: parent)) ?? []).compactMap { name -> (version: Int, path: FilePath)? in
+            ((try? FileReading.entryNames(in: parent)) ?? []).compactMap { name -> (version: Int, path: FilePath)? in
                 guard name.hasPrefix(prefix), let version = Int(name.dropFirst(prefix.count)) else { return nil }
                 return (version, parent.appending("\(name)/bin"))
             }

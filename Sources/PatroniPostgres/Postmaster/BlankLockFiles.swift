@@ -7,7 +7,7 @@ import SystemPackage
 
 struct BlankLockFiles: Sendable {
     var dataDirectory: FilePath
-    var time: any TimeSource = SystemTime()
+    var time: any TimeSource = SystemClock()
 
     /// How long a lock file must stay blank before it is removed. The wait protects a starting server, which fills its
     /// lock file immediately after creating it.
@@ -30,7 +30,7 @@ struct BlankLockFiles: Sendable {
         // Remove nothing if the task was cancelled, which ends the sleep early.
         guard time.now >= settled else { return [] }
         return await offPool { () -> [FilePath] in
-            guard PidOwner.searchProcessTable(dataDirectory) == .noProcess else { return [] }
+            guard PIDStatus.searchProcessTable(dataDirectory) == .noProcess else { return [] }
             return blank.filter { FileStamp($0.path) == $0.stamp && Self.isBlank($0.path) }.map(\.path)
                 .filter { (try? DurableFile.remove($0)) != nil }
         }

@@ -42,7 +42,7 @@ struct FailedStartDiagnoser: Sendable {
                 + "its service, or its container's log"
         }
         // The logging collector can still be writing after the postmaster has exited.
-        let time = SystemTime()
+        let time = SystemClock()
         for _ in 0..<10 {
             if let reason = await file.errorMessage(by: deadline) { return reason }
             await time.sleep(until: time.now + .milliseconds(50))

@@ -55,7 +55,7 @@ extension Postmaster {
     /// Once the `promote` file exists, any signal from a child can make the postmaster promote. The lease is therefore
     /// checked immediately before the file is created, and an unused file is removed on failure. The file needs no
     /// fsync, because a starting server removes it.
-    package func promote(time: any TimeSource = SystemTime()) async throws(PostmasterError) {
+    package func promote(time: any TimeSource = SystemClock()) async throws(PostmasterError) {
         let (path, permission, process) = (promoteFile, JobToken.current, process)
         let result = await offPool { () -> Result<Void, PostmasterError> in
             func refusal() -> PostmasterError? {

@@ -20,7 +20,7 @@ extension Postmaster {
     }
 
     /// Suspends every process with SIGSTOP. The postmaster is suspended first, so that it cannot start new processes.
-    package func suspend(time: any TimeSource = SystemTime()) async {
+    package func suspend(time: any TimeSource = SystemClock()) async {
         _ = try? process.send(SIGSTOP)
         await signalChildren(SIGSTOP, before: nil, time)
         let process = process
@@ -34,7 +34,7 @@ extension Postmaster {
 
     /// Resumes all PostgreSQL processes, with the postmaster last. If the deadline `end` passes first, suspends them
     /// again and returns false.
-    package func resume(before end: Moment?, time: any TimeSource = SystemTime()) async -> Bool {
+    package func resume(before end: Moment?, time: any TimeSource = SystemClock()) async -> Bool {
         if let end, time.now >= end { return false }
         // Allow the postmaster to write files first, so that no new child process inherits the write restriction.
         process.setFileWritesBlocked(false)

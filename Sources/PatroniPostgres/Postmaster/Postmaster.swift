@@ -73,7 +73,7 @@ package struct Postmaster: Sendable {
     /// leader's lease has expired, this method throws instead.
     package static func start(
         _ launch: PostmasterLaunch, asPrimary: Bool = false, binaries: PostgresBinaries,
-        time: any TimeSource = SystemTime()
+        time: any TimeSource = SystemClock()
     ) async throws(PostmasterError) -> Postmaster {
         let words = binaries.commandPrefix + [binaries.path(.postgres)] + launch.arguments
         let permission = JobToken.current
@@ -82,7 +82,7 @@ package struct Postmaster: Sendable {
                 throw PostmasterError("there is no program \(words[0]); is postgresql.bin_dir right?")
             }
             let (directory, name) = (launch.dataDirectory, binaries.serverBinaryName)
-            switch PostmasterFile.read(directory)?.identifyPIDOwner(in: directory, programName: name) {
+            switch PostmasterFile.read(directory)?.pidStatus(in: directory, programName: name) {
             case .postmaster(let pid): throw PostmasterError("PostgreSQL is running already (pid \(pid))")
             case .inconclusive(let reason): throw PostmasterError("PostgreSQL was not started: \(reason)")
             case .noProcess, .reusedByUnrelatedProcess, nil: break
@@ -115,7 +115,7 @@ package struct Postmaster: Sendable {
         guard let file = PostmasterFile.read(dataDirectory), let entry = ProcessTable.entry(abs(file.pid)) else {
             return [:]
         }
-        switch file.identifyPIDOwner(in: dataDirectory, programName: programName) {
+        switch file.pidStatus(in: dataDirectory, programName: programName) {
         case .noProcess, .reusedByUnrelatedProcess(isElsewhere: true): return ["PG_GRANDPARENT_PID": String(entry.pid)]
         case .postmaster, .reusedByUnrelatedProcess(isElsewhere: false), .inconclusive: return [:]
         }
@@ -128,7 +128,7 @@ package struct Postmaster: Sendable {
     /// also ends when the lease expires.
     func waitUntilReady(by deadline: Moment, asPrimary: Bool = false) async -> StartOutcome {
         while true {
-            if hasExited { return .exited(status: process.exitStatus) }
+            if hasExited { return .exited(status: process.waitStatus) }
             switch await status(by: deadline) {
             case .ready, .recoveringWithoutHotStandby: return .ready
             case .starting, .stopping, nil: break

@@ -18,7 +18,7 @@ package enum PostmasterSearch: Sendable {
 extension Postmaster {
     /// Searches for the postmaster of the data directory, even if this agent did not start it (HA-017, HA-323).
     package static func find(
-        dataDirectory: FilePath, binaries: PostgresBinaries, by deadline: Moment, time: any TimeSource = SystemTime()
+        dataDirectory: FilePath, binaries: PostgresBinaries, by deadline: Moment, time: any TimeSource = SystemClock()
     ) async -> PostmasterSearch {
         let timeoutMessage = "\(dataDirectory) did not answer in time, so whether PostgreSQL runs is not known"
         // Give up if the deadline has already passed. Otherwise the outcome would depend on a race between a fast
@@ -27,15 +27,15 @@ extension Postmaster {
         let name = binaries.serverBinaryName
         // Half of the time is reserved for searching the process table, which works even if the disk has failed.
         let fileDeadline = time.now + (deadline - time.now) / 2
-        var owner = await offPool(by: fileDeadline, time: time) { () -> PidOwner in
+        var owner = await offPool(by: fileDeadline, time: time) { () -> PIDStatus in
             do throws(FileError) {
-                return try PostmasterFile.readIfPresent(dataDirectory)?.identifyPIDOwner(
+                return try PostmasterFile.readIfPresent(dataDirectory)?.pidStatus(
                     in: dataDirectory, programName: name)
                     ?? .noProcess
             } catch { return .searchProcessTable(dataDirectory) }
         }
         if owner == nil {
-            owner = await offPool(by: deadline, time: time) { PidOwner.searchProcessTable(dataDirectory) }
+            owner = await offPool(by: deadline, time: time) { PIDStatus.searchProcessTable(dataDirectory) }
         }
         switch owner {
         case .postmaster(let pid):
@@ -49,7 +49,7 @@ extension Postmaster {
 }
 
 /// What the PID recorded in postmaster.pid refers to now: the postmaster, an unrelated process or no process.
-package enum PidOwner: Sendable, Hashable {
+package enum PIDStatus: Sendable, Hashable {
     case postmaster(Int32)
     /// No process has the PID, or only a zombie does.
     case noProcess
@@ -60,7 +60,7 @@ package enum PidOwner: Sendable, Hashable {
 
     /// Searches the process table for a postmaster without reading postmaster.pid. This call blocks, but never on the
     /// data volume.
-    static func searchProcessTable(_ dataDirectory: FilePath) -> PidOwner {
+    static func searchProcessTable(_ dataDirectory: FilePath) -> PIDStatus {
         var hidden: Int32?
         let parents = Set(ProcessTable.all().filter { hasPostmasterChildTitle($0.pid) }.map(\.parentPID))
         // PID 1 and this agent are skipped, because they might have adopted the orphans of a dead server.
@@ -101,7 +101,7 @@ package enum PidOwner: Sendable, Hashable {
 
 extension PostmasterFile {
     /// Determines whether the PID in this postmaster.pid still belongs to the postmaster. This call blocks.
-    package func identifyPIDOwner(in dataDirectory: FilePath, programName: String) -> PidOwner {
+    package func pidStatus(in dataDirectory: FilePath, programName: String) -> PIDStatus {
         let number = abs(pid)
         if number == SystemInfo.processID || number == SystemInfo.parentProcessID {
             return .reusedByUnrelatedProcess(isElsewhere: true)
@@ -115,7 +115,7 @@ extension PostmasterFile {
         // A single-user backend cannot be distinguished from an unrelated process, and accepts no connections.
         if pid < 0 { return .reusedByUnrelatedProcess(isElsewhere: false) }
         guard let workingDirectory = ProcessTable.workingDirectory(of: pid) else {
-            return ownerOfHiddenProcess(entry, dataDirectory)
+            return statusOfHiddenProcess(entry, dataDirectory)
         }
         guard workingDirectory == dataDirectory || FileReading.areSameFile(FilePath("/proc/\(pid)/cwd"), dataDirectory)
         else {
@@ -125,19 +125,19 @@ extension PostmasterFile {
         // system clock might have changed, a PostgreSQL executable or PostgreSQL child processes also count as proof.
         let isPostmaster =
             secondsFromRecordedToActualStart(of: entry).map { $0 <= Self.startTimeToleranceSeconds } == true
-            || PidOwner.hasServerExecutable(pid, programName)
+            || PIDStatus.hasServerExecutable(pid, programName)
             || hasServerChildren
         return isPostmaster ? .postmaster(pid) : .reusedByUnrelatedProcess(isElsewhere: false)
     }
 
     /// Determines whether a process is the postmaster when /proc does not reveal its executable and working directory.
     /// /proc hides both for other users' processes and for binaries with file capabilities.
-    private func ownerOfHiddenProcess(_ entry: ProcessEntry, _ dataDirectory: FilePath) -> PidOwner {
+    private func statusOfHiddenProcess(_ entry: ProcessEntry, _ dataDirectory: FilePath) -> PIDStatus {
         if let lead = secondsFromRecordedToActualStart(of: entry), abs(lead) <= Self.startTimeToleranceSeconds {
             return .postmaster(pid)
         }
         guard hasServerChildren else { return .reusedByUnrelatedProcess(isElsewhere: false) }
-        switch PidOwner.dataDirectoryArgument(ProcessTable.commandLine(of: pid)) {
+        switch PIDStatus.dataDirectoryArgument(ProcessTable.commandLine(of: pid)) {
         case dataDirectory.string: return .postmaster(pid)
         case nil: return .inconclusive("a PostgreSQL server (pid \(pid)) hides in which directory it works")
         case .some: return .reusedByUnrelatedProcess(isElsewhere: false)
@@ -145,7 +145,7 @@ extension PostmasterFile {
     }
 
     private var hasServerChildren: Bool {
-        ProcessTable.children(of: pid).contains { PidOwner.hasPostmasterChildTitle($0.pid) }
+        ProcessTable.children(of: pid).contains { PIDStatus.hasPostmasterChildTitle($0.pid) }
     }
 
     /// Returns the number of seconds between the start time in postmaster.pid and the actual start of the process. If

@@ -104,7 +104,7 @@ extension Postmaster {
     /// they are attached to the shared memory. Returns true if none remain. Nothing is terminated while a postmaster is
     /// running.
     static func terminateOrphans(
-        dataDirectory: FilePath, binaries: PostgresBinaries, by deadline: Moment, time: any TimeSource = SystemTime()
+        dataDirectory: FilePath, binaries: PostgresBinaries, by deadline: Moment, time: any TimeSource = SystemClock()
     ) async -> Bool {
         let name = binaries.serverBinaryName
         // SIGQUIT is tried first, because it lets a process clean up.
@@ -125,17 +125,17 @@ extension Postmaster {
         guard let directory = FileReading.realPath(dataDirectory) else { return [] }
         if let file = PostmasterFile.read(dataDirectory) {
             if file.pid < 0, ProcessTable.entry(-file.pid)?.isAlive == true { return nil }
-            switch file.identifyPIDOwner(in: dataDirectory, programName: programName) {
+            switch file.pidStatus(in: dataDirectory, programName: programName) {
             case .postmaster, .inconclusive: return nil
             case .noProcess, .reusedByUnrelatedProcess: break
             }
         }
         return ProcessTable.all().filter { entry in
             guard let workingDirectory = ProcessTable.workingDirectory(of: entry.pid) else {
-                return PidOwner.hasPostmasterChildTitle(entry.pid) && canSignal(entry.pid) && isOrphaned(entry)
+                return PIDStatus.hasPostmasterChildTitle(entry.pid) && canSignal(entry.pid) && isOrphaned(entry)
             }
             return workingDirectory == directory
-                && (PidOwner.hasPostmasterChildTitle(entry.pid) || PidOwner.hasServerExecutable(entry.pid, programName))
+                && (PIDStatus.hasPostmasterChildTitle(entry.pid) || PIDStatus.hasServerExecutable(entry.pid, programName))
         }.compactMap { ProcessHandle(pid: $0.pid) }
     }
 

@@ -29,7 +29,7 @@ package enum HistoryFile {
     }
 
     package static func timelines(in wal: FilePath) -> [Timeline] {
-        ((try? FileReading.names(in: wal)) ?? []).compactMap { name in
+        ((try? FileReading.entryNames(in: wal)) ?? []).compactMap { name in
             name.hasSuffix(".history") ? UInt32(name.prefix(8), radix: 16).map { Timeline($0) } : nil
         }
     }
@@ -38,7 +38,7 @@ package enum HistoryFile {
     /// This call blocks.
     static func removeWAL(after timeline: Timeline, in wal: FilePath) throws(FileError) -> Int {
         var count = 0
-        for name in try FileReading.names(in: wal) {
+        for name in try FileReading.entryNames(in: wal) {
             let isWAL = name.utf8.count >= 24 && name.prefix(24).allSatisfy { $0.isHexDigit }
             guard isWAL || name.hasSuffix(".history"), let number = UInt32(name.prefix(8), radix: 16),
                 Timeline(number) > timeline

@@ -10,7 +10,7 @@ struct OfflineWALArchiver: Sendable {
     let files: ServerFiles
     let binaries: PostgresBinaries
     let logger: Logger
-    var time: any TimeSource = SystemTime()
+    var time: any TimeSource = SystemClock()
 
     /// The time allowed for archiving one file, before the extension for its size. A working archive needs less for a
     /// segment of the default size.
@@ -95,7 +95,7 @@ struct OfflineWALArchiver: Sendable {
     func pendingFiles() async -> [String] {
         let files = files
         return await offPool { () -> [String] in
-            let names = (try? FileReading.names(in: files.archiveStatusDirectory)) ?? []
+            let names = (try? FileReading.entryNames(in: files.archiveStatusDirectory)) ?? []
             let pending = names.filter { $0.hasSuffix(".ready") }.map { String($0.dropLast(6)) }.filter { name in
                 Self.isArchivable(name) && FileReading.exists(files.walDirectory.appending(name))
             }
@@ -142,7 +142,7 @@ struct OfflineWALArchiver: Sendable {
         let (files, logger) = (files, logger)
         await offPool { () -> Void in
             do throws(FileError) {
-                for name in try FileReading.names(in: files.archiveStatusDirectory) where !name.contains(".history.") {
+                for name in try FileReading.entryNames(in: files.archiveStatusDirectory) where !name.contains(".history.") {
                     try DurableFile.remove(files.archiveStatusDirectory.appending(name))
                 }
             } catch { logger.error("\(error)") }

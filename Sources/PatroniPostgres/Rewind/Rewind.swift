@@ -13,9 +13,9 @@ package struct Rewind: Sendable {
     let server: LocalServer
     let binaries: PostgresBinaries
     let logger: Logger
-    var time: any TimeSource = SystemTime()
+    var time: any TimeSource = SystemClock()
 
-    package init(server: LocalServer, binaries: PostgresBinaries, logger: Logger, time: any TimeSource = SystemTime()) {
+    package init(server: LocalServer, binaries: PostgresBinaries, logger: Logger, time: any TimeSource = SystemClock()) {
         self.server = server
         self.binaries = binaries
         self.logger = logger
@@ -44,7 +44,7 @@ package struct Rewind: Sendable {
         _ local: LocalWALEnd, isStopped: Bool = false, against leader: ServerAddress, by deadline: Moment
     ) async -> DivergenceVerdict {
         logger.info("Local \(local)")
-        if let problem = await rewindSourceProblem(with: leader, mayRefuse: true, by: deadline) {
+        if let problem = await rewindSourceProblem(with: leader, allowsLoginFailure: true, by: deadline) {
             return .unknown(problem)
         }
         let identity: SystemIdentity
@@ -140,7 +140,7 @@ package struct Rewind: Sendable {
     /// `allowsLoginFailure` is true, a rejected login also returns nil. That option is for callers that need only the
     /// replication connection.
     private func rewindSourceProblem(
-        with leader: ServerAddress, mayRefuse: Bool = false, by deadline: Moment
+        with leader: ServerAddress, allowsLoginFailure: Bool = false, by deadline: Moment
     ) async -> String? {
         do throws(SQLError) {
             let query = "SELECT pg_catalog.pg_is_in_recovery()"
@@ -148,7 +148,7 @@ package struct Rewind: Sendable {
             return rows.first?[0] == "f"
                 ? nil : "Leader is still in_recovery and therefore can't be used for rewind"
         } catch {
-            if mayRefuse, case .cannotConnect(.authenticationFailed, let message) = error {
+            if allowsLoginFailure, case .cannotConnect(.authenticationFailed, let message) = error {
                 logger.warning("timelines are compared by their numbers only, as the leader refuses: \(message)")
                 return nil
             }

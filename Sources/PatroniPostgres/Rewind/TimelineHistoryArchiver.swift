@@ -58,7 +58,7 @@ struct TimelineHistoryArchiver: Sendable {
 
     init(
         _ server: LocalServer, _ binaries: PostgresBinaries, _ archiver: ArchiverCallbacks, logger: Logger,
-        time: any TimeSource = SystemTime()
+        time: any TimeSource = SystemClock()
     ) {
         files = server.files
         self.binaries = binaries
@@ -208,7 +208,7 @@ struct TimelineHistoryArchiver: Sendable {
 
 extension TimelineHistoryArchiver.ArchiverCallbacks {
     /// Creates the callbacks for a running server. `local` is the connection string for that server.
-    init(_ postmaster: Postmaster, _ local: ConnectionString, time: any TimeSource = SystemTime()) {
+    init(_ postmaster: Postmaster, _ local: ConnectionString, time: any TimeSource = SystemClock()) {
         let lastFailure = """
             SELECT last_failed_wal FROM pg_catalog.pg_stat_archiver
             WHERE last_failed_time > COALESCE(last_archived_time, '-infinity')

@@ -26,7 +26,7 @@ struct TornRecord: Sendable, Hashable {
     /// LSN.
     static func find(
         on standby: RunningServer, segmentSize: UInt64, leader: ConnectionString, by deadline: Moment,
-        time: any TimeSource = SystemTime()
+        time: any TimeSource = SystemClock()
     ) async -> TornRecord? {
         guard let timeline = standby.timeline, let progress = standby.standby, !progress.isReplayPaused else {
             return nil

@@ -35,7 +35,7 @@ package struct LocalDatabase: Sendable {
             promotion: promotion, slots: slots, rewinder: rewinder, archiver: archiver, upgrade: upgrader)
         server = ManagedServer(
             monitor: monitor, postmaster: postmaster, configuration: configuration,
-            replication: ReplicationManager(base, controller: postmaster), synchronous: synchronous, slots: slots,
+            replication: ReplicationManager(base, controller: postmaster), synchronousCommit: synchronous, slots: slots,
             rewinder: rewinder,
             bootstrapper: Bootstrapper(base, controller: postmaster, launcher: launcher, configuration: configuration),
             archiver: archiver, lostWAL: lostWAL, upgrader: upgrader)

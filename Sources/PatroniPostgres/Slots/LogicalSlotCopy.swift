@@ -31,7 +31,7 @@ struct LogicalSlotCopy: Sendable, Hashable {
     /// Reads the named slots from `leader`.
     static func read(
         _ names: [String], from leader: Endpoint, _ server: LocalServer, by deadline: Moment,
-        time: any TimeSource = SystemTime()
+        time: any TimeSource = SystemClock()
     ) async throws(SQLError) -> LogicalSlotCopy {
         let rows = try await queryLeader(leader, query, about: names, server, by: deadline, time)
         return LogicalSlotCopy(
@@ -46,7 +46,7 @@ struct LogicalSlotCopy: Sendable, Hashable {
     /// Returns the `catalog_xmin` of the named slots on `leader`. Missing slots are omitted.
     static func catalogXmins(
         of names: [String], on leader: Endpoint, _ server: LocalServer, by deadline: Moment,
-        time: any TimeSource = SystemTime()
+        time: any TimeSource = SystemClock()
     ) async throws(SQLError) -> [String: TransactionID] {
         let query = """
             SELECT slot_name, catalog_xmin FROM pg_catalog.pg_replication_slots

@@ -12,7 +12,7 @@ extension SlotReconciler {
     /// because it might be the last copy and does not block the synchronization.
     static func dropStaleFailoverSlots(
         _ names: [String], resyncedFrom leader: Endpoint, _ server: LocalServer, _ connection: SQLConnection,
-        by deadline: Moment, time: any TimeSource = SystemTime()
+        by deadline: Moment, time: any TimeSource = SystemClock()
     ) async throws(SQLError) -> [String] {
         // Connect with the same user and database as PostgreSQL's slot synchronization.
         let source = server.connection(toLeader: ServerAddress(leader), as: server.settings.replication)

@@ -18,8 +18,8 @@ extension SlotsOnDisk {
     /// blocks.
     init(_ dataDirectory: FilePath) {
         let directory = dataDirectory.appending("pg_replslot")
-        for name in (try? FileReading.names(in: directory)) ?? [] {
-            guard let state = try? FileReading.part(of: directory.appending("\(name)/state"), from: 0, count: 88),
+        for name in (try? FileReading.entryNames(in: directory)) ?? [] {
+            guard let state = try? FileReading.readRange(of: directory.appending("\(name)/state"), from: 0, count: 88),
                 state.count == 88
             else { continue }
             // The database OID and the persistency follow four 32-bit fields and the 64-byte name.

@@ -9,7 +9,7 @@ import PatroniSupport
 /// to the WAL or observes the commits of other sessions.
 struct WriteProbe: Sendable {
     let settings: PostgresSettings
-    var time: any TimeSource = SystemTime()
+    var time: any TimeSource = SystemClock()
 
     /// The timeout for each step of the test. It is longer than a healthy server needs. It must be shorter than the
     /// session's `statement_timeout`, because PostgreSQL reports success if that timeout interrupts the wait for a

@@ -14,7 +14,7 @@ enum EtcdMaintenanceTask: Sendable, Equatable {
 struct EtcdHealth: Sendable {
     var clusterStatus: EtcdClusterStatus
     var localAddress: String
-    var quota = EtcdSettings.defaultBackendQuotaBytes
+    var backendQuotaBytes = EtcdSettings.defaultBackendQuotaBytes
     /// The version of the etcd binary on disk if that binary was replaced after etcd started. Otherwise nil.
     var newlyInstalledBinaryVersion: String?
     /// The free disk space of each etcd member in bytes, keyed by member name. Values for other nodes are the latest
@@ -73,7 +73,7 @@ struct EtcdHealth: Sendable {
     private var isFragmented: Bool {
         guard let status = localMember?.status else { return false }
         let free = status.databaseSize - status.databaseSizeInUse
-        return free > quota / 32 && free > status.databaseSizeInUse
+        return free > backendQuotaBytes / 32 && free > status.databaseSizeInUse
     }
 
     var summary: String {
@@ -83,7 +83,7 @@ struct EtcdHealth: Sendable {
         let size = ByteCount(statuses.map(\.databaseSize).max() ?? 0).humanReadable
         return
             "etcd \(versions): \(clusterStatus.voters.count { $0.status != nil }) of \(clusterStatus.voters.count) voters answer, "
-            + "\(leader), \(size) of \(ByteCount(quota).humanReadable)."
+            + "\(leader), \(size) of \(ByteCount(backendQuotaBytes).humanReadable)."
     }
 
     /// Messages that each describe a problem and how to fix it.
@@ -99,7 +99,7 @@ struct EtcdHealth: Sendable {
             } else if !member.isHealthy {
                 messages.append(
                     "etcd on \(member.displayName) knows no leader. Look at its network to the other machines.")
-            } else if let size = member.status?.databaseSizeInUse, size > quota / 5 * 4 {
+            } else if let size = member.status?.databaseSizeInUse, size > backendQuotaBytes / 5 * 4 {
                 messages.append(
                     "etcd on \(member.displayName) holds \(ByteCount(size).humanReadable), near its quota. Delete keys, or "
                         + "raise ETCD_QUOTA_BACKEND_BYTES in /etc/patroni-etcd/etcd.conf on each machine.")

@@ -51,7 +51,7 @@ struct EtcdMaintenance: Sendable {
             // Query the member's size again, because the compaction has reduced the amount of data that defragmentation
             // has to copy.
             member.status = EtcdClusterStatus.Status(try await admin.post(to: url, path: "maintenance/status"))
-            if member.status?.databaseSize ?? 0 < health.quota / 2 { continue }
+            if member.status?.databaseSize ?? 0 < health.backendQuotaBytes / 2 { continue }
             if let obstacle = health.defragmentationSpaceProblem(for: member) {
                 problems.append(obstacle)
                 continue
@@ -59,10 +59,10 @@ struct EtcdMaintenance: Sendable {
             // Retry the defragmentation, because each member compacts independently and can finish later than the
             // member that received the compaction request.
             try await retrying(within: .seconds(10)) { () throws(NodeError) in
-                if try await fetchDatabaseSize(at: url) < health.quota / 2 { return }
+                if try await fetchDatabaseSize(at: url) < health.backendQuotaBytes / 2 { return }
                 try await admin.post(to: url, path: "maintenance/defragment", within: .seconds(120))
                 let size = try await fetchDatabaseSize(at: url)
-                guard size < health.quota / 10 * 9 else {
+                guard size < health.backendQuotaBytes / 10 * 9 else {
                     throw NodeError("etcd's keys alone take \(ByteCount(size).humanReadable), so it stays full")
                 }
             }

@@ -51,7 +51,7 @@ struct EtcdSnapshots: Sendable {
                 try DurableFile.move(scratch.appending("snapshot"), to: directory.appending(new))
             }
         }
-        let names = try NodeError.catching { try FileReading.names(in: directory) }
+        let names = try NodeError.catching { try FileReading.entryNames(in: directory) }
         // Delete the oldest automatic snapshots. Never delete the new snapshot, which can look oldest if the clock was
         // set back.
         for name in names.filter({ $0.contains("Z-before-") }).sorted().dropLast(Self.retentionCount) where name != new

@@ -7,7 +7,7 @@ import SystemPackage
 struct Host: Sendable {
     var layout = NodeLayout()
     var tools = ToolRunner()
-    var time: any TimeSource = SystemTime()
+    var time: any TimeSource = SystemClock()
     var printLine: @Sendable (String) -> Void = { Output.write($0 + "\n", to: STDOUT_FILENO) }
 
     var services: Services { Services(tools: tools) }

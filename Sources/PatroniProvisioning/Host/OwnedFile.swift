@@ -50,7 +50,7 @@ enum OwnedFile {
 
     /// Returns whether a directory is empty or missing. A directory that cannot be listed counts as non-empty.
     static func isEmptyOrMissing(_ directory: FilePath) -> Bool {
-        !FileReading.exists(directory) || (try? FileReading.names(in: directory))?.isEmpty == true
+        !FileReading.exists(directory) || (try? FileReading.entryNames(in: directory))?.isEmpty == true
     }
 
     /// Returns the mode of a directory for these readers. A file gets the same mode without the execute bits.

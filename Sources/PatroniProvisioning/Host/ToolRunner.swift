@@ -10,7 +10,7 @@ struct ToolRunner: Sendable {
 
     /// Returns a runner that executes commands as `user`.
     func running(as user: String) -> ToolRunner {
-        let home = SystemUser.named(user)?.home ?? "/"
+        let home = SystemUser.named(user)?.homeDirectory ?? "/"
         return ToolRunner(
             commandPrefix: commandPrefix + [
                 "setpriv", "--reuid", user, "--regid", user, "--init-groups", "env", "HOME=\(home)",
@@ -44,7 +44,7 @@ struct ToolRunner: Sendable {
     {
         do throws(ProgramError) {
             return try await ProgramRun(commandPrefix + command, environment: ["LC_ALL": "C"], input: input)
-                .result(by: SystemTime().now + limit)
+                .result(by: SystemClock().now + limit)
         } catch { throw NodeError("\(command.first ?? ""): \(error)") }
     }
 }

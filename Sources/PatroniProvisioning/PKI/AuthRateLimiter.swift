@@ -9,20 +9,20 @@ struct AuthRateLimiter: Sendable {
     static let maximumTrackedAddresses = 1024
     private static let failureRetention = Duration.seconds(600)
 
-    private var delays: [String: (length: Duration, end: Moment)] = [:]
+    private var lockoutByAddress: [String: (length: Duration, end: Moment)] = [:]
 
     func allows(_ address: String, at now: Moment) -> Bool {
-        delays[bucketKey(for: address)].map { now >= $0.end } ?? true
+        lockoutByAddress[bucketKey(for: address)].map { now >= $0.end } ?? true
     }
 
     mutating func recordFailure(_ address: String, at now: Moment) {
-        delays = delays.filter { now - $0.value.end < Self.failureRetention }
+        lockoutByAddress = lockoutByAddress.filter { now - $0.value.end < Self.failureRetention }
         let key = bucketKey(for: address)
-        let length = delays[key].map { min($0.length * 2, Self.maximumDelay) } ?? .seconds(1)
-        delays[key] = (length, now + length)
+        let length = lockoutByAddress[key].map { min($0.length * 2, Self.maximumDelay) } ?? .seconds(1)
+        lockoutByAddress[key] = (length, now + length)
     }
 
     private func bucketKey(for address: String) -> String {
-        delays[address] != nil || delays.count < Self.maximumTrackedAddresses ? address : "*"
+        lockoutByAddress[address] != nil || lockoutByAddress.count < Self.maximumTrackedAddresses ? address : "*"
     }
 }

@@ -35,7 +35,7 @@ struct LocalMember: Sendable {
         let dcsSettings = configuration.configurationForDCSClient(
             scope: configuration.scope ?? "", group: configuration.citus?.group)
         do throws(DCSError) {
-            let dcs = try DCSFactory.make(configuration: dcsSettings, isControl: true, time: time, logger: quiet)
+            let dcs = try DCSFactory.make(configuration: dcsSettings, isControlClient: true, time: time, logger: quiet)
             let read = await Result.of { () async throws(DCSError) in
                 try await dcs.readCluster(by: time.now + .seconds(10))
             }

@@ -69,7 +69,7 @@ struct SetupPreflight: Sendable {
     }
 
     private func requireNoExistingMember() async throws(NodeError) {
-        let names = (try? FileReading.names(in: layout.configurationDirectory)) ?? []
+        let names = (try? FileReading.entryNames(in: layout.configurationDirectory)) ?? []
         if let file = names.first(where: { $0.hasSuffix(".yml") || $0.hasSuffix(".yaml") }) {
             throw NodeError(
                 "\(layout.configurationDirectory)/\(file) configures a member already: if it is not in use, move it away first"

@@ -35,7 +35,7 @@ struct ModelDCSResponse<Value: Sendable>: Sendable {
 }
 
 /// The DCS server that a member's client uses.
-struct DCSLink {
+struct DCSServerSelection {
     static let serverCount = 3
 
     private(set) var serverIndex: Int
@@ -76,7 +76,7 @@ extension SimulationWorld {
         guard dcsFaults.hungServer == nil else { return }
         let leader = dcs.cluster.leader?.name
         let user = members.first { ($0.name == leader) == usedByLeader && $0.incarnation != nil } ?? members[0]
-        let number = user.incarnation?.dcsLink.serverIndex ?? user.index % DCSLink.serverCount
+        let number = user.incarnation?.dcsLink.serverIndex ?? user.index % DCSServerSelection.serverCount
         dcsFaults.hungServer = HungDCSServer(
             serverIndex: number, staleContents: dcs, raftTerm: dcsFaults.raftTerm, wasRaftLeader: wasRaftLeader,
             fault: fault)

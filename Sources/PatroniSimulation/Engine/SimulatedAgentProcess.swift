@@ -28,7 +28,7 @@ final class SimulatedAgentProcess {
     let postmasterExits: AsyncStream<Void>
     let postmasterExitContinuation: AsyncStream<Void>.Continuation
     /// The DCS server that this agent uses.
-    var dcsLink: DCSLink
+    var dcsLink: DCSServerSelection
     /// The agent's watch on the DCS.
     var watchStream = SimulatedWatchStream()
     /// The timings that the agent's DCS client uses.
@@ -54,7 +54,7 @@ final class SimulatedAgentProcess {
     init(number: Int, memberIndex: Int) {
         self.number = number
         self.memberIndex = memberIndex
-        dcsLink = DCSLink(member: memberIndex)
+        dcsLink = DCSServerSelection(member: memberIndex)
         (postmasterExits, postmasterExitContinuation) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
     }
 
@@ -138,9 +138,9 @@ private struct PendingWaitTable {
 
 /// An alarm that fires unless it is cancelled.
 struct SimulatedAlarm: AbandonableWait {
-    let ring: @Sendable () -> Void
+    let onFire: @Sendable () -> Void
 
-    func abandon() { ring() }
+    func abandon() { onFire() }
 }
 
 /// A suspended task of an agent that is waiting for the result of simulated I/O or a timer.

@@ -13,7 +13,7 @@ final class SimulatedConfigurationCache {
     /// ones.
     private var localConfigurationsByKey: [String: EffectiveConfiguration] = [:]
     private let loader = ConfigurationLoader(path: nil, environment: [:])
-    private let pathContext = PathResolutionContext(home: "/nowhere", workingDirectory: "/nowhere")
+    private let pathContext = PathResolutionContext(homeDirectory: "/nowhere", workingDirectory: "/nowhere")
 
     func localConfigurationValues(_ plan: SimulationPlan, _ member: Int, tags: JSONObject) -> JSONObject {
         let name = SimulatedMember.name(member).text

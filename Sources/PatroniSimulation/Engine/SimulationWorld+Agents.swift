@@ -35,7 +35,7 @@ extension SimulationWorld {
         ports.instance = AgentInstance(
             id: "\(incarnation.number)", hostBootAndDataDirectoryID: "\(index).\(members[index].rebootCount)",
             seniorityTimestamp: time.wallTime)
-        ports.leaseGuard = SimulatedGuard(world: self, incarnationID: incarnation.number)
+        ports.leaseGuard = SimulatedLeaseGuard(world: self, incarnationID: incarnation.number)
         if let spoil = plan.injectedBug {
             ports.dcs = FaultyDCS(inner: dcs, world: self, incarnationID: incarnation.number, bug: spoil)
             ports.server = FaultyServer(inner: server, bug: spoil).managedServer

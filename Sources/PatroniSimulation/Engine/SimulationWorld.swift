@@ -189,7 +189,7 @@ final class SimulationWorld: @unchecked Sendable {
         -> Int
     {
         let number = incarnation.allocateTicketNumber()
-        incarnation.registerWait(ticket: number, SimulatedAlarm(ring: ring))
+        incarnation.registerWait(ticket: number, SimulatedAlarm(onFire: ring))
         schedule(at: moment) { self.fireAlarm(of: incarnation, ticket: number) }
         return number
     }

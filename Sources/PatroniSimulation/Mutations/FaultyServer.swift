@@ -17,7 +17,7 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
     /// calls directly to the simulated server.
     var managedServer: ManagedServer {
         var server = ManagedServer(inner)
-        (server.monitor, server.postmaster, server.replication, server.synchronous) = (self, self, self, self)
+        (server.monitor, server.postmaster, server.replication, server.synchronousCommit) = (self, self, self, self)
         return server
     }
 

@@ -31,7 +31,7 @@ extension Mutation {
             return MutationResult(mutation: self, finding: .caught(seed: knownSeed, invariant.rawValue))
         }
         for seed in 1...UInt64(max(1, limit ?? self.seedLimit)) {
-            if let end, SystemTime().now >= end { return MutationResult(mutation: self, finding: .timedOut) }
+            if let end, SystemClock().now >= end { return MutationResult(mutation: self, finding: .timedOut) }
             guard let invariant = violatedInvariant(seed, blueprints) else { continue }
             return MutationResult(mutation: self, finding: .caught(seed: seed, invariant.rawValue))
         }

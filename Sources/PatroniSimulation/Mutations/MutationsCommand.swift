@@ -30,7 +30,7 @@ struct MutationsCommand: ParsableCommand {
     func run() throws {
         let known = try known.map { try MutationTable(in: FilePath($0)).revealingSeedsByMutation } ?? [:]
         let table = try write.map { try MutationTable(in: FilePath($0)) }
-        let end = budget.map { SystemTime().now + $0.duration }
+        let end = budget.map { SystemClock().now + $0.duration }
         let mutations = (all ? Mutation.all : Mutation.detectable).filter { only.map($0.name.contains) ?? true }
         let work = MutationQueue(mutations)
         try SimulationThreads.run(jobs) { [limit] in

@@ -6,7 +6,7 @@ import PatroniHA
 import PatroniPorts
 import PatroniSupport
 
-struct SimulatedGuard: LeaseGuard {
+struct SimulatedLeaseGuard: LeaseGuard {
     let world: SimulationWorld
     let incarnationID: Int
 

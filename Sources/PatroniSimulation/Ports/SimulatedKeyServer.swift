@@ -54,7 +54,7 @@ struct SimulatedKeyServer: KeyServer {
     /// Simulates a request to a hung DCS server: waits until the attempt times out, then switches to the next server.
     private func timeOutAndSwitchServer(_ own: SimulatedAgentProcess, by end: Moment) async {
         let server = own.dcsLink.serverIndex
-        let attemptDeadline = min(end, world.now + max(.seconds(1), (end - world.now) / DCSLink.serverCount))
+        let attemptDeadline = min(end, world.now + max(.seconds(1), (end - world.now) / DCSServerSelection.serverCount))
         await world.sleep(own, until: attemptDeadline)
         if !Task.isCancelled { own.dcsLink.switchServer(from: server) }
     }

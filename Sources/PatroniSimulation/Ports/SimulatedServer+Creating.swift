@@ -11,7 +11,7 @@ extension SimulatedServer {
     func bootstrap(_ settings: BootstrapSettings) async throws(JobFailure) {
         guard await cancellableDelay(.seconds(1)...(.seconds(3))) else { throw JobFailure("called off") }
         if isDiskStalled { throw JobFailure("initdb failed") }
-        try withFleet { fleet throws(ModelFailure) in try fleet.createDatabase(on: id, at: world.now) }
+        try withPostgresServers { fleet throws(ModelFailure) in try fleet.createDatabase(on: id, at: world.now) }
         try await start(.primary, timeout: .seconds(3600))
         let isPrimary = { world.postgresServers[id].phase == .primary }
         guard await waitUntil(time.now + .seconds(3600), { isPrimary() || !world.postgresServers[id].hasPostmaster }),
@@ -32,7 +32,7 @@ extension SimulatedServer {
     func removeDataDirectory() async throws(JobFailure) {
         await simulateDiskWrite(.milliseconds(50)...(.seconds(1)))
         try checkJobToken()
-        try withFleet { fleet throws(ModelFailure) in try fleet.removeData(on: id, at: world.now) }
+        try withPostgresServers { fleet throws(ModelFailure) in try fleet.removeData(on: id, at: world.now) }
         world.members[member].savedConfiguration = nil
     }
 
@@ -51,7 +51,7 @@ extension SimulatedServer {
     /// Takes a base backup and waits for it. Cancelling the task aborts the backup, but an agent crash does not.
     private func takeBaseBackup(from: ServerID) async throws(JobFailure) {
         if isDiskStalled { throw JobFailure("nothing can be written") }
-        try withFleet { fleet throws(ModelFailure) in try fleet.beginBaseBackup(on: id, at: world.now) }
+        try withPostgresServers { fleet throws(ModelFailure) in try fleet.beginBaseBackup(on: id, at: world.now) }
         let copy = world.beginBaseBackup(member, from: from)
         let isEnded = await waitUntil(time.now + .seconds(36_000)) {
             world.members[member].baseBackupID != copy

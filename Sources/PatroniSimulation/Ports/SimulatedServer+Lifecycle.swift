@@ -8,7 +8,7 @@ import PatroniPorts
 import PatroniSupport
 
 extension SimulatedServer {
-    func withFleet<Value>(_ body: (inout ModelPostgresServers) throws(ModelFailure) -> Value) throws(JobFailure)
+    func withPostgresServers<Value>(_ body: (inout ModelPostgresServers) throws(ModelFailure) -> Value) throws(JobFailure)
         -> Value
     {
         if incarnation.isDead { throw JobFailure("the agent is gone") }
@@ -36,9 +36,9 @@ extension SimulatedServer {
         let isCrashed = world.postgresServers[id].files?.state.isUnclean ?? false
         let takes = world.randomStartDuration(afterCrash: isCrashed)
         if role != .primary || !incarnation.knowsSynchronousStandbyNames {
-            try withFleet { fleet throws(ModelFailure) in try fleet.setSynchronousNames(nil, on: id, at: world.now) }
+            try withPostgresServers { fleet throws(ModelFailure) in try fleet.setSynchronousNames(nil, on: id, at: world.now) }
         }
-        try withFleet { fleet throws(ModelFailure) in try fleet.start(id, as: role, takes: takes, at: world.now) }
+        try withPostgresServers { fleet throws(ModelFailure) in try fleet.start(id, as: role, takes: takes, at: world.now) }
         world.trace.addToHash(world.now, .member(member), "started")
         incarnation.hasStartedServer = true
         let upstream = if case .standby(let server?) = role { " of \(world.postgresServers[server].name)" } else { "" }
@@ -108,7 +108,7 @@ extension SimulatedServer {
         world.invariantChecker.recordPromotionRequest(world, incarnation)
         let replay = isPromoting ? .zero : replayTime
         let takes = replay + world.randomPromotionDuration()
-        try withFleet { fleet throws(ModelFailure) in
+        try withPostgresServers { fleet throws(ModelFailure) in
             try fleet.promote(id, to: claim.newTimeline, takes: takes, at: world.now)
         }
         world.trace.addToHash(world.now, .member(member), "promoted")
@@ -196,6 +196,6 @@ extension SimulatedServer {
         try checkJobToken()
         let target = server(for: upstream)
         log("PostgreSQL follows \(upstream.member?.name.text ?? "nobody")")
-        try withFleet { fleet throws(ModelFailure) in fleet.follow(target, on: id, at: world.now) }
+        try withPostgresServers { fleet throws(ModelFailure) in fleet.follow(target, on: id, at: world.now) }
     }
 }

@@ -162,7 +162,7 @@ struct SimulatedServer: AllServerCapabilities {
         // configuration.
         let takes = world.random.duration(.zero...(.milliseconds(80)))
         let busy = world.random.chance(10) ? world.random.duration(.seconds(1)...(.seconds(40))) : .zero
-        try withFleet { fleet throws(ModelFailure) in
+        try withPostgresServers { fleet throws(ModelFailure) in
             try fleet.setSynchronousNames(text, on: id, takes: takes, busy: busy, at: world.now)
         }
         world.trace.addToHash(world.now, .member(member), named: text ?? "")

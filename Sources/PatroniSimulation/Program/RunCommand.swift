@@ -20,12 +20,12 @@ struct RunCommand: ParsableCommand {
     private static let runsPerProgressReport = 10_000
 
     func run() throws {
-        let time = SystemTime()
+        let time = SystemClock()
         let began = time.now
         let batch = SimulationBatch(simulationAtIndex, until: budget.map { began + $0.duration })
         func report(_ total: SimulationStatistics) {
             let line = total.summaryLine(
-                elapsedSeconds: (time.now - began).inSeconds, cpuSeconds: SystemTime.cpuTime.inSeconds)
+                elapsedSeconds: (time.now - began).inSeconds, cpuSeconds: SystemClock.cpuTime.inSeconds)
             Output.line(line)
         }
         // Report progress during the run, so that an interrupted run still has a result.
@@ -87,7 +87,7 @@ final class SimulationBatch: Sendable {
 
     private func takeNextSimulation() -> SimulationID? {
         state.withLock { state in
-            if state.nextRunIndex > 0, let deadline, SystemTime().now >= deadline { return nil }
+            if state.nextRunIndex > 0, let deadline, SystemClock().now >= deadline { return nil }
             guard let name = simulationAtIndex(state.nextRunIndex) else { return nil }
             state.nextRunIndex += 1
             return name

@@ -194,13 +194,13 @@ package struct DivergedWALPreserver: Sendable {
                 }
                 if !files.isEmpty { divergedWAL.preservedStartLSN = found?.startLSN }
                 do throws(FileError) {
-                    return try kept.dcs(
+                    return try kept.save(
                         divergedWAL, tableDefinitions: tables, in: place, copying: files, from: found?.wal.path ?? "",
                         jobToken: permission)
                 } catch {
                     divergedWAL.problems.append("its WAL was not kept: \(error)")
                     divergedWAL.preservedStartLSN = nil
-                    return try kept.dcs(
+                    return try kept.save(
                         divergedWAL, tableDefinitions: nil, in: place, copying: [], from: "", jobToken: permission)
                 }
             } catch {

@@ -21,7 +21,7 @@ package struct LossDecoderProgram {
         _ = nice(10)
         let score = open("/proc/self/oom_score_adj", O_WRONLY)
         if score >= 0 { Output.write("1000", to: score) }
-        let time = SystemTime()
+        let time = SystemClock()
         var (buffer, lastWrite) = ([UInt8](), time.now)
         DivergedWALDecoder.decode(directory) { event in
             let isOverdue = event == .keepAlive && time.now - lastWrite > .seconds(1)

@@ -59,7 +59,7 @@ struct LostWALRepository: Sendable {
 
     private var directories: [FilePath] {
         candidateRootDirectories.flatMap { root in
-            ((try? FileReading.names(in: root)) ?? []).filter { !$0.hasSuffix(Self.unfinishedSuffix) }.map {
+            ((try? FileReading.entryNames(in: root)) ?? []).filter { !$0.hasSuffix(Self.unfinishedSuffix) }.map {
                 root.appending($0)
             }
         }
@@ -71,7 +71,7 @@ struct LostWALRepository: Sendable {
         for root in candidateRootDirectories {
             do throws(FileError) {
                 try FileTree.create(root)
-                for name in try FileReading.names(in: root) where name.hasSuffix(Self.unfinishedSuffix) {
+                for name in try FileReading.entryNames(in: root) where name.hasSuffix(Self.unfinishedSuffix) {
                     try FileTree.remove(root.appending(name))
                 }
                 guard SystemInfo.isWritable(root) else { throw FileError("write to", root, Errno(EACCES)) }
@@ -83,7 +83,7 @@ struct LostWALRepository: Sendable {
 
     /// Stores the diverged WAL and its metadata in a new directory below `root`, and returns the record as it was
     /// stored. `files` lists the file names in `wal` and the number of bytes to copy from each.
-    func dcs(
+    func save(
         _ divergedWAL: DivergedWAL, tableDefinitions tables: CatalogSnapshotFiles?, in root: FilePath,
         copying files: [(name: String, count: Int)],
         from wal: FilePath,
@@ -155,7 +155,7 @@ struct LostWALRepository: Sendable {
                 divergedWAL.problems.append("its WAL was removed to make room (postgresql.lost_wal.size)")
                 try AtomicFile.write(
                     directory.appending(Self.metadataFileName), divergedWAL.json.text(.spaceAfterSeparators) + "\n")
-                for name in try FileReading.names(in: directory) where name != Self.metadataFileName {
+                for name in try FileReading.entryNames(in: directory) where name != Self.metadataFileName {
                     try FileTree.remove(directory.appending(name))
                 }
                 messages.append("removed the WAL in \(directory): there is more than postgresql.lost_wal.size allows")
@@ -165,7 +165,7 @@ struct LostWALRepository: Sendable {
     }
 
     private static func size(of directory: FilePath) -> Int {
-        ((try? FileReading.names(in: directory)) ?? []).reduce(0) {
+        ((try? FileReading.entryNames(in: directory)) ?? []).reduce(0) {
             $0 + FileReading.allocatedSize(of: directory.appending($1))
         }
     }

@@ -84,7 +84,7 @@ private final class PromisingPeers: PeerClient {
         node.store.line = .silent
         loop.leadership.heartbeats.startIfNeeded()
         try await rig.eventually("a heartbeat has carried /sync") {
-            loop.state.takeoverLists.allowances.isEarlyTakeoverPossible
+            loop.state.takeoverLists.writeDeadlines.isEarlyTakeoverPossible
         }
 
         peers.disconnect()

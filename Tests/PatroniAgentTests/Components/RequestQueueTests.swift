@@ -45,7 +45,7 @@ import Testing
         let queue = loop.state.requests
         let due = rig.time.wallTime + .seconds(3600)
         let restart = ScheduledRestart(at: ScheduledTime(due), request: RestartRequest(), postmasterStartTime: nil)
-        var observation = loop.leadership.observations.current()
+        var observation = loop.leadership.observationBuilder.current()
         var starts = 0
         #expect(queue.schedule(restart))
         #expect(!queue.schedule(restart))

@@ -17,7 +17,7 @@ import Testing
         Row(
             "a primary that lets only its agent not in keeps the key, and the reason says what to do",
             .primary.refusing, memory: { $0.wasPrimary() }, fires: "holding-the-lock/login-refused",
-            then: .settles(.loginRefused(leader: "alpha", .password))),
+            then: .settles(.agentConnectionRejected(leader: "alpha", .password))),
         Row(
             "a standby that does is promoted all the same", standby.refusing, fires: "holding-the-lock/promote",
             then: .begins(.promote)),
@@ -81,7 +81,7 @@ import Testing
             then: .settles(.following(leader: "alpha"))),
         Row(
             "a standby that lets only its agent not in streams on", .standby.refusing, fires: "following/login-refused",
-            then: .settles(.loginRefused(leader: "alpha", .password))),
+            then: .settles(.agentConnectionRejected(leader: "alpha", .password))),
         Row(
             "and is pointed to another leader", .standby.refusing, world: { $0.upstream = .needsReload },
             fires: "following/change-upstream", then: .begins(.follow(.member("alpha"), restart: false))),

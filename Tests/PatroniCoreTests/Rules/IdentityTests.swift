@@ -56,7 +56,7 @@ import Testing
             doing: [.writeInitializeKey(.ours), .acquireLeaderLock], then: .begins(.promote)),
         Row(
             "paused: nobody is named, nobody is stopped", newcomer.paused.with { $0.lastClusterWithLeader = nil },
-            fires: "leader-race/paused-standby", then: .settles(.notHealthiestWhilePaused)),
+            fires: "leader-race/paused-standby", then: .settles(.notPromotingInMaintenanceMode)),
     ]
 
     @Test(arguments: rows) func row(_ row: Row) { row.check() }

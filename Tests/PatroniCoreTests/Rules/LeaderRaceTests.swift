@@ -249,7 +249,7 @@ import Testing
         // Maintenance mode
         Row(
             "paused: no standby is promoted on its own", beta.paused, fires: "leader-race/paused-standby",
-            then: .settles(.notHealthiestWhilePaused)),
+            then: .settles(.notPromotingInMaintenanceMode)),
         Row(
             "paused: a running primary takes its key back", alpha.paused, fires: "leader-race/won-as-primary",
             doing: [.acquireLeaderLock], then: .settles(.acquiredLockAsPrimary)),

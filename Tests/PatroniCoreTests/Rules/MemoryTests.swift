@@ -21,7 +21,7 @@ import Testing
         memory.recordJobStart(.promote, at: .start)
         memory.recordJobEnd(.promote, .cancelled, at: .start, settings: ClusterSettings())
         memory.update(with: .crashedPrimary)
-        #expect(memory.ownTimeline == .predatesAgentAndUnread)
+        #expect(memory.ownTimeline == .predatesAgentWithUnknownID)
         memory.recordJobStart(.promote, at: .start)
         memory.update(with: .stoppedStandby)
         #expect(memory.ownTimeline == .promotionStarted, "it never became a primary")
@@ -82,7 +82,7 @@ import Testing
     @Test func `what a stopped primary runs on is its own until somebody sends it more`() {
         var memory = RuleState()
         memory.update(with: .crashedPrimary)
-        #expect(memory.ownTimeline == .predatesAgentAndUnread)
+        #expect(memory.ownTimeline == .predatesAgentWithUnknownID)
         let progress = StandbyProgress(received: nil, replayed: LSN(100))
         let alone = RunningServer(recovery: .standby(progress), timeline: Timeline(3), version: 150_018)
         var streaming = memory
@@ -97,7 +97,7 @@ import Testing
         var second = RuleState()
         second.role = .primary
         second.recordJobEnd(.demote(.immediate), .succeeded, at: .start, settings: ClusterSettings())
-        #expect(second.ownTimeline == .predatesAgentAndUnread)
+        #expect(second.ownTimeline == .predatesAgentWithUnknownID)
     }
 
     @Test func `a job that was called off may have done what it was for`() {

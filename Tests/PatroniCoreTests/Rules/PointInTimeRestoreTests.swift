@@ -10,7 +10,7 @@ import Testing
         Observation.standby.unlocked.server(.standby(timeline: 2, streaming: false)).begun(at: 50)
             .cluster { $0.status.leaderLSN = LSN(9_000_100) }
             .with {
-                $0.historyRowStartingTimeline?.reason = reason
+                $0.lastTimelineSwitch?.reason = reason
                 $0.lastClusterWithLeader = nil
             }
     }

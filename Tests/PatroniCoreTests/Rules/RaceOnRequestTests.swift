@@ -33,7 +33,7 @@ import Testing
             doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
             "paused: a candidate for later waits", beta.paused.asked(.switchover(to: "beta", at: later)),
-            fires: "leader-race/paused-standby", then: .settles(.notHealthiestWhilePaused)),
+            fires: "leader-race/paused-standby", then: .settles(.notPromotingInMaintenanceMode)),
         Row(
             "a candidate tagged nofailover is not promoted", beta.tagged("nofailover").asked(.failover(to: "beta")),
             fires: "leader-race/not-allowed", then: .settles(.taggedNoFailover)),

@@ -131,16 +131,16 @@ extension Observation {
 
     @Test func `an older version, a vanished key and an older timeline are rollbacks`() {
         #expect(
-            detector().hasSeenChangesMissing(from: Self.view(leader: "alpha", sync: "beta", version: 49, timeline: 2)))
-        #expect(detector().hasSeenChangesMissing(from: Self.view(leader: "alpha", sync: nil, version: 0, timeline: 2)))
-        #expect(detector().hasSeenChangesMissing(from: Self.view(leader: "alpha", sync: "gamma", version: 50)))
-        #expect(detector().hasSeenChangesMissing(from: Cluster()))
+            detector().hasSeenNewerState(than: Self.view(leader: "alpha", sync: "beta", version: 49, timeline: 2)))
+        #expect(detector().hasSeenNewerState(than: Self.view(leader: "alpha", sync: nil, version: 0, timeline: 2)))
+        #expect(detector().hasSeenNewerState(than: Self.view(leader: "alpha", sync: "gamma", version: 50)))
+        #expect(detector().hasSeenNewerState(than: Cluster()))
         var withoutConfiguration = Self.current
         withoutConfiguration.configuration = nil
-        #expect(detector().hasSeenChangesMissing(from: withoutConfiguration))
-        #expect(!detector().hasSeenChangesMissing(from: Self.current))
+        #expect(detector().hasSeenNewerState(than: withoutConfiguration))
+        #expect(!detector().hasSeenNewerState(than: Self.current))
         #expect(
-            !detector().hasSeenChangesMissing(from: Self.view(leader: "gamma", sync: "beta", version: 51, timeline: 3)))
+            !detector().hasSeenNewerState(than: Self.view(leader: "gamma", sync: "beta", version: 51, timeline: 3)))
     }
 
     @Test func `a rollback lasts until a leader has rewritten /sync`() {
@@ -148,7 +148,7 @@ extension Observation {
         var detector = detector(after: stale)
         #expect(detector.rollback?.syncBeforeRollback == Self.current.sync)
         #expect(detector.rollback?.formerLeaderLeaseEnd == .start + .seconds(30))
-        #expect(!detector.hasSeenChangesMissing(from: stale))
+        #expect(!detector.hasSeenNewerState(than: stale))
         detector.observe(
             Self.view(leader: "alpha", sync: "beta", version: 21), me: "beta", at: .start, ttl: .seconds(30))
         #expect(detector.rollback == nil)

@@ -16,14 +16,14 @@ extension Observation {
             }
             cluster.change("gamma") { $0.sealedFailoverStatus?.unreachableLeader = "alpha" }
         }.with { now in
-            now.sealing.unreachableLeader = "alpha"
-            now.sealing.haveAllStandbysHadTimeToDetectFailure = true
-            now.sealing.maySeal = true
+            now.sealedFailover.unreachableLeader = "alpha"
+            now.sealedFailover.haveAllStandbysHadTimeToDetectFailure = true
+            now.sealedFailover.maySeal = true
         }
     }
 
     fileprivate func sealing(_ change: (inout SealedFailoverView) -> Void) -> Observation {
-        with { change(&$0.sealing) }
+        with { change(&$0.sealedFailover) }
     }
 
     /// beta has sealed, and so has gamma.
@@ -102,11 +102,11 @@ extension Seal {
             fires: "sealed-failover/maintenance", then: .settles(.leaderUnreachable("alpha"))),
         Row(
             "gamma has not sealed yet", .sealed.gamma { $0.sealedFailoverStatus?.sealedTakeoverListVersion = nil },
-            fires: "sealed-failover/too-few-seals", then: .settles(.tooFewSeals(1, needed: 2))),
+            fires: "sealed-failover/too-few-seals", then: .settles(.tooFewSealedStandbys(1, needed: 2))),
         Row(
             "gamma has sealed on an older version",
             .sealed.gamma { $0.sealedFailoverStatus?.sealedTakeoverListVersion = KeyVersion(4) },
-            fires: "sealed-failover/too-few-seals", then: .settles(.tooFewSeals(1, needed: 2))),
+            fires: "sealed-failover/too-few-seals", then: .settles(.tooFewSealedStandbys(1, needed: 2))),
         Row(
             "beta may not lead", .sealed.with { $0.tags.values["nofailover"] = true },
             fires: "sealed-failover/not-allowed", then: .settles(.taggedNoFailover)),
@@ -156,7 +156,7 @@ extension Seal {
         Row(
             "another member has taken over in /sync",
             .unheard.cluster { $0.sync = SyncState(leader: "beta", standbys: ["gamma"], version: KeyVersion(6)) }
-                .with { $0.sealing.isReachableByAnyMember = true },
+                .with { $0.sealedFailover.isReachableByAnyMember = true },
             fires: "unheard-leader/replaced", then: .begins(.demote(.immediate))),
         Row(
             "it has taken over, has lost the key again, and synchronous mode has ended", .replaced(.off),

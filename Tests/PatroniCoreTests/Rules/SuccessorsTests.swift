@@ -37,20 +37,20 @@ extension Observation {
     /// beta, which like gamma hears nothing of alpha.
     fileprivate static var deserted: Observation {
         standby.missingAlpha.with { now in
-            now.sealing.unreachableLeader = "alpha"
-            now.sealing.haveAllStandbysHadTimeToDetectFailure = true
-            now.sealing.maySeal = true
+            now.sealedFailover.unreachableLeader = "alpha"
+            now.sealedFailover.haveAllStandbysHadTimeToDetectFailure = true
+            now.sealedFailover.maySeal = true
         }
     }
 
     /// beta has sealed, alone.
     fileprivate static var sealed: Observation {
-        deserted.with { ($0.sealing.seal, $0.sealing.isSealed) = (.against, true) }
+        deserted.with { ($0.sealedFailover.seal, $0.sealedFailover.isSealed) = (.against, true) }
     }
 
     /// alpha, the leader, which no member answers.
     fileprivate static var unheard: Observation {
-        primary.missingAlpha.with { $0.sealing.isReachableByAnyMember = false }
+        primary.missingAlpha.with { $0.sealedFailover.isReachableByAnyMember = false }
     }
 }
 

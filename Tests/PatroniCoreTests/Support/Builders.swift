@@ -192,7 +192,7 @@ extension Observation {
     /// Our history file says where our timeline, the second one, began.
     func begun(at switchpoint: UInt64, _ time: String? = nil) -> Observation {
         with {
-            $0.historyRowStartingTimeline = .init(
+            $0.lastTimelineSwitch = .init(
                 timeline: Timeline(1), switchpoint: LSN(switchpoint), reason: "no recovery target", time: time)
         }
     }

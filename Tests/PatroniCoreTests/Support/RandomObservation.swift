@@ -135,7 +135,7 @@ extension SeededRandom {
         now.watchdogProblem = maybe(10, "gone")
         if now.settings.isFailsafeModeEnabled { now.failsafe = failsafe() }
         if chance(30), let timeline = now.server.running?.timeline, timeline > Timeline(1) {
-            now.historyRowStartingTimeline = .init(
+            now.lastTimelineSwitch = .init(
                 timeline: Timeline(timeline.rawValue - 1), switchpoint: LSN(pick([50, 60])), reason: "")
         }
         return now

@@ -22,7 +22,7 @@ private enum Small {
                                         QuorumState(
                                             voters: voters, quorum: quorum, requiredConfirmations: count,
                                             synchronousStandbyNames: synchronous,
-                                            caughtUpStandbys: confirmed, desiredStandbys: active, desiredCount: wanted))
+                                            caughtUpStandbys: confirmed, desiredStandbys: active, desiredConfirmations: wanted))
                                 }
                             }
                         }
@@ -116,7 +116,7 @@ extension QuorumState {
             }
             #expect(steps < 8, "\(start)")
             #expect(state.voters == start.desiredStandbys && state.synchronousStandbyNames == start.desiredStandbys)
-            #expect(state.requiredConfirmations == min(start.desiredCount, start.desiredStandbys.count))
+            #expect(state.requiredConfirmations == min(start.desiredConfirmations, start.desiredStandbys.count))
             #expect(state.quorum == start.desiredStandbys.count - state.requiredConfirmations)
         }
     }
@@ -124,7 +124,7 @@ extension QuorumState {
     @Test func `the new primary's first state is safe, for old commits and for its own`() {
         var commits = 0
         Small.states { state in
-            guard state.isSafe, state.desiredStandbys.isEmpty, state.desiredCount == 1 else { return }
+            guard state.isSafe, state.desiredStandbys.isEmpty, state.desiredConfirmations == 1 else { return }
             let old = SyncState(
                 leader: "l", quorum: state.quorum, standbys: state.voters.sorted().map { MemberName($0) })
             for winner in Small.names + ["l"] {
@@ -159,7 +159,7 @@ extension QuorumState {
             voters: voters, quorum: quorum, requiredConfirmations: count, synchronousStandbyNames: names,
             caughtUpStandbys: confirmed ?? names,
             desiredStandbys: active,
-            desiredCount: wanted)
+            desiredConfirmations: wanted)
     }
 
     @Test func `a standby that is gone lowers the quorum: PostgreSQL first, then the key (HA-205)`() {

@@ -32,7 +32,7 @@ import Testing
             if isAway { continue }
             let (cluster, news) = model.seen()
             let wanted = predicted.words(cluster, keep: true)
-            let end = SystemTime().now + .seconds(60)
+            let end = SystemClock().now + .seconds(60)
             var seen: String?
             var heard = news
             repeat {
@@ -40,7 +40,7 @@ import Testing
                 heard = real.news()
                 if seen == wanted, heard == news { break }
                 try await Task.sleep(for: .milliseconds(50))
-            } while SystemTime().now < end
+            } while SystemClock().now < end
             guard seen == wanted, heard == news else {
                 Issue.record(
                     """

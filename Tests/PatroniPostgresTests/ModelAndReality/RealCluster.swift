@@ -57,7 +57,7 @@ final class RealCluster: Sendable {
             // As root, tests write what PostgreSQL's user must read.
             let owner = try #require(try FileOwnership.of(wal))
             for timeline in skipped {
-                _ = chown(HistoryFile.path(of: timeline, in: wal).string, owner.user, owner.group)
+                _ = chown(HistoryFile.path(of: timeline, in: wal).string, owner.userID, owner.groupID)
             }
             try await promote(member)
         case .follow(let name, let upstream): try await follow(try member(name), try member(upstream))

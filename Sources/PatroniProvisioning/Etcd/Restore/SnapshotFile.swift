@@ -93,7 +93,7 @@ struct SnapshotFile: Sendable {
             }
         }
         _ = try? server.send(SIGTERM)
-        _ = await server.waitForExit(by: SystemTime().now + .seconds(30))
+        _ = await server.waitForExit(by: SystemClock().now + .seconds(30))
         try OwnedFile.remove(data)
         return try result.get()
     }
