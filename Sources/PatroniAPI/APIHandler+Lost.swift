@@ -26,6 +26,10 @@ extension APIHandler {
         let lost =
             wantsChanges ? await backend.lostTransactions().map(\.json) : await backend.divergedWALRecords().map(\.json)
         return .json(
-            200, ["member": .string(publishedStatus.current.name.text), "lost": .array(lost.map(JSON.object)), "streams": true])
+            200,
+            [
+                "member": .string(publishedStatus.current.name.text), "lost": .array(lost.map(JSON.object)),
+                "streams": true,
+            ])
     }
 }

@@ -46,8 +46,11 @@ extension APIHandler {
     }
 
     func whyPage(_ request: ServerRequest) async -> ServerResponse {
-        let etcd = await EtcdReport.read(scope: publishedStatus.current.scope, by: publishedStatus.current.name, time: time)
-        let page = WhyPage(snapshot: publishedStatus.current, flightLog: await backend.flightLog(), now: time.wallTime, etcdReport: etcd)
+        let etcd = await EtcdReport.read(
+            scope: publishedStatus.current.scope, by: publishedStatus.current.name, time: time)
+        let page = WhyPage(
+            snapshot: publishedStatus.current, flightLog: await backend.flightLog(), now: time.wallTime,
+            etcdReport: etcd)
         guard request.prefersPlainText else { return .json(200, .object(page.json)) }
         return .page(200, "text/plain; charset=utf-8", Array(page.text(zone: LocalTimeZone.offset).utf8))
     }

@@ -21,7 +21,8 @@ final class APIHandler: RequestHandler {
     private let accessControl: Mutex<AccessControl>
 
     init(
-        publishedStatus: StatusHolder, backend: any APIBackend, settings: RestAPISettings, log: Logger, time: any TimeSource
+        publishedStatus: StatusHolder, backend: any APIBackend, settings: RestAPISettings, log: Logger,
+        time: any TimeSource
     ) {
         self.publishedStatus = publishedStatus
         self.backend = backend

@@ -102,7 +102,9 @@ struct Route: Sendable {
         let slash = UInt8(ascii: "/")
         let name = String(Substring(path.utf8.drop { $0 == slash }.prefix { $0 != slash }))
         if isStatusOnly(method) {
-            guard let route = routesByMethodAndPathSegment["GET"]?[name], route.isHealthCheck else { return healthCheckFallback }
+            guard let route = routesByMethodAndPathSegment["GET"]?[name], route.isHealthCheck else {
+                return healthCheckFallback
+            }
             return route
         }
         return routesByMethodAndPathSegment[method]?[name] ?? (method == "GET" ? healthCheckFallback : nil)

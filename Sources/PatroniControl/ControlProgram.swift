@@ -139,7 +139,9 @@ package enum ControlProgram {
     /// Whether the directory exists and contains a YAML file. Throws if this user cannot read it.
     private static func containsConfiguration(_ directory: FilePath) throws(ControlError) -> Bool {
         guard FileReading.exists(directory) else { return false }
-        let names = (try? FileReading.entryNames(in: directory))?.filter { $0.hasSuffix(".yml") || $0.hasSuffix(".yaml") }
+        let names = (try? FileReading.entryNames(in: directory))?.filter {
+            $0.hasSuffix(".yml") || $0.hasSuffix(".yaml")
+        }
         guard let names, names.allSatisfy({ access(directory.appending($0).string, R_OK) == 0 }) else {
             throw .failed(
                 "could not read the configuration in \"\(directory)\"\n"

@@ -75,7 +75,8 @@ package enum DCSFactory {
             let access = try KubernetesConnectionSettings.find(settings, environment: environment)
             let gateway = try KubernetesGateway(
                 connectionSettings: access, bypasses: settings.bypassesAPIService && !isControl,
-                retriableStatuses: settings.retriableHTTPStatusCodes, serverSelectionSeed: seed, time: time, logger: logger)
+                retriableStatuses: settings.retriableHTTPStatusCodes, serverSelectionSeed: seed, time: time,
+                logger: logger)
             return KubernetesDCS(
                 gateway: gateway, settings: settings, cluster: cluster,
                 namespace: access.namespace(settings), member: configuration.name, isControlClient: isControl,
@@ -95,7 +96,8 @@ package enum DCSFactory {
         case .etcd(let settings):
             return try leased { () throws(HTTPFailure) in
                 let gateway = try Etcd2Gateway(
-                    settings.withTLSAndEndpointDefaults(isControlClient: isControl), seed: seed, time: time, logger: logger)
+                    settings.withTLSAndEndpointDefaults(isControlClient: isControl), seed: seed, time: time,
+                    logger: logger)
                 return Etcd2Server(gateway, path: path, time: time)
             }
         case .etcd3(let settings):

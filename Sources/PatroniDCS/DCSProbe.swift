@@ -77,7 +77,8 @@ package enum DCSProbe {
                 access.credentials.bearerToken.flatMap(KubernetesServiceAccount.init(token:))
                 ?? KubernetesServiceAccount(namespace: namespace, name: "default")
             gateway = try KubernetesGateway(
-                connectionSettings: access, bypasses: false, retriableStatuses: settings.retriableHTTPStatusCodes, serverSelectionSeed: 0,
+                connectionSettings: access, bypasses: false, retriableStatuses: settings.retriableHTTPStatusCodes,
+                serverSelectionSeed: 0,
                 time: time,
                 logger: .silent)
         } catch { return .checkFailed(error) }

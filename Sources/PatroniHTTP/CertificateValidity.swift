@@ -34,7 +34,9 @@ package struct CertificateProblem: Sendable, Hashable, CustomStringConvertible {
         return found
     }
 
-    private static func certificateFiles(in local: AgentConfiguration) -> [(setting: String, file: FilePath, isBundle: Bool)] {
+    private static func certificateFiles(in local: AgentConfiguration) -> [(
+        setting: String, file: FilePath, isBundle: Bool
+    )] {
         var files: [(String, FilePath?, Bool)] = [
             ("restapi.certfile", local.restAPI.tls?.identity.certificateFile, false),
             ("restapi.cafile", local.restAPI.tls?.clientCAFile, true),

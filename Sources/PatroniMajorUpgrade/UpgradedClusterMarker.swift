@@ -83,7 +83,8 @@ extension UpgradeLayout {
     func rollBack(time: any TimeSource) async throws(JobFailure) {
         // Run the cleanup in its own task so that it completes even if the job was cancelled. In a cancelled task,
         // waits return immediately.
-        try await JobSubtask { () async throws(JobFailure) in try await removeNewCluster(time: time) }.waitUntilFinished()
+        try await JobSubtask { () async throws(JobFailure) in try await removeNewCluster(time: time) }
+            .waitUntilFinished()
     }
 
     private func removeNewCluster(time: any TimeSource) async throws(JobFailure) {

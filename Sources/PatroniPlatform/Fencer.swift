@@ -84,7 +84,8 @@ package final class Fencer: Sendable {
         // If /proc hides the postmaster's start time, pass 0. That value matches no process, so ``canKillPostmaster``
         // becomes false.
         setPostmaster(
-            FencerSharedMemory.PostmasterIdentity(pid: postmaster.pid, startTicksSinceBoot: postmaster.startTicksSinceBoot ?? 0))
+            FencerSharedMemory.PostmasterIdentity(
+                pid: postmaster.pid, startTicksSinceBoot: postmaster.startTicksSinceBoot ?? 0))
     }
 
     func setPostmaster(_ server: FencerSharedMemory.PostmasterIdentity) {
@@ -166,7 +167,9 @@ final class FencerSharedMemory: Sendable {
         return pid == 0 ? nil : PostmasterIdentity(pid: pid, startTicksSinceBoot: ticks)
     }
 
-    func setPostmaster(_ server: PostmasterIdentity) { cfencer_set_server(page, server.pid, server.startTicksSinceBoot) }
+    func setPostmaster(_ server: PostmasterIdentity) {
+        cfencer_set_server(page, server.pid, server.startTicksSinceBoot)
+    }
 
     var canKillPostmaster: Bool? {
         let response = cfencer_can_signal_server(page)
@@ -185,7 +188,8 @@ final class FencerSharedMemory: Sendable {
     var lastKill: Fencer.KillRecord? {
         var processes: Int32 = 0
         let at = cfencer_fenced_at(page, &processes)
-        return processes == 0 ? nil : Fencer.KillRecord(killedAt: Moment(nanoseconds: at), killedProcessCount: Int(processes))
+        return processes == 0
+            ? nil : Fencer.KillRecord(killedAt: Moment(nanoseconds: at), killedProcessCount: Int(processes))
     }
 
     func clearLastKill() { cfencer_acknowledge(page) }

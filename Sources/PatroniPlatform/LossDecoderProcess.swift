@@ -38,7 +38,8 @@ package final class LossDecoderProcess: Sendable {
 
     private init(_ directory: FilePath) throws(Failure) {
         guard Self.runningDecoderCount.load(ordering: .relaxed) < Self.maximumConcurrentDecoders else {
-            throw Failure(reason: "could not start the decoder: \(Self.maximumConcurrentDecoders) decoders are already running")
+            throw Failure(
+                reason: "could not start the decoder: \(Self.maximumConcurrentDecoders) decoders are already running")
         }
         guard let pipe = Pipe() else { throw Failure(reason: "could not start the decoder: \(Errno.last)") }
         let environment = getenv("LD_LIBRARY_PATH").map { ["LD_LIBRARY_PATH": String(cString: $0)] } ?? [:]

@@ -74,7 +74,8 @@ package struct ProgramRun: Sendable {
         do throws(SpawnError) {
             return try DetachedProcess.start(
                 path, Array(commandLine.dropFirst()),
-                environment: EnvironmentVariables.current.merging(environment) { $1 }, input: pipes.childStdinDescriptor,
+                environment: EnvironmentVariables.current.merging(environment) { $1 },
+                input: pipes.childStdinDescriptor,
                 output: pipes.childStdoutDescriptor, errorOutput: pipes.childStderrDescriptor)
         } catch { throw .notStarted(executable: executable, reason: "\(error.cause)") }
     }

@@ -28,7 +28,8 @@ package struct SystemUser: Sendable, Hashable {
         defer { buffer.deallocate() }
         guard call(&entry, buffer, size, &result) == 0, let found = result?.pointee else { return nil }
         return SystemUser(
-            id: found.pw_uid, name: String(cString: found.pw_name), homeDirectory: FilePath(String(cString: found.pw_dir)))
+            id: found.pw_uid, name: String(cString: found.pw_name),
+            homeDirectory: FilePath(String(cString: found.pw_dir)))
     }
 }
 

@@ -50,7 +50,8 @@ struct MaintenanceDaemon {
     /// Runs a job, or skips it if a `patroni` command holds the node's lock. A job that fails is retried after a
     /// minute.
     private mutating func attempt(_ job: Job, _ work: (inout Self) async throws(NodeError) -> Void) async {
-        guard nextRetryTimeByJob[job].map({ host.time.now >= $0 }) ?? true, let lock = NodeLock(host.layout.lockFile) else {
+        guard nextRetryTimeByJob[job].map({ host.time.now >= $0 }) ?? true, let lock = NodeLock(host.layout.lockFile)
+        else {
             return
         }
         defer { lock.release() }

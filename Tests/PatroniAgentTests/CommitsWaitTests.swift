@@ -19,7 +19,9 @@ import Testing
     private func set(_ names: String?, on database: LocalDatabase) async -> Bool {
         let end = soon()
         while time.now < end {
-            if (try? await database.server.synchronousCommit.setSynchronousNames(.managedByAgent(names), by: soon())) != nil {
+            if (try? await database.server.synchronousCommit.setSynchronousNames(.managedByAgent(names), by: soon()))
+                != nil
+            {
                 return true
             }
         }

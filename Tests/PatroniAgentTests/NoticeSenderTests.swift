@@ -57,6 +57,15 @@ private final class Webhook: RequestHandler {
         await server.stop(by: SystemClock().now + .seconds(2))
     }
 
+    @Test func `a connection error does not reveal the path of the webhook`() async throws {
+        let server = HTTPServer(handler: Webhook(refusals: 0), log: Logger(label: "test"))
+        try await server.apply(ServerOptions(listen: Endpoint(host: "127.0.0.1", port: 0)))
+        let url = "http://127.0.0.1:\(await server.port ?? 0)/hooks/secret"
+        await server.stop(by: SystemClock().now + .seconds(2))
+        let result = await sender(NotificationSettings(url: url)).post(notice, to: url, at: SystemClock().wallTime)
+        #expect(result == .retryableFailure("webhook: Connection refused"))
+    }
+
     @Test func `a program hears event, member, cluster and sentence`() async throws {
         let file = "/tmp/patroni-notice-\(SystemClock().now.nanoseconds)"
         defer { unlink(file) }

@@ -46,7 +46,8 @@ struct OwnPostgres {
             """
         let loader = ConfigurationLoader(path: nil, environment: ["PATRONI_CONFIGURATION": text])
         let keeper = try LayeredConfiguration(
-            loader: loader, loaded: try loader.load(), at: PathResolutionContext(homeDirectory: "/tmp", workingDirectory: "/tmp")
+            loader: loader, loaded: try loader.load(),
+            at: PathResolutionContext(homeDirectory: "/tmp", workingDirectory: "/tmp")
         )
         var logger = Logger(label: "contract")
         logger.logLevel = .critical

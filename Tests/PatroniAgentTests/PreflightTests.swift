@@ -70,7 +70,8 @@ import Testing
 
     @Test func `a data directory of somebody else, or of another version, is in the way`() {
         func access(_ user: UInt32, _ mode: UInt32) -> PreflightFinding {
-            Preflight.dataDirectoryPermissionsFinding("/d", FileOwnership(userID: user, groupID: 0, mode: mode), user: 5)
+            Preflight.dataDirectoryPermissionsFinding(
+                "/d", FileOwnership(userID: user, groupID: 0, mode: mode), user: 5)
         }
         #expect(access(5, 0o700).verdict == .ok)
         #expect(access(5, 0o2770).verdict == .warning)

@@ -39,7 +39,8 @@ import Testing
                 """
             let loader = ConfigurationLoader(path: nil, environment: ["PATRONI_CONFIGURATION": text])
             return try LayeredConfiguration(
-                loader: loader, loaded: loader.load(), at: PathResolutionContext(homeDirectory: "/tmp", workingDirectory: "/tmp")
+                loader: loader, loaded: loader.load(),
+                at: PathResolutionContext(homeDirectory: "/tmp", workingDirectory: "/tmp")
             )
         }
 

@@ -131,7 +131,9 @@ import Testing
         try await body(OfflineWALArchiver(files: ServerFiles(settings), binaries: programs, logger: testLogger))
     }
 
-    private func marks() throws -> [String] { try FileReading.entryNames(in: FilePath(data + "/pg_wal/archive_status")) }
+    private func marks() throws -> [String] {
+        try FileReading.entryNames(in: FilePath(data + "/pg_wal/archive_status"))
+    }
 
     @Test func `an archive that does not answer is not waited for again`() async throws {
         try await withWaitingFiles { archiving in

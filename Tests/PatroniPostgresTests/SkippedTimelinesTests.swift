@@ -39,7 +39,9 @@ import Testing
     private var names: [String] {
         ((try? FileReading.entryNames(in: FilePath(wal))) ?? []).filter { $0 != "archive_status" }.sorted()
     }
-    private var ready: [String] { ((try? FileReading.entryNames(in: FilePath(wal + "/archive_status"))) ?? []).sorted() }
+    private var ready: [String] {
+        ((try? FileReading.entryNames(in: FilePath(wal + "/archive_status"))) ?? []).sorted()
+    }
 
     private func withFolder(_ body: () throws -> Void) throws {
         defer { try? FileTree.remove(FilePath(wal)) }

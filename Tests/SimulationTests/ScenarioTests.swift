@@ -13,7 +13,8 @@ import Testing
 @Suite("Scenarios", .fewAtATime) struct ScenarioTests {
     private static let folder = FilePath(#filePath).parent.appending("Scenarios").string
 
-    static let files = ((try? FileReading.entryNames(in: FilePath(folder))) ?? []).filter { $0.hasSuffix(".txt") }.sorted()
+    static let files = ((try? FileReading.entryNames(in: FilePath(folder))) ?? []).filter { $0.hasSuffix(".txt") }
+        .sorted()
 
     @Test func `twenty questions are answered`() { #expect(Self.files.count >= 20) }
 

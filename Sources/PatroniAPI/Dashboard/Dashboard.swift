@@ -134,7 +134,8 @@ actor Dashboard {
         }
         pollPeers(snapshot)
         return DashboardView(
-            snapshot: snapshot, cluster: lastCluster, flightLog: log, peerStatusCache: peerStatusCache, writeReport: localWriteReport,
+            snapshot: snapshot, cluster: lastCluster, flightLog: log, peerStatusCache: peerStatusCache,
+            writeReport: localWriteReport,
             absentSinceByMember: absentMembers.absentSince,
             now: time.now, wallTime: time.wallTime, etcd: etcd
         ).fields

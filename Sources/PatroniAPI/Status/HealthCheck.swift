@@ -151,7 +151,9 @@ struct HealthCheck: Sendable {
     /// A leader is not ready if its PostgreSQL is down or unresponsive. Kubernetes then removes the pod from Services
     /// immediately, although its role label remains until the leader lock expires.
     func notReadyReason(_ query: Query = []) -> String? {
-        if leaderCheckResults.isLeader { return server.isRunning ? nil : "PostgreSQL of the leader is \(server.stateText)" }
+        if leaderCheckResults.isLeader {
+            return server.isRunning ? nil : "PostgreSQL of the leader is \(server.stateText)"
+        }
         if snapshot.state != .running { return "PostgreSQL is not running" }
         guard server.standbyProgress?.isStreaming == true else {
             return "PostgreSQL replication state is not streaming"

@@ -30,7 +30,9 @@ extension WhyPage {
         switch ruleState?.divergence {
         case .rewindFailed(let why)?: return ReportedMemberProblem(.needsReinit(why), of: snapshot.name)
         case .diverged?:
-            return snapshot.diagnosticConditions.rewindObstacle.map { ReportedMemberProblem("could not run pg_rewind: \($0)") }
+            return snapshot.diagnosticConditions.rewindObstacle.map {
+                ReportedMemberProblem("could not run pg_rewind: \($0)")
+            }
         default: return nil
         }
     }

@@ -73,7 +73,7 @@ final class NotificationSender: Notifier {
         }
     }
 
-    private enum DeliveryResult {
+    enum DeliveryResult: Equatable {
         case delivered
         case retryableFailure(String)
         /// A failure that is not retried, because another attempt would fail in the same way.
@@ -98,8 +98,8 @@ final class NotificationSender: Notifier {
         }
     }
 
-    /// Posts the notification to the webhook URL.
-    private func post(_ notice: OperatorNotification, to url: String, at: WallTime) async -> DeliveryResult {
+    /// Posts the notification to the webhook URL. A failure does not quote the URL, because its path is often a secret.
+    func post(_ notice: OperatorNotification, to url: String, at: WallTime) async -> DeliveryResult {
         var request = HTTPRequest(.post, url)
         request.headers = [("Content-Type", "application/json"), ("User-Agent", "Patroni/\(PatroniVersion.text)")]
         request.body = Array(notice.json(scope: scope, from: memberName, at: at).text().utf8)
@@ -115,7 +115,7 @@ final class NotificationSender: Notifier {
             let isTransient = status >= 500 || status == 408 || status == 429
             return isTransient ? .retryableFailure("status \(status)") : .permanentFailure("status \(status)")
         } catch {
-            return .retryableFailure("\(error)")
+            return .retryableFailure("\(error)".replacing(request.redactedURL, with: "webhook"))
         }
     }
 

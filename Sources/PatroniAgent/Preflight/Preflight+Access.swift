@@ -45,7 +45,9 @@ extension Preflight {
                 "the data directory is registered as \(cluster.version)/\(cluster.name): purging the package "
                     + "postgresql-\(cluster.version) deletes it", remedy: "run \"patroni unregister\" as root")
         }
-        if await offPool({ EtcdMembership.read(EtcdMembership.path(scope: localConfiguration.scope)) })?.isRemoved == true {
+        if await offPool({ EtcdMembership.read(EtcdMembership.path(scope: localConfiguration.scope)) })?.isRemoved
+            == true
+        {
             findings.append(
                 PreflightFinding(
                     "membership", .failure, EtcdMembership.removalMessage, remedy: EtcdMembership.removalHint))

@@ -23,7 +23,8 @@ extension Preflight {
         quiet.logLevel = .critical
         let dcs: any DCSClient
         do throws(DCSError) {
-            dcs = try DCSFactory.make(configuration: localConfiguration, isControlClient: true, time: time, logger: quiet)
+            dcs = try DCSFactory.make(
+                configuration: localConfiguration, isControlClient: true, time: time, logger: quiet)
         } catch { return ([PreflightFinding("store", .failure, error.description)] + (await commandFindings(nil)), "") }
         var found: Cluster?
         var findings: [PreflightFinding] = []
@@ -47,7 +48,8 @@ extension Preflight {
         let (rights, manifest) = Self.permissionFindings(
             await DCSProbe.checkPermissions(localConfiguration, time: time, by: deadline))
         findings += rights
-        if let leaves = await DCSProbe.consulAgentLeavesClusterWhenStopped(localConfiguration, time: time, by: deadline) {
+        if let leaves = await DCSProbe.consulAgentLeavesClusterWhenStopped(localConfiguration, time: time, by: deadline)
+        {
             findings.append(Self.consulFinding(agentLeavesWhenStopped: leaves))
         }
         switch await DCSProbe.compareClocks(localConfiguration, time: time, by: deadline) {
@@ -66,7 +68,8 @@ extension Preflight {
         return await offPool { [current] in
             ConfiguredCommand.findings(
                 current.local, standby: current.cluster.standbyCluster,
-                isBootstrapped: isInitialized || FileReading.exists(postgresSettings.dataDirectory.appending("PG_VERSION")))
+                isBootstrapped: isInitialized
+                    || FileReading.exists(postgresSettings.dataDirectory.appending("PG_VERSION")))
         }
     }
 
@@ -175,7 +178,8 @@ extension Preflight {
     private func clusterLocationFinding() async -> PreflightFinding? {
         let directory = await controlDataReader.inspect(by: time.now + .seconds(5))
         let places = AlternateLocationScanner(localConfiguration, time: time)
-        let home = ClusterDCSLocation.locateCluster(owning: directory, among: await places.scan(), me: localConfiguration.name)
+        let home = ClusterDCSLocation.locateCluster(
+            owning: directory, among: await places.scan(), me: localConfiguration.name)
         guard let text = home.operatorMessage(directory, configuredLocation: places.configuredLocation) else {
             return nil
         }

@@ -57,7 +57,9 @@ extension Preflight {
 
     /// The findings for the configured certificates. This property performs blocking disk I/O.
     var certificateFindings: [PreflightFinding] {
-        let named = EtcdCommonNameCheck.warning(localConfiguration.dcs).map { PreflightFinding("certificates", .warning, $0) }
+        let named = EtcdCommonNameCheck.warning(localConfiguration.dcs).map {
+            PreflightFinding("certificates", .warning, $0)
+        }
         return CertificateProblem.find(in: localConfiguration, at: time.wallTime).map { problem in
             PreflightFinding(
                 "certificates", problem.isOutsideValidityPeriod ? .failure : .warning, problem.description,

@@ -16,7 +16,8 @@ extension Preflight {
             }
         return Self.fencerAndWatchdogFinding(
             fencer: localConfiguration.fencerMode, watchdog: localConfiguration.watchdog.mode,
-            problem: LeaseGuards.problem(with: localConfiguration.watchdog, configuration.cluster), fencerObstacle: fencerObstacle)
+            problem: LeaseGuards.problem(with: localConfiguration.watchdog, configuration.cluster),
+            fencerObstacle: fencerObstacle)
     }
 
     /// Builds the finding about the fencer and the watchdog. `fencerObstacle` is the reason why the fencer could not

@@ -150,7 +150,8 @@ extension Preflight {
         if localConfiguration.flightRecord.isEnabled {
             places.append(("flight_record.path", localConfiguration.flightRecord.path.parent))
         }
-        let sockets = Parameters.text(postgresSettings.parameters["unix_socket_directories"] ?? "/var/run/postgresql") ?? ""
+        let sockets =
+            Parameters.text(postgresSettings.parameters["unix_socket_directories"] ?? "/var/run/postgresql") ?? ""
         for directory in sockets.split(separator: ",") {
             places.append(("unix_socket_directories", FilePath(String(directory.drop { $0 == " " }))))
         }
@@ -177,7 +178,8 @@ extension Preflight {
         let listen = localConfiguration.restAPI.listen
         let port = listen.port
         if let patroni = await LocalAgentProbe.fetchMemberIdentity(
-            at: listen, isTLS: localConfiguration.restAPI.tls != nil, client: localConfiguration.apiClient.tls, timeout: .seconds(2))
+            at: listen, isTLS: localConfiguration.restAPI.tls != nil, client: localConfiguration.apiClient.tls,
+            timeout: .seconds(2))
         {
             let name = patroni["name"]?.string ?? "?"
             if name == localConfiguration.name.text, patroni["scope"]?.string == localConfiguration.scope {

@@ -49,14 +49,18 @@ struct Preflight: Sendable {
     /// Returns the etcd status that the patroni-care service reports, if `patroni init` has set up etcd. etcd problems
     /// are only warnings, because separate DCS checks determine whether the member can start.
     private func etcdFindings() async -> [PreflightFinding] {
-        guard let report = await EtcdReport.read(scope: localConfiguration.scope, by: localConfiguration.name, time: time) else { return [] }
+        guard
+            let report = await EtcdReport.read(scope: localConfiguration.scope, by: localConfiguration.name, time: time)
+        else { return [] }
         return (report.summary.isEmpty ? [] : [.ok("etcd", report.summary)])
             + report.problems.map { PreflightFinding("etcd", .warning, $0) }
     }
 
     private var configurationFinding: PreflightFinding {
         let warnings = configuration.warnings
-        if warnings.isEmpty { return .ok("configuration", "cluster \(localConfiguration.scope), member \(localConfiguration.name)") }
+        if warnings.isEmpty {
+            return .ok("configuration", "cluster \(localConfiguration.scope), member \(localConfiguration.name)")
+        }
         return PreflightFinding("configuration", .warning, warnings.joined(separator: "; "))
     }
 

@@ -104,7 +104,8 @@ actor ClusterPathGuard: DCSClient {
             let (directory, places) = await searchAlternateLocations()
             let clusterLocation = ClusterDCSLocation.locateCluster(owning: directory, among: places, me: memberName)
             (isSearching, searchedAt) = (false, time.now)
-            response.resolve((clusterLocation, clusterLocation.operatorMessage(directory, configuredLocation: configuredLocation)))
+            response.resolve(
+                (clusterLocation, clusterLocation.operatorMessage(directory, configuredLocation: configuredLocation)))
         }
         return response
     }

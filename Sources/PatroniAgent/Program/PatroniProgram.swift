@@ -47,7 +47,9 @@ struct PatroniProgram: Sendable {
     }
 
     private func runAgent() async throws(StartFailure) -> Int32 {
-        let version = await offPool { [localConfiguration] in DataDirectoryVersion.read(localConfiguration.postgres.dataDirectory) }
+        let version = await offPool { [localConfiguration] in
+            DataDirectoryVersion.read(localConfiguration.postgres.dataDirectory)
+        }
         if let obstacle = version.flatMap(OldestSupportedVersion.unsupportedReason) { throw StartFailure(obstacle) }
         let signals = try signalStream()
         let guards = await LeaseGuards(localConfiguration, configuration.cluster, time: time)
@@ -58,7 +60,8 @@ struct PatroniProgram: Sendable {
         }
         ports.flightRecorder = recorder
         ports.notifier = NotificationSender(
-            localConfiguration.notifications, scope: localConfiguration.scope, memberName: localConfiguration.name, time: time,
+            localConfiguration.notifications, scope: localConfiguration.scope, memberName: localConfiguration.name,
+            time: time,
             logger: Logger(label: "patroni.notices"))
         let agent = Agent(ports: ports, configuration: configuration)
         let signalHandling = Task { await Self.handleSignals(signals, agent) }
@@ -146,10 +149,12 @@ struct PatroniProgram: Sendable {
         let dcs: any DCSClient
         do throws(DCSError) {
             dcs = try DCSFactory.make(
-                configuration: localConfiguration, isControlClient: false, time: time, logger: Logger(label: "patroni.dcs"))
+                configuration: localConfiguration, isControlClient: false, time: time,
+                logger: Logger(label: "patroni.dcs"))
         } catch { throw StartFailure(error.description) }
         var first = StatusSnapshot(
-            name: localConfiguration.name, scope: localConfiguration.scope, patroniVersion: PatroniVersion.text, serverObservedAt: time.now,
+            name: localConfiguration.name, scope: localConfiguration.scope, patroniVersion: PatroniVersion.text,
+            serverObservedAt: time.now,
             settings: configuration.cluster, nextCycleDueAt: time.now + configuration.cluster.loopWait)
         first.programVersion = .current
         let status = StatusHolder(first)
@@ -161,11 +166,13 @@ struct PatroniProgram: Sendable {
         } catch { throw StartFailure("ctl: \(error)") }
         let database = await DatabaseFactory.make(
             BaseComponents(
-                localConfiguration, cluster: configuration.cluster, time: time, logger: Logger(label: "patroni.postgresql"),
+                localConfiguration, cluster: configuration.cluster, time: time,
+                logger: Logger(label: "patroni.postgresql"),
                 guards: guards))
         let citus = try makeCitusDependencies(database)
         var ports = AgentPorts(
-            time: time, dcs: ClusterPathGuard(dcs, of: localConfiguration, time: time, logger: Logger(label: "patroni.dcs")),
+            time: time,
+            dcs: ClusterPathGuard(dcs, of: localConfiguration, time: time, logger: Logger(label: "patroni.dcs")),
             server: database.server, peers: members, callbacks: database.callbacks,
             logger: Logger(label: "patroni.ha"), status: status,
             host: SystemHost(

@@ -58,7 +58,9 @@ struct SystemHost: AgentHost {
     }
 
     func loadSeal(of member: MemberName, in directory: FilePath) async -> Seal? {
-        let text = await offPool(by: SystemClock().now + .seconds(1)) { try? FileReading.text(Self.sealFile(directory)) }
+        let text = await offPool(by: SystemClock().now + .seconds(1)) {
+            try? FileReading.text(Self.sealFile(directory))
+        }
         return (text ?? nil).flatMap { Seal($0, of: member) }
     }
 
@@ -78,7 +80,9 @@ struct SystemHost: AgentHost {
     /// Returns whether a marker file in the data directory records that this cluster has had other members. If the disk
     /// does not respond, the result is true.
     func hasHadOtherMembers(in directory: FilePath) async -> Bool {
-        await offPool(by: SystemClock().now + .seconds(1)) { FileReading.exists(Self.otherMembersMarkerFile(directory)) }
+        await offPool(by: SystemClock().now + .seconds(1)) {
+            FileReading.exists(Self.otherMembersMarkerFile(directory))
+        }
             ?? true
     }
 

@@ -23,7 +23,9 @@ package enum ConfigurationFiles {
     /// Returns the sorted paths of the YAML files in a directory.
     static func yamlFiles(in directory: FilePath) throws(ConfigurationError) -> [FilePath] {
         do throws(FileError) {
-            let names = try FileReading.entryNames(in: directory).filter { $0.hasSuffix(".yml") || $0.hasSuffix(".yaml") }
+            let names = try FileReading.entryNames(in: directory).filter {
+                $0.hasSuffix(".yml") || $0.hasSuffix(".yaml")
+            }
             return names.map { directory.appending($0) }.filter { (try? FileReading.kind($0)) == .file }
         } catch { throw ConfigurationError(error) }
     }

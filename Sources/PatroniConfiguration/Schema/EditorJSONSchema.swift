@@ -21,7 +21,9 @@ package enum EditorJSONSchema {
         for setting in Schema.dynamicSettings {
             root.add(["bootstrap", "dcs"] + setting.pathComponents, jsonSchema(for: setting), isDeclared: true)
         }
-        for path in Schema.unsupportedPaths + Schema.legacyPaths { root.add(pathComponents(path), [:], isDeclared: true) }
+        for path in Schema.unsupportedPaths + Schema.legacyPaths {
+            root.add(pathComponents(path), [:], isDeclared: true)
+        }
         for path in Schema.unsupportedPaths + Array(Schema.legacyDynamicNames.values).sorted() {
             root.add(["bootstrap", "dcs"] + pathComponents(path), [:], isDeclared: true)
         }
@@ -43,7 +45,9 @@ package enum EditorJSONSchema {
         return formatted(.object(document), indent: "") + "\n"
     }
 
-    private static func pathComponents(_ path: String) -> ArraySlice<String> { path.split(separator: ".").map(String.init)[...] }
+    private static func pathComponents(_ path: String) -> ArraySlice<String> {
+        path.split(separator: ".").map(String.init)[...]
+    }
 
     /// A mapping and the keys that it can contain.
     private struct Section {

@@ -134,6 +134,8 @@ extension EtcdClient {
     /// Refreshes the server addresses in the background if a refresh is due.
     func refreshMembersIfDue() {
         guard hosts.beginRefreshIfDue(at: time.now) else { return }
-        Task { hosts.useAdvertisedURLs(EtcdHosts.clientAddresses(await fetchEtcdMemberList(by: time.now + .seconds(3)))) }
+        Task {
+            hosts.useAdvertisedURLs(EtcdHosts.clientAddresses(await fetchEtcdMemberList(by: time.now + .seconds(3))))
+        }
     }
 }

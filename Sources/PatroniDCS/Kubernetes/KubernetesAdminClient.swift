@@ -23,7 +23,8 @@ package actor KubernetesAdminClient {
         guard case .kubernetes(let settings) = configuration.dcs else { return nil }
         let access = try KubernetesConnectionSettings.find(settings, environment: environment)
         gateway = try KubernetesGateway(
-            connectionSettings: access, bypasses: false, retriableStatuses: settings.retriableHTTPStatusCodes, serverSelectionSeed: 0,
+            connectionSettings: access, bypasses: false, retriableStatuses: settings.retriableHTTPStatusCodes,
+            serverSelectionSeed: 0,
             time: time,
             logger: logger)
         self.settings = settings

@@ -38,7 +38,9 @@ struct KubernetesCache: Sendable {
     /// object changed while the request was in progress, the newer version is kept. Otherwise the response is accepted
     /// even with an older resource version, because that means that the API server's etcd was restored from a backup.
     mutating func applyResponse(_ object: KubernetesObject, changeCountAtRequest: Int) -> Bool {
-        if changeCountAtLastUpdateByName[object.name, default: 0] > changeCountAtRequest { return updateIfNewer(object) }
+        if changeCountAtLastUpdateByName[object.name, default: 0] > changeCountAtRequest {
+            return updateIfNewer(object)
+        }
         if objects[object.name]?.isSameState(as: object) == true { return false }
         deletionVersionsByName[object.name] = nil
         recordChange(object.name)
@@ -96,7 +98,9 @@ struct KubernetesCache: Sendable {
             }
         }
         watchResumeVersion = list.version
-        deletionVersionsByName = deletionVersionsByName.filter { changeCountAtLastUpdateByName[$0.key, default: 0] > changeCountAtRequest }
+        deletionVersionsByName = deletionVersionsByName.filter {
+            changeCountAtLastUpdateByName[$0.key, default: 0] > changeCountAtRequest
+        }
         return hasMissedChange
     }
 

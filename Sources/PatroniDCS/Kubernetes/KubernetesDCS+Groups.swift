@@ -13,7 +13,9 @@ extension KubernetesDCS: CitusGroupReader {
         let labels = Set(
             caches.values.flatMap { $0.objects.values.compactMap { $0.labels[KubernetesNames.groupLabel] } })
         return Dictionary(
-            labels.compactMap(CitusGroup.parseGroupNumber).map { ($0, Cluster(keys: cachedSnapshot(ofCitusGroup: $0).keys)) },
+            labels.compactMap(CitusGroup.parseGroupNumber).map {
+                ($0, Cluster(keys: cachedSnapshot(ofCitusGroup: $0).keys))
+            },
             uniquingKeysWith: { first, _ in first })
     }
 

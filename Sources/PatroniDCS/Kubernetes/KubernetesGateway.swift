@@ -43,7 +43,8 @@ actor KubernetesGateway: DCSGateway {
     private var isClosed = false
 
     init(
-        connectionSettings: KubernetesConnectionSettings, bypasses: Bool, retriableStatuses: Set<Int>, serverSelectionSeed: Int,
+        connectionSettings: KubernetesConnectionSettings, bypasses: Bool, retriableStatuses: Set<Int>,
+        serverSelectionSeed: Int,
         time: any TimeSource,
         logger: Logger
     ) throws(DCSError) {
@@ -54,7 +55,10 @@ actor KubernetesGateway: DCSGateway {
         self.logger = logger
         servers = KubernetesServers(serviceAddress: connectionSettings.server, bypasses: bypasses)
         // Report an invalid certificate file at startup instead of on the first request.
-        do throws(HTTPFailure) { transports[connectionSettings.server] = try Self.transport(connectionSettings, connectionSettings.server, time) } catch {
+        do throws(HTTPFailure) {
+            transports[connectionSettings.server] = try Self.transport(
+                connectionSettings, connectionSettings.server, time)
+        } catch {
             throw DCSError(.denied, "kubernetes: \(error)")
         }
     }
@@ -263,7 +267,8 @@ actor KubernetesGateway: DCSGateway {
     private func updateServers(_ addresses: [KubernetesServers.Address]) {
         let before = servers.current
         servers.update(
-            addresses, certificateName: connectionSettings.expectedCertificateName, startingAt: serverSelectionSeed, at: time.now)
+            addresses, certificateName: connectionSettings.expectedCertificateName, startingAt: serverSelectionSeed,
+            at: time.now)
         if servers.current == before { return }
         logger.info("Selected new K8s API server endpoint \(servers.current.displayAddress)")
         dropConnections(to: before)

@@ -55,6 +55,7 @@ extension KubernetesResponse {
             errorStatus == .forbidden ? .denied : .unavailable,
             "kubernetes \(server.displayAddress): status \(status): \(reason)")
         // Status 403 (forbidden) and 429 (too many requests) guarantee that the request was not applied.
-        throw [403, 429].contains(status) ? .notApplied(failure, retryAfter: wait) : .outcomeUnknown(failure, retryAfter: wait)
+        throw [403, 429].contains(status)
+            ? .notApplied(failure, retryAfter: wait) : .outcomeUnknown(failure, retryAfter: wait)
     }
 }

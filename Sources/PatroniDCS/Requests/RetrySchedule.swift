@@ -39,7 +39,9 @@ struct RetrySchedule<Server: Sendable>: Sendable {
     /// first element of `attemptsPerServerByServerCount` applies if there is one server, the second if there are two,
     /// and so on. The last element applies to all larger clusters.
     init(attemptsPerServerByServerCount: [Int], isUrgent: Bool = true, by deadline: Moment) {
-        (self.attemptsPerServerByServerCount, self.isUrgent, self.deadline) = (attemptsPerServerByServerCount, isUrgent, deadline)
+        (self.attemptsPerServerByServerCount, self.isUrgent, self.deadline) = (
+            attemptsPerServerByServerCount, isUrgent, deadline
+        )
     }
 
     mutating func next(at now: Moment, isCancelled: Bool = false) -> Step {
@@ -68,7 +70,9 @@ struct RetrySchedule<Server: Sendable>: Sendable {
         remainingServers = servers[...]
         let count = max(1, servers.count)
         attemptTimeout = max(
-            .seconds(1), (deadline - now) / (count * attemptsPerServerByServerCount[min(count, attemptsPerServerByServerCount.count) - 1]))
+            .seconds(1),
+            (deadline - now)
+                / (count * attemptsPerServerByServerCount[min(count, attemptsPerServerByServerCount.count) - 1]))
     }
 
     /// Records the failure of the last step.

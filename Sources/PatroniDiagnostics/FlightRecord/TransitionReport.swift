@@ -19,7 +19,8 @@ extension CycleRecord {
         else { return nil }
         if leader != observation.me {
             // A replica that cannot reach the leader is not in a steady state, because a failover is about to begin.
-            return running.isPrimary || observation.sealedFailover.unreachableLeader == leader ? nil : .following(leader)
+            return running.isPrimary || observation.sealedFailover.unreachableLeader == leader
+                ? nil : .following(leader)
         }
         let mayLead = running.isPrimary || observation.settings.isStandbyCluster
         return mayLead && lastLeaderLockOutcome == .held && !actions.contains(.releaseLeaderLock) ? .leading : nil

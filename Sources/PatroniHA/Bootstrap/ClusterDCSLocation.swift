@@ -66,11 +66,14 @@ package enum ClusterDCSLocation: Sendable, Hashable {
         for location in locations {
             switch location.searchResult {
             case .unreachable(let failure):
-                if clusterLocation == .atConfiguredLocation { clusterLocation = .alternateLocationUnreachable(location, failure) }
+                if clusterLocation == .atConfiguredLocation {
+                    clusterLocation = .alternateLocationUnreachable(location, failure)
+                }
             case .cluster(let cluster):
                 guard isOwnCluster(cluster, directory) else { continue }
                 let isPaused = cluster.configuration?.values["pause"].flatMap(Tags.parseBoolean) ?? false
-                let isUnusedByOtherMembers = cluster.members.allSatisfy { $0.name == me } && [nil, me].contains(cluster.leader?.name)
+                let isUnusedByOtherMembers =
+                    cluster.members.allSatisfy { $0.name == me } && [nil, me].contains(cluster.leader?.name)
                 if !isPaused || !isUnusedByOtherMembers { return .atAlternateLocation(location) }
                 clusterLocation = .moved(from: location)
             }

@@ -179,7 +179,8 @@ enum RaceComparison {
         let isUpstreamStillSending =
             isReplicatingFromRemote(situation)
             || peer.response?.isReceivingWAL == true && !usesSynchronousReplication(situation)
-        guard isUpstreamStillSending, let position = peer.response?.position, situation.runningServer?.isStreaming == true,
+        guard isUpstreamStillSending, let position = peer.response?.position,
+            situation.runningServer?.isStreaming == true,
             !situation.hasElapsed(lessThan: situation.settings.loopWait, since: situation.ruleState.leaderLockFreeSince)
         else { return false }
         return situation.ownLSN.lag(behind: position) <= situation.settings.maximumLagOnFailover

@@ -191,7 +191,8 @@ package enum Reason: Sendable, Hashable, Codable {
     case cycleStepLimitExceeded
 
     private enum CodingKeys: String, CodingKey {
-        case leading, primaryWithoutLockWhilePaused = "leadingWithoutKeyWhilePaused", agentConnectionRejected = "loginRefused", following,
+        case leading, primaryWithoutLockWhilePaused = "leadingWithoutKeyWhilePaused", agentConnectionRejected =
+            "loginRefused", following,
             notStreaming, followingNobody
         case standbyLeading, standbyLeadingNotStreaming, followingStandbyLeader, followingOldStandbyLeader
         case becameStandbyLeaderByAcquiringLock = "standbyLeaderByAcquiring", becameStandbyLeaderWhileHoldingLock =
@@ -206,14 +207,17 @@ package enum Reason: Sendable, Hashable, Codable {
             reinitializingDiverged, reinitializingMissingWAL = "reinitializingWithoutLog"
         case copyingSlots, taggedNoFailover = "notAllowedToLead", watchdogUnusable = "withoutWatchdog",
             releasedLockWatchdogUnusable = "releasedWithoutWatchdog", olderTimeline, tooFarBehind
-        case primaryStillAlive, peerIsAhead, peerHasPriority, notPromotingInMaintenanceMode = "notHealthiestWhilePaused", backingOffAfterFailedPromotion =
+        case primaryStillAlive, peerIsAhead, peerHasPriority, notPromotingInMaintenanceMode =
+            "notHealthiestWhilePaused", backingOffAfterFailedPromotion =
             "backingOff", healthiestInLeaderRace = "healthiest", lostRace
         case lockAcquisitionOutcomeUnknown = "raceUndecided", yieldingToCandidate = "yieldingTo", notSynchronous,
             raceBackoff, notInFailsafeMap, mayHaveFailsafePromise =
             "mayHavePromised", boundByFailsafePromise = "promisedToWait"
         case tooFewVotes, leaderUnreachable = "leaderMissed", leaderReachableByOtherMember = "leaderHeard", sealed,
-            disconnectingFromFormerLeader = "leavesFormerLeader", tooFewSealedStandbys = "tooFewSeals", yieldingTakeover = "leavesTakeover"
-        case takingOverWithEnoughSealedStandbys = "enoughSeals", takingOverAsMostAdvancedReplica = "mostAdvancedSuccessor", alreadyLeaderInSyncKey =
+            disconnectingFromFormerLeader = "leavesFormerLeader", tooFewSealedStandbys = "tooFewSeals",
+            yieldingTakeover = "leavesTakeover"
+        case takingOverWithEnoughSealedStandbys = "enoughSeals", takingOverAsMostAdvancedReplica =
+            "mostAdvancedSuccessor", alreadyLeaderInSyncKey =
             "leadsInSync", promotedInSealedFailover = "promotedBySeals", demotingBecauseUnreachable =
             "unheard", demotingBecauseReplaced = "replaced", demotedWithoutLock = "demotedWithoutKey"
         case demotedByLosingRace, demotedAfterFailedLockRenewal = "demotedByFailedUpdate", demotedNotHealthiest,
@@ -310,7 +314,8 @@ extension Reason {
             .waitingForPrimaryInEmptyDCS:
             true
         case .dcsUnreachable, .dcsUnreachableLeaseValid, .continuingInFailsafe, .failsafeNotAccepted: true
-        case .leaderUnreachable, .leaderReachableByOtherMember, .sealed, .tooFewSealedStandbys, .takingOverWithEnoughSealedStandbys, .yieldingTakeover,
+        case .leaderUnreachable, .leaderReachableByOtherMember, .sealed, .tooFewSealedStandbys,
+            .takingOverWithEnoughSealedStandbys, .yieldingTakeover,
             .demotingBecauseUnreachable,
             .demotingBecauseReplaced,
             .takingOverAsMostAdvancedReplica:

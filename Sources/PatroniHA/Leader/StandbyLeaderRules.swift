@@ -63,6 +63,7 @@ enum StandbyLeaderRules {
 
     private static func steadyStateReason(_ situation: Situation) -> Reason {
         if situation.hasPerformed(.announceRole(.standbyLeader)) { return .becameStandbyLeaderWhileHoldingLock }
-        return situation.server.loginRefusal.map { Reason.agentConnectionRejected(leader: situation.me, $0) } ?? .standbyLeading
+        return situation.server.loginRefusal.map { Reason.agentConnectionRejected(leader: situation.me, $0) }
+            ?? .standbyLeading
     }
 }

@@ -32,11 +32,14 @@ package struct LeaderFailureDetector: Sendable, Hashable {
     package init() {}
 
     package mutating func recordHeartbeat(
-        from leader: MemberName, takeoverListVersion listVersion: KeyVersion?, at now: Moment, _ settings: ClusterSettings
+        from leader: MemberName, takeoverListVersion listVersion: KeyVersion?, at now: Moment,
+        _ settings: ClusterSettings
     ) {
         let end = now + settings.heartbeatPromiseDuration
         promisedNoTakeoverUntil = leader == self.leader ? max(promisedNoTakeoverUntil, end) : end
-        (self.leader, lastHeartbeatAt, lastHeartbeatTakeoverListVersion, probeResult) = (leader, now, listVersion, .notProbed)
+        (self.leader, lastHeartbeatAt, lastHeartbeatTakeoverListVersion, probeResult) = (
+            leader, now, listVersion, .notProbed
+        )
         (heartbeatSilenceTimeout, isLeaderFencedOnHeartbeatLoss) = (
             settings.effectiveSealedFailoverSilence, listVersion != nil && settings.takeoverListKey == .successors
         )

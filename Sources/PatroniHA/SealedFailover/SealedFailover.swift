@@ -83,7 +83,8 @@ enum SealedFailover {
         },
         Rule("leader-shows-itself", "It writes the list, so it lives, and decides itself whether it gives way.") {
             situation in
-            guard !situation.isSealed, !situation.observation.sealedFailover.maySeal, let leader = situation.leader else {
+            guard !situation.isSealed, !situation.observation.sealedFailover.maySeal, let leader = situation.leader
+            else {
                 return nil
             }
             return .endCycle(.leaderUnreachable(leader), again: .milliseconds(200))
@@ -140,7 +141,8 @@ enum SealedFailover {
         Rule("too-few-seals", "The standbys that have not sealed could still confirm a commit.") { situation in
             guard let quorum = situation.takeoverList?.quorum else { return nil }
             let count = sealedStandbys(situation).count + 1
-            return count > quorum ? nil : .endCycle(.tooFewSealedStandbys(count, needed: quorum + 1), again: .milliseconds(200))
+            return count > quorum
+                ? nil : .endCycle(.tooFewSealedStandbys(count, needed: quorum + 1), again: .milliseconds(200))
         },
         Rule("not-allowed", "A member tagged nofailover is never promoted, whatever it knows (HA-089).") { situation in
             situation.isEligibleForPromotion ? nil : .endCycle(.taggedNoFailover, again: .seconds(1))
@@ -196,7 +198,9 @@ enum SealedFailover {
         Rule("take-over", "Nothing that was acknowledged is missing here: replace the leader in /sync.") { situation in
             guard let sync = situation.cluster?.sync else { return nil }
             let members = (sealedStandbys(situation).map(\.name) + [situation.me]).sorted()
-            return .act(.takeOverInSealedFailover, because: .takingOverWithEnoughSealedStandbys(members, needed: sync.quorum + 1))
+            return .act(
+                .takeOverInSealedFailover,
+                because: .takingOverWithEnoughSealedStandbys(members, needed: sync.quorum + 1))
         },
     ]
 

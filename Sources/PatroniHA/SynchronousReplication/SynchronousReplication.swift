@@ -150,7 +150,8 @@ package struct SynchronousReplication: Sendable, Hashable {
             \.name.lowercasedApplicationName)
         let picked = Self.selectStandbys(view, stalled: stallDetector.stalled.union(unreachable))
         return countsVotes
-            ? nextStepInQuorumMode(view, QuorumGoal(view, picked)) : nextStepInPriorityMode(view, selectedStandbys: picked)
+            ? nextStepInQuorumMode(view, QuorumGoal(view, picked))
+            : nextStepInPriorityMode(view, selectedStandbys: picked)
     }
 
     private mutating func nextStepInPriorityMode(_ view: StepInput, selectedStandbys picked: [MemberName]) -> Step {

@@ -92,7 +92,8 @@ package final class HTTPTransport: Sendable {
         try await withCertificateFallback { connections in
             do throws(HTTPFailure) {
                 return .success(
-                    try await connections.perform(request, by: nioDeadline(deadline), maximumBody: maximumBody).buffered)
+                    try await connections.perform(request, by: nioDeadline(deadline), maximumBody: maximumBody).buffered
+                )
             } catch { return .failure(await addingCertificateRejectionReason(to: error, for: request)) }
         }.get()
     }
@@ -184,7 +185,7 @@ package struct HTTPStream: Sendable {
 extension HTTPRequest {
     /// The scheme, address and path, for use in messages. The query and user information are omitted because they can
     /// contain secrets.
-    var redactedURL: String {
+    package var redactedURL: String {
         let plain = url.prefix { $0 != "?" }
         guard let at = plain.lastIndex(of: "@"), let scheme = plain.firstRange(of: "://"), at > scheme.upperBound else {
             return String(plain)

@@ -26,7 +26,8 @@ struct TCPConnector: Sendable {
         var extended: NIODeadline { deadline + min(lookupAllowance, .now() - start) }
         var previousFailure: (any Error)?
         if !lookup.previousAddresses.isEmpty,
-            try await lookup.addresses(by: min(deadline, lookup.startedAt + Self.dnsWaitBeforeUsingCachedAddresses)) == nil
+            try await lookup.addresses(by: min(deadline, lookup.startedAt + Self.dnsWaitBeforeUsingCachedAddresses))
+                == nil
         {
             let end = extended
             do { return (try await open(lookup.previousAddresses, by: end), end) } catch { previousFailure = error }

@@ -33,7 +33,8 @@ struct ControlLayer {
             postmaster: ports.server.postmaster, time: ports.time, log: ports.logger)
         requestExecutor = RequestExecutor(
             postgres: state.postgres, jobs: state.jobs, jobRunner: services.jobRunner,
-            jobDispatcher: operations.jobDispatcher, requests: state.requests, observations: leadership.observationBuilder,
+            jobDispatcher: operations.jobDispatcher, requests: state.requests,
+            observations: leadership.observationBuilder,
             deletionCheck: services.deletionCheck, drill: failoverDrill, flightRecord: state.flightRecord,
             wakeUp: state.wakeUp, time: ports.time, log: ports.logger)
         scheduler = CycleScheduler(

@@ -19,7 +19,8 @@ struct CycleLayer {
     ) {
         clusterObserver = ClusterObserver(
             config: state.config, cluster: state.cluster, jobs: state.jobs, lease: state.lease,
-            leaseKeeper: leadership.leaseKeeper, applier: services.configApplier, rollback: leadership.dcsRollbackHandler,
+            leaseKeeper: leadership.leaseKeeper, applier: services.configApplier,
+            rollback: leadership.dcsRollbackHandler,
             failsafe: state.failsafe, takeoverLists: state.takeoverLists, leaderMonitor: status.leaderMonitor,
             walReceiver: status.walReceiver, dcs: ports.dcs, time: ports.time, log: ports.logger)
         cycleObserver = CycleObserver(

@@ -34,7 +34,8 @@ struct LeadershipLayer {
             dcs: ports.dcs, time: ports.time, log: ports.logger)
         lockClient = LeaderLockClient(
             config: state.config, cluster: state.cluster, lease: state.lease, publisher: status.publisher,
-            board: status.statusBoard, rollback: dcsRollbackHandler, syncPlanner: state.syncPlanner, takeoverLists: state.takeoverLists,
+            board: status.statusBoard, rollback: dcsRollbackHandler, syncPlanner: state.syncPlanner,
+            takeoverLists: state.takeoverLists,
             heartbeats: heartbeats, dcs: ports.dcs, peers: ports.peers, time: ports.time, log: ports.logger)
         leaseKeeper = LeaseKeeper(
             config: state.config, cluster: state.cluster, jobs: state.jobs, lease: state.lease, lockClient: lockClient,
@@ -48,11 +49,13 @@ struct LeadershipLayer {
         observationBuilder = ObservationBuilder(
             config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
             jobs: state.jobs, lease: state.lease, requests: state.requests, failsafe: state.failsafe,
-            seals: status.sealKeeper, suspension: suspension, duplicates: status.memberKeyGuard, walReceiver: status.walReceiver,
+            seals: status.sealKeeper, suspension: suspension, duplicates: status.memberKeyGuard,
+            walReceiver: status.walReceiver,
             leaseGuard: ports.leaseGuard, time: ports.time)
         failsafeService = FailsafeService(
             config: state.config, cluster: state.cluster, postgres: state.postgres, lease: state.lease,
-            leaseKeeper: leaseKeeper, failsafe: state.failsafe, observations: observationBuilder, publisher: status.publisher,
+            leaseKeeper: leaseKeeper, failsafe: state.failsafe, observations: observationBuilder,
+            publisher: status.publisher,
             board: status.statusBoard, wakeUp: state.wakeUp, peers: ports.peers, time: ports.time, log: ports.logger)
     }
 }

@@ -44,7 +44,8 @@ struct OperationLayer {
         upgradeCoordinator = UpgradeCoordinator(
             config: state.config, cluster: state.cluster, postgres: state.postgres, jobs: state.jobs,
             lease: state.lease, upgradePlan: services.upgradePlan, upgradeActivator: services.upgradeActivator,
-            lifecycle: postgresLifecycle, checkpointer: services.checkpointer, citusWorker: status.citusWorker, dcs: ports.dcs,
+            lifecycle: postgresLifecycle, checkpointer: services.checkpointer, citusWorker: status.citusWorker,
+            dcs: ports.dcs,
             upgrader: ports.server.upgrader, postmaster: ports.server.postmaster, monitor: ports.server.monitor,
             time: ports.time, log: ports.logger)
         jobDispatcher = JobDispatcher(

@@ -114,7 +114,9 @@ final class HeartbeatService {
         let isAcknowledged = writeDeadlines.isInContactWithAnyMember(at: now)
         if wereHeartbeatsAcknowledged, !isAcknowledged { wakeUp.wake(.heartbeatStatusChanged) }
         wereHeartbeatsAcknowledged = isAcknowledged
-        let deadlines = [writeDeadlines.nextStepChangeTime(after: now, me: me), writeDeadlines.inContactWithAnyMemberUntil]
+        let deadlines = [
+            writeDeadlines.nextStepChangeTime(after: now, me: me), writeDeadlines.inContactWithAnyMemberUntil,
+        ]
         return deadlines.compactMap { $0 }.filter { $0 > now }.reduce(nextHeartbeatAt, min)
     }
 

@@ -58,7 +58,9 @@ struct SuspensionState {
     /// Returns whether it is time to verify that PostgreSQL is still suspended. During a suspension, this is true once
     /// per heartbeat period.
     mutating func beginVerificationIfDue(at now: Moment) -> Bool {
-        guard isRequiredAndSignalSent, let last = suspensionVerifiedAt, now - last >= Heartbeat.period else { return false }
+        guard isRequiredAndSignalSent, let last = suspensionVerifiedAt, now - last >= Heartbeat.period else {
+            return false
+        }
         suspensionVerifiedAt = now
         return true
     }

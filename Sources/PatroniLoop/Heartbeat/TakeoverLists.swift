@@ -78,7 +78,8 @@ final class TakeoverLists {
     /// take over using a lost version of a list, and a successor of this leader cannot have written an older list.
     func revert(to restored: Cluster, requestedAt start: Moment) {
         let lists = [
-            (TakeoverList(restored.sync), writeDeadlines.forSyncKey), (restored.successors, writeDeadlines.forSuccessorsKey),
+            (TakeoverList(restored.sync), writeDeadlines.forSyncKey),
+            (restored.successors, writeDeadlines.forSuccessorsKey),
         ]
         for (list, allowance) in lists where list.version.precedes(allowance.takeoverList.version) {
             writeDeadlines.recordListWrite(list, .written(list.version), receivedAt: start)

@@ -141,7 +141,9 @@ package enum DataDirectoryRemoval {
     /// removal as unfinished.
     private static func removeContents(_ path: FilePath) throws(FileError) {
         let global = path.appending("global")
-        for name in try FileReading.entryNames(in: path) where name != "global" { try FileTree.remove(path.appending(name)) }
+        for name in try FileReading.entryNames(in: path) where name != "global" {
+            try FileTree.remove(path.appending(name))
+        }
         if try FileReading.kind(global, followsLinks: false) == .directory {
             for name in try FileReading.entryNames(in: global)
             where "global/\(name)" != IncompleteDataDirectory.removalMarker {

@@ -27,7 +27,8 @@ extension ActivitySample {
     init(postmaster: Int32, walDirectory: FilePath, sampledAt: Moment) {
         self.init(sampledAt: sampledAt, processes: [:], walSegments: [:])
         for child in ProcessTable.children(of: postmaster) { processes[child.pid] = Process(reading: child) }
-        for name in (try? FileReading.entryNames(in: walDirectory)) ?? [] where OfflineWALArchiver.isSegmentFileName(name) {
+        for name in (try? FileReading.entryNames(in: walDirectory)) ?? []
+        where OfflineWALArchiver.isSegmentFileName(name) {
             walSegments[name] = FileStamp(walDirectory.appending(name))
         }
     }

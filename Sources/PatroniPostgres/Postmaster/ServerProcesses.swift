@@ -135,7 +135,8 @@ extension Postmaster {
                 return PIDStatus.hasPostmasterChildTitle(entry.pid) && canSignal(entry.pid) && isOrphaned(entry)
             }
             return workingDirectory == directory
-                && (PIDStatus.hasPostmasterChildTitle(entry.pid) || PIDStatus.hasServerExecutable(entry.pid, programName))
+                && (PIDStatus.hasPostmasterChildTitle(entry.pid)
+                    || PIDStatus.hasServerExecutable(entry.pid, programName))
         }.compactMap { ProcessHandle(pid: $0.pid) }
     }
 

@@ -142,7 +142,8 @@ struct OfflineWALArchiver: Sendable {
         let (files, logger) = (files, logger)
         await offPool { () -> Void in
             do throws(FileError) {
-                for name in try FileReading.entryNames(in: files.archiveStatusDirectory) where !name.contains(".history.") {
+                for name in try FileReading.entryNames(in: files.archiveStatusDirectory)
+                where !name.contains(".history.") {
                     try DurableFile.remove(files.archiveStatusDirectory.appending(name))
                 }
             } catch { logger.error("\(error)") }

@@ -15,7 +15,8 @@ package struct Rewind: Sendable {
     let logger: Logger
     var time: any TimeSource = SystemClock()
 
-    package init(server: LocalServer, binaries: PostgresBinaries, logger: Logger, time: any TimeSource = SystemClock()) {
+    package init(server: LocalServer, binaries: PostgresBinaries, logger: Logger, time: any TimeSource = SystemClock())
+    {
         self.server = server
         self.binaries = binaries
         self.logger = logger

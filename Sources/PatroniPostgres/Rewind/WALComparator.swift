@@ -81,7 +81,8 @@ struct WALComparator {
         for timeline in timelines {
             let path = walDirectory.appending(range.segmentFileName(on: timeline, segmentSize: segment))
             let read = await offPool(by: deadline) {
-                try? FileReading.readRange(of: path, from: range.offsetInSegment(segmentSize: segment), count: range.count)
+                try? FileReading.readRange(
+                    of: path, from: range.offsetInSegment(segmentSize: segment), count: range.count)
             }
             if let bytes = read ?? nil, bytes.count == range.count { return bytes }
         }

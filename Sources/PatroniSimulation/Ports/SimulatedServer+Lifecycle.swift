@@ -8,7 +8,8 @@ import PatroniPorts
 import PatroniSupport
 
 extension SimulatedServer {
-    func withPostgresServers<Value>(_ body: (inout ModelPostgresServers) throws(ModelFailure) -> Value) throws(JobFailure)
+    func withPostgresServers<Value>(_ body: (inout ModelPostgresServers) throws(ModelFailure) -> Value)
+        throws(JobFailure)
         -> Value
     {
         if incarnation.isDead { throw JobFailure("the agent is gone") }
@@ -36,9 +37,13 @@ extension SimulatedServer {
         let isCrashed = world.postgresServers[id].files?.state.isUnclean ?? false
         let takes = world.randomStartDuration(afterCrash: isCrashed)
         if role != .primary || !incarnation.knowsSynchronousStandbyNames {
-            try withPostgresServers { fleet throws(ModelFailure) in try fleet.setSynchronousNames(nil, on: id, at: world.now) }
+            try withPostgresServers { fleet throws(ModelFailure) in
+                try fleet.setSynchronousNames(nil, on: id, at: world.now)
+            }
         }
-        try withPostgresServers { fleet throws(ModelFailure) in try fleet.start(id, as: role, takes: takes, at: world.now) }
+        try withPostgresServers { fleet throws(ModelFailure) in
+            try fleet.start(id, as: role, takes: takes, at: world.now)
+        }
         world.trace.addToHash(world.now, .member(member), "started")
         incarnation.hasStartedServer = true
         let upstream = if case .standby(let server?) = role { " of \(world.postgresServers[server].name)" } else { "" }

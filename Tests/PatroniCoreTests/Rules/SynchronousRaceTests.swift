@@ -112,7 +112,9 @@ import Testing
             fires: "leader-race/won-as-primary", doing: [.acquireLeaderLock], then: .settles(.acquiredLockAsPrimary)),
         Row(
             "paused: one whose standbys have given it up gets no key, though it was the first to ask",
-            alpha(.on, SyncState(leader: "gamma", standbys: [])).paused.with { $0.sealedFailover.isReplacedAsLeader = true },
+            alpha(.on, SyncState(leader: "gamma", standbys: [])).paused.with {
+                $0.sealedFailover.isReplacedAsLeader = true
+            },
             fires: "leader-race/paused-replaced-primary", then: .settles(.primaryWithoutLockWhilePaused)),
         Row(
             "a voter on a later timeline is ahead, however short its log",

@@ -22,7 +22,8 @@ private enum Small {
                                         QuorumState(
                                             voters: voters, quorum: quorum, requiredConfirmations: count,
                                             synchronousStandbyNames: synchronous,
-                                            caughtUpStandbys: confirmed, desiredStandbys: active, desiredConfirmations: wanted))
+                                            caughtUpStandbys: confirmed, desiredStandbys: active,
+                                            desiredConfirmations: wanted))
                                 }
                             }
                         }
