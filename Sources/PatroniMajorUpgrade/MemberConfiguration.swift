@@ -8,7 +8,7 @@ import PatroniSupport
 import SystemPackage
 
 struct MemberConfiguration: Sendable {
-    /// The member's server with its real paths and its old version.
+    /// The member's server before the upgrade, with its configured paths instead of those of a temporary server.
     let server: LocalServer
     let layout: UpgradeLayout
 

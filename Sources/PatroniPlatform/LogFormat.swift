@@ -44,7 +44,7 @@ struct LogRecord: Sendable {
 struct LogFormat: Sendable {
     private enum Part: Sendable {
         case literal(String)
-        case field(name: String, isLeft: Bool, isZero: Bool, width: Int, precision: Int?)
+        case field(name: String, isLeftAligned: Bool, isZeroPadded: Bool, width: Int, precision: Int?)
     }
 
     private let parts: [Part]
@@ -79,11 +79,11 @@ struct LogFormat: Sendable {
         guard text.first == "(", let end = text.firstIndex(of: ")") else { return nil }
         let name = String(text[text.index(after: text.startIndex)..<end])
         var rest = text[text.index(after: end)...]
-        var isLeft = false
-        var isZero = false
+        var isLeftAligned = false
+        var isZeroPadded = false
         while let flag = rest.first, "-0+ #".contains(flag) {
-            isLeft = isLeft || flag == "-"
-            isZero = isZero || flag == "0"
+            isLeftAligned = isLeftAligned || flag == "-"
+            isZeroPadded = isZeroPadded || flag == "0"
             rest.removeFirst()
         }
         func number() -> Int? {
@@ -98,7 +98,11 @@ struct LogFormat: Sendable {
             precision = min(number() ?? 0, 1000)
         }
         guard let type = rest.popFirst(), "sdifr".contains(type) else { return nil }
-        return (.field(name: name, isLeft: isLeft, isZero: isZero, width: width, precision: precision), rest)
+        return (
+            .field(
+                name: name, isLeftAligned: isLeftAligned, isZeroPadded: isZeroPadded, width: width, precision: precision
+            ), rest
+        )
     }
 
     /// Formats a record, without a trailing line break.
@@ -109,10 +113,11 @@ struct LogFormat: Sendable {
         for part in parts {
             switch part {
             case .literal(let text): out += text
-            case .field(let name, let isLeft, let isZero, let width, let precision):
+            case .field(let name, let isLeftAligned, let isZeroPadded, let width, let precision):
                 let text = record.value(name, dateFormat: dateFormat).map { self.text(of: $0, precision) } ?? ""
-                let padding = String(repeating: isZero && !isLeft ? "0" : " ", count: max(0, width - text.count))
-                out += isLeft ? text + padding : padding + text
+                let padding = String(
+                    repeating: isZeroPadded && !isLeftAligned ? "0" : " ", count: max(0, width - text.count))
+                out += isLeftAligned ? text + padding : padding + text
             }
         }
         return out

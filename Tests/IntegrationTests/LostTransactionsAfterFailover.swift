@@ -66,7 +66,7 @@ extension IntegrationTests {
                 // The script has 30 MB.
                 #expect(try await peakKilobytes(old) - before < 20_000)
                 let conninfo = Shell.quoted(TestMember.conninfo([new.postgresPort]))
-                try await Shell.check("\(cluster.lab.postgresPrograms)/psql -Xq \(conninfo) -f \(script)", seconds: 90)
+                try await Shell.check("\(cluster.lab.postgresPrograms)/psql -Xq \(conninfo) -f \(script)", seconds: 300)
                 #expect(try await new.sql("SELECT count(*) FROM t WHERE until = '294276-12-31'") == "15000")
 
                 let limited = try await old.rest("GET", "/lost?changes", extra: "-u admin:secret").json

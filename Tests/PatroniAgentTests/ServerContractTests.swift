@@ -29,8 +29,8 @@ import Testing
         _ = world.openDCS(0, ttl: .seconds(30), loopWait: .seconds(10))
         try world.postgresServers.createDatabase(on: ServerID(0), at: world.now)
         let contract = ServerContract(
-            server: ManagedServer(SimulatedServer(world: world, incarnationID: 0)),
-            time: SimulatedTime(world: world, incarnationID: 0),
+            server: ManagedServer(SimulatedServer(world: world, agentProcessID: 0)),
+            time: SimulatedTime(world: world, agentProcessID: 0),
             startTakes: .milliseconds(120))
         #expect(world.runUntilComplete { await contract.answer() } == ServerContract.answers)
     }

@@ -39,9 +39,9 @@ import Testing
             wanted.logical["l"]?.position = position
             try await two.catchUp(with: one)
             #expect(try await keep(wanted, two).slotsToCopy == ["l"])
-            let copy = try await LogicalSlotCopy.read(["l", "x"], from: one.endpoint, two.server, by: soon())
+            let copy = try await LogicalSlotStateFiles.read(["l", "x"], from: one.endpoint, two.server, by: soon())
             #expect(copy.slots.map(\.name) == ["l"] && copy.slots.first?.plugin == "pgoutput")
-            let horizons = try await LogicalSlotCopy.catalogXmins(
+            let horizons = try await LogicalSlotStateFiles.catalogXmins(
                 of: ["l", "x"], on: one.endpoint, two.server, by: soon())
             let horizon = TransactionID(
                 try await one.value("SELECT catalog_xmin FROM pg_replication_slots WHERE slot_name = 'l'"))

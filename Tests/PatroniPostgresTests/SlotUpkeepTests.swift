@@ -68,7 +68,7 @@ import Testing
             let positions = ["feed": try #require(LSN(created ?? ""))]
             // A base backup begins in a new WAL segment.
             try await two.clone(from: one)
-            let copy = try await LogicalSlotCopy.read(["feed"], from: one.endpoint, two.server, by: soon())
+            let copy = try await LogicalSlotStateFiles.read(["feed"], from: one.endpoint, two.server, by: soon())
             try copy.write(dataDirectory: two.server.files.dataDirectory)
             two.takeOwnership(of: ["pg_replslot/feed", "pg_replslot/feed/state"])
             try await two.startFollowing(one)

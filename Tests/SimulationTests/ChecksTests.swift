@@ -40,8 +40,8 @@ import Testing
         for index in 0...1 {
             let life = SimulatedAgentProcess(number: index, memberIndex: index)
             life.lease = .held(until: world.members[index].clock.localTime(atGlobal: world.now) + .seconds(10))
-            world.incarnations.append(life)
-            world.members[index].incarnation = life
+            world.agentProcesses.append(life)
+            world.members[index].agentProcess = life
         }
         world.invariantChecker.checkAfterStep(world)
         #expect(world.violation == nil)
@@ -115,7 +115,7 @@ import Testing
             dcs: .cluster(Cluster()), dataDirectory: .empty, server: .stopped)
         let verdict = RuleVerdict(
             decision: .act(.startJob(.promote), because: .promotedWhileHoldingLock), ruleName: "a/b")
-        world.invariantChecker.checkDecision(
+        DecisionInvariants.check(
             world, SimulatedAgentProcess(number: 0, memberIndex: 0), verdict, DecisionCycle(now, RuleState()))
         #expect(world.violation?.invariant == .maintenanceModeRespected)
     }
@@ -142,7 +142,7 @@ import Testing
         _ = try replicate(world)
         let life = SimulatedAgentProcess(number: 0, memberIndex: 1)
         if hasLease { life.lease = .held(until: world.members[1].clock.localTime(atGlobal: world.now) + .seconds(300)) }
-        world.members[1].incarnation = life
+        world.members[1].agentProcess = life
         let configuration: JSONObject = ["standby_cluster": .object(RemoteSite.standbyClusterSection)]
         world.mutateDCS { $0.put(ClusterKey.configuration, configuration.text()) }
         let session = world.dcs.grantSession(.seconds(300), at: world.now)

@@ -25,7 +25,11 @@ extension Preflight {
         do throws(DCSError) {
             dcs = try DCSFactory.make(
                 configuration: localConfiguration, isControlClient: true, time: time, logger: quiet)
-        } catch { return ([PreflightFinding("store", .failure, error.description)] + (await commandFindings(nil)), "") }
+        } catch {
+            return (
+                [PreflightFinding("store", .failure, error.description)] + (await configuredCommandFindings(nil)), ""
+            )
+        }
         var found: Cluster?
         var findings: [PreflightFinding] = []
         do throws(DCSError) {
@@ -56,12 +60,12 @@ extension Preflight {
         case .localClockAheadBy(let difference): findings.append(Self.clockSkewFinding(difference))
         case .sameHost, .unknown: break
         }
-        return (findings + (await commandFindings(found)), manifest)
+        return (findings + (await configuredCommandFindings(found)), manifest)
     }
 
     /// Checks that the configured commands can be executed, including commands in the dynamic configuration. If the DCS
     /// has no dynamic configuration or is unreachable, the locally saved copy is used.
-    func commandFindings(_ cluster: Cluster?) async -> [PreflightFinding] {
+    func configuredCommandFindings(_ cluster: Cluster?) async -> [PreflightFinding] {
         var current = configuration
         if let stored = cluster?.configuration { _ = try? current.adopt(stored) }
         let isInitialized = cluster.map { $0.initialize != .absent } ?? false

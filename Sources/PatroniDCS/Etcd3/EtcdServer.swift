@@ -66,7 +66,7 @@ struct EtcdServer: KeyServer {
         let request = EtcdRequest.checkForChanges(under: path, afterRevision: revision)
         let json = try await gateway.call("kv/range", request, isUrgent: isUrgent, by: deadline).json
         return KeyChangeCheck(
-            hasNews: json["kvs"]?.array?.isEmpty == false, count: Int(json["count"]?.int64FromNumberOrString ?? 0),
+            hasNewerKeys: json["kvs"]?.array?.isEmpty == false, count: Int(json["count"]?.int64FromNumberOrString ?? 0),
             revision: EtcdHeader(json["header"])?.revision ?? 0)
     }
 

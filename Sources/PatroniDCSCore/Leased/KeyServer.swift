@@ -53,7 +53,7 @@ extension KeyServer {
     ) async throws(DCSError) -> KeyChangeCheck {
         let reading = try await read(isNewest: true, isUrgent: isUrgent, by: deadline)
         return KeyChangeCheck(
-            hasNews: reading.keys.values.contains { $0.version.number ?? 0 > revision }, count: reading.keys.count,
+            hasNewerKeys: reading.keys.values.contains { $0.version.number ?? 0 > revision }, count: reading.keys.count,
             revision: reading.revision)
     }
 }
@@ -64,9 +64,9 @@ package typealias SessionGrant = (id: String, validity: Duration, revision: Int6
 
 package typealias KeySnapshot = (keys: [String: StoredKey], revision: Int64)
 
-/// The result of a check for changes. `hasNews` is true if a key was written after the given revision. `count` is the
+/// The result of a check for changes. `hasNewerKeys` is true if a key was written after the given revision. `count` is the
 /// total number of keys.
-package typealias KeyChangeCheck = (hasNews: Bool, count: Int, revision: Int64)
+package typealias KeyChangeCheck = (hasNewerKeys: Bool, count: Int, revision: Int64)
 
 /// Operations that are applied atomically if one key meets a condition.
 package struct KeyWrite: Sendable, Hashable {

@@ -102,7 +102,7 @@ extension SessionKeyBackend {
             throw error
         }
         await restartWatchIfServerChanged()
-        guard !check.hasNews, check.count == keys.count, check.revision >= base, await server.dcsLeaderTerm == term
+        guard !check.hasNewerKeys, check.count == keys.count, check.revision >= base, await server.dcsLeaderTerm == term
         else {
             return nil
         }

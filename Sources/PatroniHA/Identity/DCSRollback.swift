@@ -48,7 +48,7 @@ package struct DCSRollbackDetector: Sendable, Hashable {
     /// The last seen version of the `config` key. A missing `config` key is evidence of a rollback until a leader
     /// re-creates it. The `initialize` key is less reliable, because any member can re-create it.
     private var configurationVersion: KeyVersion?
-    private var recordedTimeline: Timeline?
+    private var historyKeyTimeline: Timeline?
     private var newestTimeline: Timeline?
     private var systemIdentifier: SystemIdentifier?
     private var leader: MemberName?
@@ -59,62 +59,63 @@ package struct DCSRollbackDetector: Sendable, Hashable {
 
     /// Whether the DCS state `view` is older than what this member has already read or written. A true result proves a
     /// rollback only if `view` comes from a quorum read that started after this copy of the detector was made.
-    package func hasSeenNewerState(than view: Cluster) -> Bool {
+    package func hasSeenNewerState(than cluster: Cluster) -> Bool {
         // A missing `successors` key does not indicate a rollback, because a leader deletes that key when etcd is full.
         // Only an older version of the key indicates a rollback.
-        let successors = view.successors.version ?? successorsKeyVersion
-        let configuration = view.configuration?.version
-        return view.sync.version.precedes(lastSeenSync.version) || successors.precedes(successorsKeyVersion)
-            || configuration.precedes(configurationVersion) || view.newestTimeline < newestTimeline ?? Timeline(1)
-            || systemIdentifier != nil && view.initialize == .absent
+        let successors = cluster.successors.version ?? successorsKeyVersion
+        let configuration = cluster.configuration?.version
+        return cluster.sync.version.precedes(lastSeenSync.version) || successors.precedes(successorsKeyVersion)
+            || configuration.precedes(configurationVersion) || cluster.newestTimeline < newestTimeline ?? Timeline(1)
+            || systemIdentifier != nil && cluster.initialize == .absent
     }
 
     /// Records that the DCS was rolled back to `view`.
     ///
     /// If this member is the leader, `reclaimDeadline` is the time until which it can accept writes.
-    package mutating func recordRollback(to view: Cluster, at now: Moment, ttl: Duration, reclaimDeadline: Moment?) {
+    package mutating func recordRollback(to cluster: Cluster, at now: Moment, ttl: Duration, reclaimDeadline: Moment?) {
         // If the DCS is restored twice, keep the `/sync` value from before the first restore. The value seen between
         // the two restores came from a backup.
         let isSyncStale = rollback.map { $0.syncVersionInRestoredDCS == lastSeenSync.version } ?? false
         var new = DCSRollback(
             syncBeforeRollback: isSyncStale ? rollback?.syncBeforeRollback ?? lastSeenSync : lastSeenSync)
         new.systemIdentifier = rollback?.systemIdentifier ?? systemIdentifier
-        new.historyTimelineBeforeRollback = [recordedTimeline, rollback?.historyTimelineBeforeRollback].compactMap(
+        new.historyTimelineBeforeRollback = [historyKeyTimeline, rollback?.historyTimelineBeforeRollback].compactMap(
             \.self
         ).max()
         new.newestTimelineBeforeRollback = [newestTimeline, rollback?.newestTimelineBeforeRollback].compactMap(\.self)
             .max()
         new.leaderBeforeRollback = rollback?.leaderBeforeRollback ?? leader
-        if new.leaderBeforeRollback != nil, view.leaderName != new.leaderBeforeRollback {
+        if new.leaderBeforeRollback != nil, cluster.leaderName != new.leaderBeforeRollback {
             new.formerLeaderLeaseEnd = now + ttl
         }
-        (new.leaderInRestoredDCS, new.syncVersionInRestoredDCS) = (view.leaderName, view.sync.version)
+        (new.leaderInRestoredDCS, new.syncVersionInRestoredDCS) = (cluster.leaderName, cluster.sync.version)
         // Do not reclaim the leader lock if the DCS has a newer timeline, because another member was then promoted
         // after this member.
-        if view.newestTimeline <= newestTimeline ?? Timeline(1) { new.lockReclaimDeadline = reclaimDeadline }
+        if cluster.newestTimeline <= newestTimeline ?? Timeline(1) { new.lockReclaimDeadline = reclaimDeadline }
         self = DCSRollbackDetector()
         rollback = new
     }
 
-    package mutating func observe(_ view: Cluster, me: MemberName, at now: Moment, ttl: Duration) {
-        recordWrite(view.sync)
-        recordWrite(view.successors)
-        recordClaimedTimeline(view.newestTimeline)
-        recordedTimeline = view.timeline
-        configurationVersion = view.configuration?.version
-        systemIdentifier = view.initialize.systemIdentifier
+    package mutating func observe(_ cluster: Cluster, me: MemberName, at now: Moment, ttl: Duration) {
+        recordWrite(cluster.sync)
+        recordWrite(cluster.successors)
+        recordClaimedTimeline(cluster.newestTimeline)
+        historyKeyTimeline = cluster.timeline
+        configurationVersion = cluster.configuration?.version
+        systemIdentifier = cluster.initialize.systemIdentifier
         // Discard the rollback if the system identifier has changed. A new cluster with the same name, for example
         // after `patronictl remove`, is unrelated to the former cluster.
         if let systemIdentifier, systemIdentifier != rollback?.systemIdentifier ?? systemIdentifier { rollback = nil }
-        if view.leaderName != leader || leaderSince == nil { (leader, leaderSince) = (view.leaderName, now) }
+        if cluster.leaderName != leader || leaderSince == nil { (leader, leaderSince) = (cluster.leaderName, now) }
         guard let rollback, let leader, leader != me, !rollback.allowsReclaimingLock(from: leader, at: now) else {
             return
         }
         let isRewritten =
-            view.sync.version != rollback.syncVersionInRestoredDCS && view.sync.leader?.matches(leader) == true
+            cluster.sync.version != rollback.syncVersionInRestoredDCS && cluster.sync.leader?.matches(leader) == true
         let isAsBefore =
-            leader == rollback.leaderBeforeRollback && view.sync.unversioned == rollback.syncBeforeRollback.unversioned
-            && view.newestTimeline >= rollback.newestTimelineBeforeRollback ?? Timeline(1)
+            leader == rollback.leaderBeforeRollback
+            && cluster.sync.unversioned == rollback.syncBeforeRollback.unversioned
+            && cluster.newestTimeline >= rollback.newestTimelineBeforeRollback ?? Timeline(1)
         // Treat a leader lock that has lasted twice the `ttl` as held by a running leader. A lock that came only from
         // the backup would have expired within one `ttl`.
         let isRenewed = leaderSince.map { now - $0 > ttl * 2 } ?? false

@@ -50,10 +50,11 @@ enum IsolatedLeaderRules {
         situation.mayBeWritable && !situation.observation.sealedFailover.isReachableByAnyMember
     }
 
-    /// Returns the member that has replaced this leader. With asynchronous replication the fencer might already have
-    /// terminated PostgreSQL, but the leader lock must still be released.
+    /// Returns the member that has replaced this leader, or nil if there is none.
     private static func memberThatReplacedThisLeader(_ situation: Situation) -> MemberName? {
         guard let cluster = situation.cluster else { return nil }
+        // Check the assigned role instead of `mayBeWritable`. The leader lock must be released even if the fencer has
+        // already terminated PostgreSQL, which can happen with asynchronous replication.
         if situation.ruleState.role == .primary,
             let name = situation.observation.sealedFailover.replacementLeader
                 ?? cluster.memberThatReplaced(leader: situation.me, in: cluster.successors)

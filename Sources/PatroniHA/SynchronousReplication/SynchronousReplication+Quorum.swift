@@ -5,16 +5,16 @@ import PatroniClusterModel
 extension SynchronousReplication {
     /// Returns the next change to `/sync` or `synchronous_standby_names` that moves quorum commit towards `goal`.
     /// ``QuorumState`` determines the safe order of the changes.
-    mutating func nextStepInQuorumMode(_ view: StepInput, _ goal: QuorumGoal) -> Step {
-        let inForce = updateConfirmedVoters(view)
-        guard view.sync.leader?.matches(view.me) == true else {
+    mutating func nextStepInQuorumMode(_ input: StepInput, _ goal: QuorumGoal) -> Step {
+        let inForce = updateConfirmedVoters(input)
+        guard input.sync.leader?.matches(input.me) == true else {
             return stepToWriteSyncKey(
-                standbys: [], view,
-                because: view.sync.leader.map(SyncWriteReason.syncKeyNamesOtherLeader) ?? .synchronousModeEnabled)
+                standbys: [], input,
+                because: input.sync.leader.map(SyncWriteReason.syncKeyNamesOtherLeader) ?? .synchronousModeEnabled)
         }
-        let names = memberNamesByNormalizedName(view, inEffect: inForce)
+        let names = memberNamesByNormalizedName(input, inEffect: inForce)
         let state = QuorumState(
-            voters: Set(view.sync.standbys.map(\.lowercasedApplicationName)), quorum: view.sync.quorum,
+            voters: Set(input.sync.standbys.map(\.lowercasedApplicationName)), quorum: input.sync.quorum,
             requiredConfirmations: inForce.hasWildcard ? 0 : inForce.requiredConfirmations,
             synchronousStandbyNames: inForce.hasWildcard ? [] : Set(inForce.names.map(\.lowercasedApplicationName)),
             caughtUpStandbys: caughtUpStandbys,
@@ -24,32 +24,32 @@ extension SynchronousReplication {
             // If a change of `synchronous_standby_names` might still be pending, remove all standbys from `/sync`. The
             // pending value might give even weaker guarantees than the current one.
             guard let requestedStandbyNames, requestedStandbyNames.isEquivalent(to: inForce) else {
-                return stepToWriteSyncKey(standbys: [], view, because: .syncKeyDiffersFromPostgres)
+                return stepToWriteSyncKey(standbys: [], input, because: .syncKeyDiffersFromPostgres)
             }
-            return step(for: state.nextTransition(), view, goal, names)
+            return step(for: state.nextTransition(), input, goal, names)
         }
         // First resolve any pending write to `/sync` or pending change of `synchronous_standby_names`, because the next
         // step depends on the state that is in effect.
-        if hasPendingSyncKeyWrite { return .writeSyncKey(view.sync.unversioned, because: .invalidatingPendingWrite) }
+        if hasPendingSyncKeyWrite { return .writeSyncKey(input.sync.unversioned, because: .invalidatingPendingWrite) }
         if let requestedStandbyNames, !requestedStandbyNames.isEquivalent(to: inForce) {
             return .setSynchronousStandbyNames(requestedStandbyNames)
         }
         let desired = goal.synchronousStandbyNames(
             for: state.desiredStandbys.compactMap { names[$0] }, requiredConfirmations: state.achievableConfirmations)
-        if requestedStandbyNames == nil, !view.sync.standbys.isEmpty, !desired.isEquivalent(to: inForce) {
+        if requestedStandbyNames == nil, !input.sync.standbys.isEmpty, !desired.isEquivalent(to: inForce) {
             return .setSynchronousStandbyNames(inForce)
         }
         if state.hasDesiredStandbyNames, requestedStandbyNames == nil || !desired.isEquivalent(to: inForce) {
             return .setSynchronousStandbyNames(desired)
         }
-        return step(for: state.nextTransition(), view, goal, names)
+        return step(for: state.nextTransition(), input, goal, names)
     }
 
     private func step(
-        for transition: QuorumState.Transition, _ view: StepInput, _ goal: QuorumGoal, _ names: [String: MemberName]
+        for transition: QuorumState.Transition, _ input: StepInput, _ goal: QuorumGoal, _ names: [String: MemberName]
     ) -> Step {
         func sync(_ voters: Set<String>, _ quorum: Int) -> SyncState {
-            SyncState(leader: view.me, quorum: quorum, standbys: voters.compactMap { names[$0] }.sorted())
+            SyncState(leader: input.me, quorum: quorum, standbys: voters.compactMap { names[$0] }.sorted())
         }
         switch transition {
         case .writeSyncKey(let voters, let quorum):
@@ -67,19 +67,19 @@ extension SynchronousReplication {
     /// Records which standbys have caught up to the LSN at which `synchronous_standby_names` last changed (HA-183), and
     /// returns the effective setting. Every standby must catch up again after each change, because commits might have
     /// been acknowledged without that standby.
-    private mutating func updateConfirmedVoters(_ view: StepInput) -> SynchronousNames {
-        let inForce = namesCache.parse(view.status.standbyNames).subtractingConfirmations(
+    private mutating func updateConfirmedVoters(_ input: StepInput) -> SynchronousNames {
+        let inForce = namesCache.parse(input.status.standbyNames).subtractingConfirmations(
             forImpostors: namesUsedByOtherClients)
         if observedStandbyNames != inForce {
             observedStandbyNames = inForce
-            catchUpTarget = view.status.endOfWAL
+            catchUpTarget = input.status.endOfWAL
             caughtUpStandbys = []
         }
         let syncStates = inForce.method == .any ? ["quorum"] : ["sync", "potential"]
         for name in inForce.names {
-            let hasCaughtUp = view.status.streams.contains {
+            let hasCaughtUp = input.status.streams.contains {
                 $0.name.matches(name) && syncStates.contains($0.syncState)
-                    && ($0.confirmedLSN(forSynchronousCommit: view.status.synchronousCommitLevel) ?? .zero)
+                    && ($0.confirmedLSN(forSynchronousCommit: input.status.synchronousCommitLevel) ?? .zero)
                         >= catchUpTarget
             }
             if hasCaughtUp { caughtUpStandbys.insert(name.lowercasedApplicationName) }
@@ -87,10 +87,10 @@ extension SynchronousReplication {
         return inForce
     }
 
-    private func memberNamesByNormalizedName(_ view: StepInput, inEffect inForce: SynchronousNames) -> [String:
+    private func memberNamesByNormalizedName(_ input: StepInput, inEffect inForce: SynchronousNames) -> [String:
         MemberName]
     {
-        let known = inForce.names + view.sync.standbys + view.members.map(\.name)
+        let known = inForce.names + input.sync.standbys + input.members.map(\.name)
         return Dictionary(known.map { ($0.lowercasedApplicationName, $0) }, uniquingKeysWith: { $1 })
     }
 }

@@ -106,12 +106,12 @@ package struct SynchronousReplication: Sendable, Hashable {
     package init() {}
 
     /// Returns the next step.
-    package mutating func nextStep(_ view: StepInput) -> Step {
+    package mutating func nextStep(_ input: StepInput) -> Step {
         let found =
-            view.settings.useSlots
-            ? view.status.streams.filter { $0.isOtherClientUsingMemberName && $0.isStreaming } : []
+            input.settings.useSlots
+            ? input.status.streams.filter { $0.isOtherClientUsingMemberName && $0.isStreaming } : []
         namesUsedByOtherClients = found.map(\.name)
-        var members = view
+        var members = input
         if !found.isEmpty { members.status.streams.removeAll(where: \.isOtherClientUsingMemberName) }
         let step = nextStepIgnoringOtherClients(members)
         if case .setSynchronousStandbyNames(let names) = step {
@@ -121,63 +121,63 @@ package struct SynchronousReplication: Sendable, Hashable {
     }
 
     /// Returns the next step. `view` must not contain other clients that stream under a member's name.
-    private mutating func nextStepIgnoringOtherClients(_ view: StepInput) -> Step {
-        if let last = lastWrittenSyncKeyVersion?.number, let read = view.sync.version?.number, read < last {
+    private mutating func nextStepIgnoringOtherClients(_ input: StepInput) -> Step {
+        if let last = lastWrittenSyncKeyVersion?.number, let read = input.sync.version?.number, read < last {
             return .waitForStandbys
         }
-        guard view.settings.managesSynchronousStandbys else {
-            return view.sync.isEmpty && !(hasPendingSyncKeyWrite && hasAttemptedSyncKeyWrite)
+        guard input.settings.managesSynchronousStandbys else {
+            return input.sync.isEmpty && !(hasPendingSyncKeyWrite && hasAttemptedSyncKeyWrite)
                 ? .restoreConfiguredStandbyNames : .writeSyncKey(.none, because: .synchronousModeDisabled)
         }
         // Do not write `/sync` if another member has replaced this member there in a sealed failover. Overwriting the
         // key would lose commits.
-        if let leader = view.sync.leader, !leader.matches(view.me),
-            view.members.contains(where: {
-                $0.name.matches(leader) && $0.sealedFailoverStatus?.unreachableLeader == view.me
+        if let leader = input.sync.leader, !leader.matches(input.me),
+            input.members.contains(where: {
+                $0.name.matches(leader) && $0.sealedFailoverStatus?.unreachableLeader == input.me
             })
         {
             return .waitForStandbys
         }
-        stallDetector.update(view)
-        let countsVotes = view.settings.synchronousMode == .quorum || view.sync.quorum != 0
+        stallDetector.update(input)
+        let countsVotes = input.settings.synchronousMode == .quorum || input.sync.quorum != 0
         if countsVotes != wasQuorumMode {
             wasQuorumMode = countsVotes
             observedStandbyNames = nil
             caughtUpStandbys = []
         }
         // A standby that reports this leader as unreachable confirms nothing, even if it is still listed as streaming.
-        let unreachable = view.members.filter { $0.sealedFailoverStatus?.unreachableLeader == view.me }.map(
+        let unreachable = input.members.filter { $0.sealedFailoverStatus?.unreachableLeader == input.me }.map(
             \.name.lowercasedApplicationName)
-        let picked = Self.selectStandbys(view, stalled: stallDetector.stalled.union(unreachable))
+        let picked = Self.selectStandbys(input, stalled: stallDetector.stalled.union(unreachable))
         return countsVotes
-            ? nextStepInQuorumMode(view, QuorumGoal(view, picked))
-            : nextStepInPriorityMode(view, selectedStandbys: picked)
+            ? nextStepInQuorumMode(input, QuorumGoal(input, picked))
+            : nextStepInPriorityMode(input, selectedStandbys: picked)
     }
 
-    private mutating func nextStepInPriorityMode(_ view: StepInput, selectedStandbys picked: [MemberName]) -> Step {
-        let inForce = updateConfirmedStandbys(view)
-        if let leader = view.sync.leader {
-            if !leader.matches(view.me) {
-                return stepToWriteSyncKey(standbys: [], view, because: .syncKeyNamesOtherLeader(leader))
+    private mutating func nextStepInPriorityMode(_ input: StepInput, selectedStandbys picked: [MemberName]) -> Step {
+        let inForce = updateConfirmedStandbys(input)
+        if let leader = input.sync.leader {
+            if !leader.matches(input.me) {
+                return stepToWriteSyncKey(standbys: [], input, because: .syncKeyNamesOtherLeader(leader))
             }
         } else {
-            return stepToWriteSyncKey(standbys: [], view, because: .synchronousModeEnabled)
+            return stepToWriteSyncKey(standbys: [], input, because: .synchronousModeEnabled)
         }
-        let listed = view.sync.standbys
+        let listed = input.sync.standbys
         let kept = listed.filter { inForce.waitsFor($0) }
-        if kept != listed { return stepToWriteSyncKey(standbys: kept, view, because: .syncKeyDiffersFromPostgres) }
+        if kept != listed { return stepToWriteSyncKey(standbys: kept, input, because: .syncKeyDiffersFromPostgres) }
 
         let staying = listed.filter { name in picked.contains { $0.matches(name) } }
-        if staying != listed { return stepToWriteSyncKey(standbys: staying, view, because: .removingStandby) }
-        let desired = desiredStandbyNames(for: picked, view.settings)
+        if staying != listed { return stepToWriteSyncKey(standbys: staying, input, because: .removingStandby) }
+        let desired = desiredStandbyNames(for: picked, input.settings)
         if !desired.isEquivalent(to: inForce) || requestedStandbyNames != desired {
             return hasPendingSyncKeyWrite
-                ? stepToWriteSyncKey(standbys: staying, view, because: .invalidatingPendingWrite)
+                ? stepToWriteSyncKey(standbys: staying, input, because: .invalidatingPendingWrite)
                 : .setSynchronousStandbyNames(desired)
         }
 
         let ready = picked.filter { caughtUpStandbys.contains($0.lowercasedApplicationName) }
-        if ready.count != listed.count { return stepToWriteSyncKey(standbys: ready, view, because: .standbyCaughtUp) }
+        if ready.count != listed.count { return stepToWriteSyncKey(standbys: ready, input, because: .standbyCaughtUp) }
         return ready.count == picked.count ? .noChangeNeeded : .waitForStandbys
     }
 
@@ -211,25 +211,25 @@ package struct SynchronousReplication: Sendable, Hashable {
         return .waitingForAll(of: picked)
     }
 
-    func stepToWriteSyncKey(standbys: [MemberName], _ view: StepInput, because cause: SyncWriteReason) -> Step {
-        .writeSyncKey(SyncState(leader: view.me, standbys: standbys.sorted()), because: cause)
+    func stepToWriteSyncKey(standbys: [MemberName], _ input: StepInput, because cause: SyncWriteReason) -> Step {
+        .writeSyncKey(SyncState(leader: input.me, standbys: standbys.sorted()), because: cause)
     }
 
     /// Records which standbys have caught up since commits started waiting for them (HA-182), and returns the effective
     /// setting.
-    private mutating func updateConfirmedStandbys(_ view: StepInput) -> SynchronousNames {
-        let inForce = namesCache.parse(view.status.standbyNames).subtractingConfirmations(
+    private mutating func updateConfirmedStandbys(_ input: StepInput) -> SynchronousNames {
+        let inForce = namesCache.parse(input.status.standbyNames).subtractingConfirmations(
             forImpostors: namesUsedByOtherClients)
         if observedStandbyNames != inForce {
             observedStandbyNames = inForce
-            catchUpTarget = view.status.endOfWAL
+            catchUpTarget = input.status.endOfWAL
             caughtUpStandbys.formIntersection(inForce.names.map(\.lowercasedApplicationName))
         }
         for name in inForce.names where inForce.waitsFor(name) {
-            let isListed = view.sync.leader?.matches(view.me) == true && view.sync.hasStandby(name)
-            let hasCaughtUp = view.status.streams.contains {
+            let isListed = input.sync.leader?.matches(input.me) == true && input.sync.hasStandby(name)
+            let hasCaughtUp = input.status.streams.contains {
                 $0.name.matches(name) && $0.syncState == "sync"
-                    && ($0.confirmedLSN(forSynchronousCommit: view.status.synchronousCommitLevel) ?? .zero)
+                    && ($0.confirmedLSN(forSynchronousCommit: input.status.synchronousCommitLevel) ?? .zero)
                         >= catchUpTarget
             }
             if isListed || hasCaughtUp { caughtUpStandbys.insert(name.lowercasedApplicationName) }

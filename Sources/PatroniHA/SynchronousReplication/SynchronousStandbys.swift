@@ -75,41 +75,41 @@ extension SynchronousReplication {
         var position: LSN
     }
 
-    /// Returns the configured number of synchronous standbys, best first (HA-178 to HA-181). With quorum commit, all
+    /// Selects up to `synchronous_node_count` standbys, best first (HA-178 to HA-181). With quorum commit, all
     /// eligible standbys are returned, because any of them can confirm a commit.
-    package static func selectStandbys(_ view: StepInput, stalled: Set<String> = []) -> [MemberName] {
-        let candidates = candidates(view)
+    package static func selectStandbys(_ input: StepInput, stalled: Set<String> = []) -> [MemberName] {
+        let candidates = candidates(input)
         // Measure the lag against the most advanced candidate or, if there is only one candidate, against the primary
         // (HA-180).
         let most = candidates.count > 1 ? candidates.map(\.position).max() : nil
-        let front = most ?? view.status.endOfWAL
+        let front = most ?? input.status.endOfWAL
         let able = candidates.filter { candidate in
-            guard let most = view.settings.maximumLagOnSyncNode else { return true }
+            guard let most = input.settings.maximumLagOnSyncNode else { return true }
             return candidate.position.lag(behind: front) <= most
         }
         let confirming = able.filter { !stalled.contains($0.name.lowercasedApplicationName) }
         // In strict mode, keep the stalled standbys if there are no others, because commits would block without a
         // standby anyway.
-        let chosen = confirming.isEmpty && view.settings.isSynchronousModeStrict ? able : confirming
+        let chosen = confirming.isEmpty && input.settings.isSynchronousModeStrict ? able : confirming
         let (leading, others) = (
             chosen.filter(\.isEligibleForPromotion).map(\.name),
             chosen.filter { !$0.isEligibleForPromotion }.map(\.name)
         )
-        let desired = view.settings.synchronousNodeCount
-        guard view.settings.synchronousMode == .quorum else { return Array((leading + others).prefix(desired)) }
+        let desired = input.settings.synchronousNodeCount
+        guard input.settings.synchronousMode == .quorum else { return Array((leading + others).prefix(desired)) }
         // Add standbys that are ineligible for promotion only if they are needed to reach the required count. Such a
         // standby could be the only one that has an acknowledged commit (HA-211).
-        let voters = leading + reconnectingStandbys(view, except: leading + others)
+        let voters = leading + reconnectingStandbys(input, except: leading + others)
         return voters + others.prefix(max(0, desired - voters.count))
     }
 
     /// Returns the running, previously synchronous members that are expected to reconnect to a newly started primary
     /// (HA-191).
-    private static func reconnectingStandbys(_ view: StepInput, except present: [MemberName]) -> [MemberName] {
-        guard let end = view.reconnectDeadline, view.now < end else { return [] }
-        let names = SynchronousNames(parsing: view.status.standbyNames)?.names ?? []
-        return view.members.filter { member in
-            (view.sync.standbys + names).contains { $0.matches(member.name) } && member.isRunning
+    private static func reconnectingStandbys(_ input: StepInput, except present: [MemberName]) -> [MemberName] {
+        guard let end = input.reconnectDeadline, input.now < end else { return [] }
+        let names = SynchronousNames(parsing: input.status.standbyNames)?.names ?? []
+        return input.members.filter { member in
+            (input.sync.standbys + names).contains { $0.matches(member.name) } && member.isRunning
                 && member.tags.canBeSynchronous
                 && member.isEligibleForPromotion && !present.contains(member.name)
         }
@@ -117,10 +117,10 @@ extension SynchronousReplication {
     }
 
     /// Returns the running members that stream from this server and can be synchronous, best first.
-    private static func candidates(_ view: StepInput) -> [Candidate] {
-        let members = view.members.filter { $0.isRunning && $0.tags.canBeSynchronous && !$0.name.matches(view.me) }
-        let streams = view.status.streams.filter {
-            $0.confirmedLSN(forSynchronousCommit: view.status.synchronousCommitLevel) != nil
+    private static func candidates(_ input: StepInput) -> [Candidate] {
+        let members = input.members.filter { $0.isRunning && $0.tags.canBeSynchronous && !$0.name.matches(input.me) }
+        let streams = input.status.streams.filter {
+            $0.confirmedLSN(forSynchronousCommit: input.status.synchronousCommitLevel) != nil
         }
         var candidates: [Candidate] = []
         for member in members where !isCascading(member, members, streams) {
@@ -129,7 +129,7 @@ extension SynchronousReplication {
                     name: member.name, priority: member.tags.syncPriority,
                     isEligibleForPromotion: member.isEligibleForPromotion,
                     syncState: $0.syncState,
-                    position: $0.confirmedLSN(forSynchronousCommit: view.status.synchronousCommitLevel) ?? .zero)
+                    position: $0.confirmedLSN(forSynchronousCommit: input.status.synchronousCommitLevel) ?? .zero)
             }
             // Use only the member's best replication connection, because a dead connection can remain listed for a
             // while together with the new connection.

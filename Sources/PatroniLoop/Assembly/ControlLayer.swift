@@ -15,7 +15,7 @@ struct ControlLayer {
         operations: OperationLayer
     ) {
         startup = Startup(
-            config: state.config, postgres: state.postgres, memory: state.memory, requests: state.requests,
+            config: state.config, postgres: state.postgres, ruleState: state.ruleState, requests: state.requests,
             leaseKeeper: leadership.leaseKeeper, leaseFile: status.leaseFile, failsafe: state.failsafe,
             seals: status.sealKeeper, stateFiles: services.stateFiles, postgresObserver: services.postgresObserver,
             flightRecord: state.flightRecord, lostWALReporter: status.lostWALReporter, instance: ports.instance,

@@ -24,7 +24,7 @@ struct CycleLayer {
             failsafe: state.failsafe, takeoverLists: state.takeoverLists, leaderMonitor: status.leaderMonitor,
             walReceiver: status.walReceiver, dcs: ports.dcs, time: ports.time, log: ports.logger)
         cycleObserver = CycleObserver(
-            config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
+            config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
             jobs: state.jobs, leaseKeeper: leadership.leaseKeeper, clusterObserver: clusterObserver,
             postgresObserver: services.postgresObserver, observations: leadership.observationBuilder,
             duplicates: status.memberKeyGuard, walReceiver: status.walReceiver, lifecycle: operations.postgresLifecycle,
@@ -50,7 +50,7 @@ struct CycleLayer {
             lease: state.lease, flightRecord: state.flightRecord, monitor: ports.server.monitor,
             notifier: ports.notifier, time: ports.time, log: ports.logger)
         cycleFinisher = CycleFinisher(
-            config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
+            config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
             jobs: state.jobs, leaseKeeper: leadership.leaseKeeper, heartbeats: leadership.heartbeats,
             board: status.statusBoard, publisher: status.publisher, checkpointer: services.checkpointer,
             slotMaintenance: slotMaintenance, upgradeCleanup: services.upgradeCleanup,
@@ -58,7 +58,7 @@ struct CycleLayer {
             observations: leadership.observationBuilder, notifications: notifications, stateFiles: services.stateFiles,
             syncReplication: leadership.syncReplication, applier: services.configApplier, time: ports.time)
         haCycle = HACycle(
-            config: state.config, postgres: state.postgres, memory: state.memory, jobs: state.jobs,
+            config: state.config, postgres: state.postgres, ruleState: state.ruleState, jobs: state.jobs,
             jobRunner: services.jobRunner, fencing: leadership.fencing, suspension: leadership.suspension,
             cycleObserver: cycleObserver, facts: factFetcher, actions: actionExecutor, cycleReporter: cycleReporter,
             cycleFinisher: cycleFinisher, upgradeCoordinator: operations.upgradeCoordinator, rules: ports.rules,

@@ -18,12 +18,12 @@ struct LeadershipLayer {
             config: state.config, jobs: state.jobs, lease: state.lease, takeoverLists: state.takeoverLists,
             flightRecord: state.flightRecord, leaseGuard: ports.leaseGuard, time: ports.time, log: ports.logger)
         suspension = SuspensionController(
-            config: state.config, memory: state.memory, jobs: state.jobs, lease: state.lease,
+            config: state.config, ruleState: state.ruleState, jobs: state.jobs, lease: state.lease,
             takeoverLists: state.takeoverLists, fencing: fencing, board: status.statusBoard,
             flightRecord: state.flightRecord, postmaster: ports.server.postmaster, time: ports.time,
             log: ports.logger)
         heartbeats = HeartbeatService(
-            config: state.config, cluster: state.cluster, memory: state.memory, lease: state.lease,
+            config: state.config, cluster: state.cluster, ruleState: state.ruleState, lease: state.lease,
             takeoverLists: state.takeoverLists, leaderMonitor: status.leaderMonitor, seals: status.sealKeeper,
             suspension: suspension, fencing: fencing, heartbeatFailures: state.heartbeatFailures,
             syncPlanner: state.syncPlanner, board: status.statusBoard, wakeUp: state.wakeUp, dcs: ports.dcs,
@@ -47,7 +47,7 @@ struct LeadershipLayer {
             heartbeats: heartbeats, board: status.statusBoard, wakeUp: state.wakeUp, dcs: ports.dcs,
             synchronous: ports.server.synchronousCommit, time: ports.time, log: ports.logger)
         observationBuilder = ObservationBuilder(
-            config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
+            config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
             jobs: state.jobs, lease: state.lease, requests: state.requests, failsafe: state.failsafe,
             seals: status.sealKeeper, suspension: suspension, duplicates: status.memberKeyGuard,
             walReceiver: status.walReceiver,

@@ -14,17 +14,18 @@ struct OperationLayer {
     init(ports: AgentPorts, state: StateLayer, status: StatusLayer, leadership: LeadershipLayer, services: ServiceLayer)
     {
         divergenceResolver = DivergenceResolver(
-            config: state.config, cluster: state.cluster, memory: state.memory, postmaster: ports.server.postmaster,
+            config: state.config, cluster: state.cluster, ruleState: state.ruleState,
+            postmaster: ports.server.postmaster,
             rewinder: ports.server.rewinder, time: ports.time, log: ports.logger)
         postgresLifecycle = PostgresLifecycle(
-            config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
+            config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
             lease: state.lease, observations: leadership.observationBuilder, suspension: leadership.suspension,
             syncReplication: leadership.syncReplication, syncPlanner: state.syncPlanner, publisher: status.publisher,
             walReceiver: status.walReceiver, divergence: divergenceResolver, citusWorker: status.citusWorker,
             postmaster: ports.server.postmaster, replication: ports.server.replication, slots: ports.server.slots,
             callbacks: ports.callbacks, time: ports.time)
         promoter = Promoter(
-            config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
+            config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
             jobs: state.jobs, lease: state.lease, leaseKeeper: leadership.leaseKeeper,
             takeoverLists: state.takeoverLists, heartbeats: leadership.heartbeats,
             syncReplication: leadership.syncReplication, syncPlanner: state.syncPlanner,
@@ -32,7 +33,8 @@ struct OperationLayer {
             dcs: ports.dcs, postmaster: ports.server.postmaster, replication: ports.server.replication,
             leaseGuard: ports.leaseGuard, callbacks: ports.callbacks, time: ports.time, log: ports.logger)
         demoter = Demoter(
-            memory: state.memory, lease: state.lease, leaseKeeper: leadership.leaseKeeper, shutdown: services.shutdown,
+            ruleState: state.ruleState, lease: state.lease, leaseKeeper: leadership.leaseKeeper,
+            shutdown: services.shutdown,
             checkpointer: services.checkpointer, postmaster: ports.server.postmaster, archiver: ports.server.archiver,
             callbacks: ports.callbacks, time: ports.time, log: ports.logger)
         provisioner = DataProvisioner(

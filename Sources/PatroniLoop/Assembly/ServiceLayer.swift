@@ -16,23 +16,23 @@ struct ServiceLayer {
 
     init(ports: AgentPorts, state: StateLayer, status: StatusLayer, leadership: LeadershipLayer) {
         configApplier = ConfigurationApplier(
-            config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
+            config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
             lease: state.lease, leaseKeeper: leadership.leaseKeeper, requests: state.requests, dcs: ports.dcs,
             configurator: ports.server.configuration, leaseGuard: ports.leaseGuard, callbacks: ports.callbacks,
             notifier: ports.notifier, statusHolder: ports.status, host: ports.host, time: ports.time, log: ports.logger)
         stateFiles = StateFiles(
-            config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
+            config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
             jobs: state.jobs, lease: state.lease, host: ports.host, time: ports.time, log: ports.logger)
         postgresObserver = PostgresObserver(
-            config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
+            config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
             jobs: state.jobs, requests: state.requests, leaseKeeper: leadership.leaseKeeper,
             suspension: leadership.suspension, monitor: ports.server.monitor, time: ports.time)
         jobRunner = JobRunner(
-            config: state.config, memory: state.memory, jobs: state.jobs, leaseKeeper: leadership.leaseKeeper,
+            config: state.config, ruleState: state.ruleState, jobs: state.jobs, leaseKeeper: leadership.leaseKeeper,
             board: status.statusBoard, flightRecord: state.flightRecord, lostWALReporter: status.lostWALReporter,
             stateFiles: stateFiles, wakeUp: state.wakeUp, time: ports.time, log: ports.logger)
         shutdown = ShutdownCoordinator(
-            cluster: state.cluster, postgres: state.postgres, memory: state.memory, jobs: state.jobs,
+            cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState, jobs: state.jobs,
             jobRunner: jobRunner, lease: state.lease, leaseKeeper: leadership.leaseKeeper,
             observations: leadership.observationBuilder, postgresObserver: postgresObserver,
             suspension: leadership.suspension, publisher: status.publisher, board: status.statusBoard,

@@ -9,7 +9,7 @@ struct StateLayer {
     let config: ActiveConfiguration
     let cluster: ClusterCache
     let postgres: PostgresStateCache
-    let memory: DecisionMemory
+    let ruleState: RuleStateHolder
     let jobs: JobStatus
     let requests: RequestQueue
     let rateLimiter: CycleRateLimiter
@@ -25,16 +25,16 @@ struct StateLayer {
         config = ActiveConfiguration(layered: configuration, host: ports.host, time: ports.time, log: ports.logger)
         cluster = ClusterCache()
         postgres = PostgresStateCache(at: ports.time.now)
-        memory = DecisionMemory()
+        ruleState = RuleStateHolder()
         jobs = JobStatus()
         requests = RequestQueue(wakeUp: wakeUp, host: ports.host, time: ports.time, log: ports.logger)
         rateLimiter = CycleRateLimiter(at: ports.time.now)
-        lease = LeaseStatus(config: config, postgres: postgres, memory: memory, time: ports.time)
+        lease = LeaseStatus(config: config, postgres: postgres, ruleState: ruleState, time: ports.time)
         flightRecord = FlightRecordKeeper(
             config: config, recording: ports.flightRecorder, time: ports.time, log: ports.logger)
         failsafe = FailsafeMembership(config: config, cluster: cluster, lease: lease, time: ports.time)
         takeoverLists = TakeoverLists(
-            config: config, cluster: cluster, memory: memory, jobs: jobs, requests: requests, dcs: ports.dcs,
+            config: config, cluster: cluster, ruleState: ruleState, jobs: jobs, requests: requests, dcs: ports.dcs,
             leaseGuard: ports.leaseGuard, time: ports.time, log: ports.logger)
         syncPlanner = SyncPlanner(config: config, time: ports.time, log: ports.logger)
         heartbeatFailures = HeartbeatFailures()

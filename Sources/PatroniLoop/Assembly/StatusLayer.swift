@@ -28,7 +28,8 @@ struct StatusLayer {
             instance: ports.instance, config: state.config, cluster: state.cluster, postgres: state.postgres,
             lease: state.lease, dcs: ports.dcs, time: ports.time, log: ports.logger)
         walReceiver = WALReceiverMonitor(
-            config: state.config, cluster: state.cluster, memory: state.memory, jobs: state.jobs, wakeUp: state.wakeUp,
+            config: state.config, cluster: state.cluster, ruleState: state.ruleState, jobs: state.jobs,
+            wakeUp: state.wakeUp,
             replication: ports.server.replication, time: ports.time)
         citusWorker = CitusWorker(
             config: state.config, lease: state.lease, citus: ports.citus, peers: ports.peers, time: ports.time,
@@ -37,7 +38,7 @@ struct StatusLayer {
             config: state.config, postgres: state.postgres, jobs: state.jobs, lease: state.lease, citus: ports.citus,
             time: ports.time, log: ports.logger)
         memberStatus = MemberStatus(
-            config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
+            config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
             jobs: state.jobs)
         statusBoard = StatusBoard(
             config: state.config, cluster: state.cluster, postgres: state.postgres, lease: state.lease,
@@ -52,7 +53,7 @@ struct StatusLayer {
             config: state.config, cluster: state.cluster, postgres: state.postgres, requests: state.requests,
             dcs: ports.dcs, time: ports.time, log: ports.logger)
         publisher = StatusPublisher(
-            config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
+            config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
             lease: state.lease, leaseFile: leaseFile, requests: state.requests, memberStatus: memberStatus,
             board: statusBoard, duplicates: memberKeyGuard, failsafe: state.failsafe, seals: sealKeeper,
             heartbeatFailures: state.heartbeatFailures, syncOptOut: syncOptOut, citusWorker: citusWorker,

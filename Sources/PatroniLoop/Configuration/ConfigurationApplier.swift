@@ -13,7 +13,7 @@ final class ConfigurationApplier {
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
     private let postgres: PostgresStateCache
-    private let memory: DecisionMemory
+    private let ruleState: RuleStateHolder
     private let lease: LeaseStatus
     private let leaseKeeper: LeaseKeeper
     private let requests: RequestQueue
@@ -28,7 +28,7 @@ final class ConfigurationApplier {
     private let log: Logger
 
     init(
-        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, memory: DecisionMemory,
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
         lease: LeaseStatus, leaseKeeper: LeaseKeeper, requests: RequestQueue, dcs: any DCSClient,
         configurator: any ServerConfiguring, leaseGuard: any LeaseGuard, callbacks: any RoleCallbacks,
         notifier: any Notifier, statusHolder: StatusHolder, host: any AgentHost, time: any TimeSource, log: Logger
@@ -36,7 +36,7 @@ final class ConfigurationApplier {
         self.config = config
         self.cluster = cluster
         self.postgres = postgres
-        self.memory = memory
+        self.ruleState = ruleState
         self.lease = lease
         self.leaseKeeper = leaseKeeper
         self.requests = requests
@@ -102,7 +102,7 @@ final class ConfigurationApplier {
         leaseGuard.apply(config.local.watchdog, settings)
         await applyToPostgres(force: isReload)
         if isReload { await applyLogCredentialNotificationAndAPISettings() }
-        if isReload, postgres.status.running != nil { await callbacks.didReload(as: memory.role) }
+        if isReload, postgres.status.running != nil { await callbacks.didReload(as: ruleState.role) }
     }
 
     /// Applies the settings to PostgreSQL. A hung server must not block the HA cycle, so the work continues in the

@@ -16,7 +16,7 @@ final class StateFiles {
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
     private let postgres: PostgresStateCache
-    private let memory: DecisionMemory
+    private let ruleState: RuleStateHolder
     private let jobs: JobStatus
     private let lease: LeaseStatus
     private let host: any AgentHost
@@ -24,13 +24,13 @@ final class StateFiles {
     private let log: Logger
 
     init(
-        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, memory: DecisionMemory,
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
         jobs: JobStatus, lease: LeaseStatus, host: any AgentHost, time: any TimeSource, log: Logger
     ) {
         self.config = config
         self.cluster = cluster
         self.postgres = postgres
-        self.memory = memory
+        self.ruleState = ruleState
         self.jobs = jobs
         self.lease = lease
         self.host = host
@@ -50,7 +50,7 @@ final class StateFiles {
     /// Writes each state file that has unsaved changes. Nothing is written before the database exists, because initdb
     /// requires an empty directory (CFG-288).
     func save() async {
-        guard case .initialized = postgres.latest.directory, memory.role != .uninitialized,
+        guard case .initialized = postgres.latest.directory, ruleState.role != .uninitialized,
             !jobs.isRewritingDataDirectory
         else { return }
         if cluster.current?.configuration != nil { await config.saveDynamicConfigurationFile() }

@@ -13,7 +13,7 @@ final class CycleFinisher {
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
     private let postgres: PostgresStateCache
-    private let memory: DecisionMemory
+    private let ruleState: RuleStateHolder
     private let jobs: JobStatus
     private let leaseKeeper: LeaseKeeper
     private let heartbeats: HeartbeatService
@@ -32,7 +32,7 @@ final class CycleFinisher {
     private let time: any TimeSource
 
     init(
-        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, memory: DecisionMemory,
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
         jobs: JobStatus, leaseKeeper: LeaseKeeper, heartbeats: HeartbeatService, board: StatusBoard,
         publisher: StatusPublisher, checkpointer: Checkpointer, slotMaintenance: SlotMaintenance,
         upgradeCleanup: UpgradeCleanup, citusCoordinator: CitusCoordinator, walReceiver: WALReceiverMonitor,
@@ -42,7 +42,7 @@ final class CycleFinisher {
         self.config = config
         self.cluster = cluster
         self.postgres = postgres
-        self.memory = memory
+        self.ruleState = ruleState
         self.jobs = jobs
         self.leaseKeeper = leaseKeeper
         self.heartbeats = heartbeats
@@ -67,7 +67,7 @@ final class CycleFinisher {
     /// Publishes the member's state and starts maintenance, after the rules have no more actions for this cycle.
     /// Returns the delay until the next cycle, or nil if `loop_wait` suffices.
     func finish(_ cycle: DecisionCycle, isolation: isolated any Actor = #isolation) async -> Duration? {
-        let hasLeaderRole = postgres.status.isPrimary || settings.isStandbyCluster && memory.role == .standbyLeader
+        let hasLeaderRole = postgres.status.isPrimary || settings.isStandbyCluster && ruleState.role == .standbyLeader
         if hasLeaderRole, jobs.isIdle { leaseKeeper.record(.leadershipEstablished) }
         heartbeats.startIfNeeded()
         heartbeats.updateSuccessors()

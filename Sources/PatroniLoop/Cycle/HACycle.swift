@@ -18,7 +18,7 @@ final class HACycle {
 
     private let config: ActiveConfiguration
     private let postgres: PostgresStateCache
-    private let memory: DecisionMemory
+    private let ruleState: RuleStateHolder
     private let jobs: JobStatus
     private let jobRunner: JobRunner
     private let fencing: FencingController
@@ -35,7 +35,7 @@ final class HACycle {
     private let log: Logger
 
     init(
-        config: ActiveConfiguration, postgres: PostgresStateCache, memory: DecisionMemory, jobs: JobStatus,
+        config: ActiveConfiguration, postgres: PostgresStateCache, ruleState: RuleStateHolder, jobs: JobStatus,
         jobRunner: JobRunner, fencing: FencingController, suspension: SuspensionController,
         cycleObserver: CycleObserver, facts: FactFetcher, actions: ActionExecutor, cycleReporter: CycleReporter,
         cycleFinisher: CycleFinisher, upgradeCoordinator: UpgradeCoordinator, rules: [RuleTable],
@@ -43,7 +43,7 @@ final class HACycle {
     ) {
         self.config = config
         self.postgres = postgres
-        self.memory = memory
+        self.ruleState = ruleState
         self.jobs = jobs
         self.jobRunner = jobRunner
         self.fencing = fencing
@@ -69,11 +69,11 @@ final class HACycle {
         fencing.reportFencing()
         let observation = await cycleObserver.observe()
         if await upgradeCoordinator.resolveInterruptedUpgrade() { return .completed(rerunAfter: .zero) }
-        memory.adjustHangTimer(
+        ruleState.adjustHangTimer(
             cycleStart: observation.now, wasSuspended: suspension.wasSuspended(since: postgres.observedAt),
             ttl: settings.ttl)
-        var cycle = DecisionCycle(observation, memory.current)
-        var record = CycleRecord(observation: observation, ruleState: memory.current, steps: [])
+        var cycle = DecisionCycle(observation, ruleState.current)
+        var record = CycleRecord(observation: observation, ruleState: ruleState.current, steps: [])
         while true {
             let verdict = cycle.nextVerdict(using: rules)
             observer?.didDecide(verdict, in: cycle)
@@ -86,18 +86,18 @@ final class HACycle {
                 // This case should be unreachable, because jobs start only here and between cycles. End the cycle as a
                 // precaution, so that the rules do not assume that the job has started.
                 log.error("\(job.name) can't begin beside another task")
-                memory.saveRuleState(from: cycle)
+                ruleState.saveRuleState(from: cycle)
                 return .completed(rerunAfter: .zero)
             case .act(let action, let reason): stepResult = await actions.perform(action, because: reason)
             case .endCycle(let reason, let rulesDelay):
-                memory.saveRuleState(from: cycle)
+                ruleState.saveRuleState(from: cycle)
                 cycleReporter.logResult(reason)
                 record.steps.append(CycleRecord.Step(verdict: verdict, began: start))
                 cycleReporter.record(record, of: cycle, endedWith: reason)
                 let maintenanceDelay = await cycleFinisher.finish(cycle)
                 return .completed(rerunAfter: [rulesDelay, maintenanceDelay].compactMap(\.self).min())
             case .exitAgent(let reason), .exitLeavingPostgresUntouched(let reason):
-                memory.saveRuleState(from: cycle)
+                ruleState.saveRuleState(from: cycle)
                 log.critical("\(reason.logLine(for: me))")
                 record.steps.append(CycleRecord.Step(verdict: verdict, began: start))
                 cycleReporter.record(record, of: cycle, endedWith: reason)
@@ -109,7 +109,7 @@ final class HACycle {
             let end = now
             record.steps.append(CycleRecord.Step(verdict: verdict, result: stepResult, began: start, took: end - start))
             cycle.record(stepResult, at: end)
-            memory.saveRuleState(from: cycle)
+            ruleState.saveRuleState(from: cycle)
         }
     }
 }

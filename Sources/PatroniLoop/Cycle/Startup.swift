@@ -17,7 +17,7 @@ package struct StartFailure: Error, Sendable, CustomStringConvertible {
 final class Startup {
     private let config: ActiveConfiguration
     private let postgres: PostgresStateCache
-    private let memory: DecisionMemory
+    private let ruleState: RuleStateHolder
     private let requests: RequestQueue
     private let leaseKeeper: LeaseKeeper
     private let leaseFile: LeaseFile
@@ -35,7 +35,7 @@ final class Startup {
     private let log: Logger
 
     init(
-        config: ActiveConfiguration, postgres: PostgresStateCache, memory: DecisionMemory, requests: RequestQueue,
+        config: ActiveConfiguration, postgres: PostgresStateCache, ruleState: RuleStateHolder, requests: RequestQueue,
         leaseKeeper: LeaseKeeper, leaseFile: LeaseFile, failsafe: FailsafeMembership, seals: SealKeeper,
         stateFiles: StateFiles, postgresObserver: PostgresObserver, flightRecord: FlightRecordKeeper,
         lostWALReporter: LostWALReporter, instance: AgentInstance, dcs: any DCSClient, peers: any PeerClient,
@@ -43,7 +43,7 @@ final class Startup {
     ) {
         self.config = config
         self.postgres = postgres
-        self.memory = memory
+        self.ruleState = ruleState
         self.requests = requests
         self.leaseKeeper = leaseKeeper
         self.leaseFile = leaseFile
@@ -78,7 +78,7 @@ final class Startup {
         let timeout = savedLease.map { min(settings.retryTimeout, max(.seconds(1), ($0.until - now) / 3)) }
         do throws(DCSError) {
             let state = try await dcs.readCluster(by: now + (timeout ?? settings.retryTimeout))
-            memory.recordRead(of: state, me: me)
+            ruleState.recordRead(of: state, me: me)
             if let existing = state.member(me), await peers.isAlive(existing, by: now + .seconds(3)) {
                 // Mark the member key as contested. The agent that is already running reports the duplicate name and
                 // then restores its member key.
@@ -107,7 +107,7 @@ final class Startup {
 
     /// Continues the previous agent process's lease if PostgreSQL is still running as a primary.
     private func inheritLease(_ savedLease: PersistedLease, isolation: isolated any Actor = #isolation) {
-        memory.recordPreviousAgentWasLeader()
+        ruleState.recordPreviousAgentWasLeader()
         guard postgres.latest.mayBeWritable, let remaining = leaseKeeper.inherit(savedLease) else { return }
         if let members = savedLease.failsafePeers { failsafe.restore(members) }
         log.warning("the agent before this one has led, and nobody else can for \(remaining.wholeSeconds) s: going on")

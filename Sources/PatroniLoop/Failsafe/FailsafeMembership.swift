@@ -39,7 +39,7 @@ final class FailsafeMembership {
     var membersRequiredToConsent: [MemberName: String]? { map.peersThatMustConsent(for: me) }
 
     /// The input for the failsafe rules.
-    var view: FailsafeView {
+    var snapshotForRules: FailsafeView {
         var view = FailsafeView(
             peersThatMustConsent: membersRequiredToConsent, promise: lease.current.failsafePromise,
             lastLeader: lastLeader, startedAt: agentStartedAt

@@ -23,7 +23,7 @@ final class HeartbeatService {
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
-    private let memory: DecisionMemory
+    private let ruleState: RuleStateHolder
     private let lease: LeaseStatus
     private let takeoverLists: TakeoverLists
     private let leaderMonitor: LeaderMonitor
@@ -40,14 +40,14 @@ final class HeartbeatService {
     private let log: Logger
 
     init(
-        config: ActiveConfiguration, cluster: ClusterCache, memory: DecisionMemory, lease: LeaseStatus,
+        config: ActiveConfiguration, cluster: ClusterCache, ruleState: RuleStateHolder, lease: LeaseStatus,
         takeoverLists: TakeoverLists, leaderMonitor: LeaderMonitor, seals: SealKeeper, suspension: SuspensionController,
         fencing: FencingController, heartbeatFailures: HeartbeatFailures, syncPlanner: SyncPlanner, board: StatusBoard,
         wakeUp: WakeUpSignal, dcs: any DCSClient, peers: any PeerClient, time: any TimeSource, log: Logger
     ) {
         self.config = config
         self.cluster = cluster
-        self.memory = memory
+        self.ruleState = ruleState
         self.lease = lease
         self.takeoverLists = takeoverLists
         self.leaderMonitor = leaderMonitor
@@ -309,7 +309,7 @@ final class HeartbeatService {
     /// member must also have the replica role, which shows that the saved seal has been loaded.
     private func heartbeatRejectionWithoutDCS(for leader: MemberName, version: KeyVersion?) -> HeartbeatResponse? {
         let unknown = HeartbeatResponse.failed("the member has not read the DCS yet")
-        guard memory.role == .replica, lease.failsafeLeader == leader else { return unknown }
+        guard ruleState.role == .replica, lease.failsafeLeader == leader else { return unknown }
         guard let seal = seals.current else { return nil }
         guard seal.leader == leader, let version else { return unknown }
         return seal.takeoverListVersion == version ? .sealed : nil

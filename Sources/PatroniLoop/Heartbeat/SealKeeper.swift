@@ -50,7 +50,7 @@ final class SealKeeper {
     private var isSealed: Bool { completedAt.map { $0 <= postgres.observedAt } ?? false }
 
     /// The input for the rules of sealed failover.
-    var view: SealedFailoverView {
+    var snapshotForRules: SealedFailoverView {
         let allowances = takeoverLists.writeDeadlines
         var view = SealedFailoverView()
         view.unreachableLeader = leaderMonitor.unresponsiveLeader

@@ -18,7 +18,7 @@ final class SuspensionController {
     private var isAbortingPromotion = false
 
     private let config: ActiveConfiguration
-    private let memory: DecisionMemory
+    private let ruleState: RuleStateHolder
     private let jobs: JobStatus
     private let lease: LeaseStatus
     private let takeoverLists: TakeoverLists
@@ -30,12 +30,12 @@ final class SuspensionController {
     private let log: Logger
 
     init(
-        config: ActiveConfiguration, memory: DecisionMemory, jobs: JobStatus, lease: LeaseStatus,
+        config: ActiveConfiguration, ruleState: RuleStateHolder, jobs: JobStatus, lease: LeaseStatus,
         takeoverLists: TakeoverLists, fencing: FencingController, board: StatusBoard, flightRecord: FlightRecordKeeper,
         postmaster: any PostmasterControl, time: any TimeSource, log: Logger
     ) {
         self.config = config
-        self.memory = memory
+        self.ruleState = ruleState
         self.jobs = jobs
         self.lease = lease
         self.takeoverLists = takeoverLists
@@ -62,21 +62,21 @@ final class SuspensionController {
     func wasSuspended(since start: Moment) -> Bool { state.wasSuspended(since: start) }
 
     /// Updates the suspension state from the result of a PostgreSQL status query.
-    func observe(isSuspended: Bool, isStopped: Bool) {
+    func updateState(isSuspended: Bool, hasPostmasterExited: Bool) {
         if isSuspended { state.adoptPreviousAgentSuspension(at: now) }
-        if isStopped { state.markPostmasterExited() }
+        if hasPostmasterExited { state.markPostmasterExited() }
     }
 
     /// Clears the suspension state after a demotion, because PostgreSQL has been stopped and restarts as an unsuspended
     /// standby.
     func clearAfterDemotion() {
-        if memory.role != .primary, state.isRequiredOrInEffect, !jobs.isDemoting { state.markPostmasterExited() }
+        if ruleState.role != .primary, state.isRequiredOrInEffect, !jobs.isDemoting { state.markPostmasterExited() }
     }
 
     /// Suspends a primary, or stops a server that is being promoted.
     func suspend(isolation: isolated any Actor = #isolation) async {
         if jobs.isPromoting, lease.current.isPromotionRequested { return await abortPromotion() }
-        guard state.requiredSince == nil, memory.role == .primary, !jobs.isDemoting else { return }
+        guard state.requiredSince == nil, ruleState.role == .primary, !jobs.isDemoting else { return }
         let start = now
         state.begin(at: start)
         await sendPendingSignals()

@@ -13,7 +13,7 @@ final class TakeoverLists {
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
-    private let memory: DecisionMemory
+    private let ruleState: RuleStateHolder
     private let jobs: JobStatus
     private let requests: RequestQueue
     private let dcs: any DCSClient
@@ -22,13 +22,13 @@ final class TakeoverLists {
     private let log: Logger
 
     init(
-        config: ActiveConfiguration, cluster: ClusterCache, memory: DecisionMemory, jobs: JobStatus,
+        config: ActiveConfiguration, cluster: ClusterCache, ruleState: RuleStateHolder, jobs: JobStatus,
         requests: RequestQueue, dcs: any DCSClient, leaseGuard: any LeaseGuard, time: any TimeSource,
         log: Logger
     ) {
         self.config = config
         self.cluster = cluster
-        self.memory = memory
+        self.ruleState = ruleState
         self.jobs = jobs
         self.requests = requests
         self.dcs = dcs
@@ -60,7 +60,7 @@ final class TakeoverLists {
     var desiredSuccessors: TakeoverList {
         guard settings.takeoverListKey == .successors, allowsSealing else { return .noSuccessors }
         let others = cluster.lastKnown?.members.filter { $0.name != me && $0.isEligibleForPromotion } ?? []
-        let isPrimary = memory.role == .primary && !jobs.isPromoting
+        let isPrimary = ruleState.role == .primary && !jobs.isPromoting
         let names = writeDeadlines.forSuccessorsKey.standbysEligibleForTakeoverList(
             among: isPrimary ? others.map(\.name) : [], at: now)
         return TakeoverList(of: me, names, after: settings.effectiveSealedFailoverSilence)
@@ -71,7 +71,7 @@ final class TakeoverLists {
     /// Records the takeover lists in `state`. `start` is when the DCS read that returned `state` began.
     func observe(_ state: Cluster, requestedAt start: Moment) {
         writeDeadlines.observe(
-            state, requestedAt: start, receivedAt: now, by: me, isPrimary: memory.role == .primary, settings)
+            state, requestedAt: start, receivedAt: now, by: me, isPrimary: ruleState.role == .primary, settings)
     }
 
     /// Reverts to the older takeover lists in a DCS that has lost changes. This is safe for two reasons. No standby can

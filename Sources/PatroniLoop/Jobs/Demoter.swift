@@ -8,7 +8,7 @@ import PatroniPorts
 import PatroniSupport
 
 final class Demoter {
-    private let memory: DecisionMemory
+    private let ruleState: RuleStateHolder
     private let lease: LeaseStatus
     private let leaseKeeper: LeaseKeeper
     private let shutdown: ShutdownCoordinator
@@ -20,11 +20,11 @@ final class Demoter {
     private let log: Logger
 
     init(
-        memory: DecisionMemory, lease: LeaseStatus, leaseKeeper: LeaseKeeper, shutdown: ShutdownCoordinator,
+        ruleState: RuleStateHolder, lease: LeaseStatus, leaseKeeper: LeaseKeeper, shutdown: ShutdownCoordinator,
         checkpointer: Checkpointer, postmaster: any PostmasterControl, archiver: any WALArchiving,
         callbacks: any RoleCallbacks, time: any TimeSource, log: Logger
     ) {
-        self.memory = memory
+        self.ruleState = ruleState
         self.lease = lease
         self.leaseKeeper = leaseKeeper
         self.shutdown = shutdown
@@ -54,7 +54,7 @@ final class Demoter {
             try await stopBeforeLeaseExpires(demotion.stopMode)
         }
         leaseKeeper.record(.writesStopped)
-        await callbacks.didStop(as: memory.role)
+        await callbacks.didStop(as: ruleState.role)
     }
 
     /// Stops PostgreSQL in `mode`, and escalates to immediate mode when the lease is about to expire.

@@ -10,19 +10,20 @@ import PatroniSupport
 final class DivergenceResolver {
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
-    private let memory: DecisionMemory
+    private let ruleState: RuleStateHolder
     private let postmaster: any PostmasterControl
     private let rewinder: any Rewinding
     private let time: any TimeSource
     private let log: Logger
 
     init(
-        config: ActiveConfiguration, cluster: ClusterCache, memory: DecisionMemory, postmaster: any PostmasterControl,
+        config: ActiveConfiguration, cluster: ClusterCache, ruleState: RuleStateHolder,
+        postmaster: any PostmasterControl,
         rewinder: any Rewinding, time: any TimeSource, log: Logger
     ) {
         self.config = config
         self.cluster = cluster
-        self.memory = memory
+        self.ruleState = ruleState
         self.postmaster = postmaster
         self.rewinder = rewinder
         self.time = time
@@ -44,7 +45,7 @@ final class DivergenceResolver {
     /// Throws if this member is a former primary and has WAL that the leader lacks. The check is needed in maintenance
     /// mode, in which the rules neither check for divergence nor rewind.
     func requireFormerPrimaryHasNotDiverged() async throws(JobFailure) {
-        guard memory.role == .primary || memory.role == .demoted, let leader = cluster.current?.leaderMember,
+        guard ruleState.role == .primary || ruleState.role == .demoted, let leader = cluster.current?.leaderMember,
             leader.name != me
         else { return }
         switch await rewinder.divergence(from: leader) {

@@ -54,7 +54,7 @@ final class JobRunner {
     private(set) var startedJobCount = 0
 
     private let config: ActiveConfiguration
-    private let memory: DecisionMemory
+    private let ruleState: RuleStateHolder
     private let jobs: JobStatus
     private let leaseKeeper: LeaseKeeper
     private let board: StatusBoard
@@ -66,12 +66,12 @@ final class JobRunner {
     private let log: Logger
 
     init(
-        config: ActiveConfiguration, memory: DecisionMemory, jobs: JobStatus, leaseKeeper: LeaseKeeper,
+        config: ActiveConfiguration, ruleState: RuleStateHolder, jobs: JobStatus, leaseKeeper: LeaseKeeper,
         board: StatusBoard, flightRecord: FlightRecordKeeper, lostWALReporter: LostWALReporter, stateFiles: StateFiles,
         wakeUp: WakeUpSignal, time: any TimeSource, log: Logger
     ) {
         self.config = config
-        self.memory = memory
+        self.ruleState = ruleState
         self.jobs = jobs
         self.leaseKeeper = leaseKeeper
         self.board = board
@@ -135,7 +135,7 @@ final class JobRunner {
     func collectFinishedJob() {
         guard let finished = uncollectedResult.take() else { return }
         jobs.current = nil
-        memory.recordEnd(of: finished.job, finished.outcome, at: now, settings: settings)
+        ruleState.recordEnd(of: finished.job, finished.outcome, at: now, settings: settings)
     }
 
     /// Records the outcome of the job with this `id` and wakes the HA loop. It has no effect if ``cancel(isolation:)``
@@ -144,7 +144,7 @@ final class JobRunner {
         guard let running, running.id == id else { return }
         let job = running.job
         if case .failed(let reason) = outcome {
-            log.error("\(memory.current.jobShownToOperators(for: job).name) failed: \(reason)")
+            log.error("\(ruleState.current.jobShownToOperators(for: job).name) failed: \(reason)")
         }
         let duration = now - (jobs.current?.since ?? now)
         flightRecord.record(.jobEnded(job, outcome, took: duration))

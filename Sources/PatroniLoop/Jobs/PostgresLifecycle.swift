@@ -11,7 +11,7 @@ final class PostgresLifecycle {
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
     private let postgres: PostgresStateCache
-    private let memory: DecisionMemory
+    private let ruleState: RuleStateHolder
     private let lease: LeaseStatus
     private let observations: ObservationBuilder
     private let suspension: SuspensionController
@@ -28,7 +28,7 @@ final class PostgresLifecycle {
     private let time: any TimeSource
 
     init(
-        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, memory: DecisionMemory,
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
         lease: LeaseStatus, observations: ObservationBuilder, suspension: SuspensionController,
         syncReplication: SyncReplicationManager, syncPlanner: SyncPlanner, publisher: StatusPublisher,
         walReceiver: WALReceiverMonitor, divergence: DivergenceResolver, citusWorker: CitusWorker,
@@ -38,7 +38,7 @@ final class PostgresLifecycle {
         self.config = config
         self.cluster = cluster
         self.postgres = postgres
-        self.memory = memory
+        self.ruleState = ruleState
         self.lease = lease
         self.observations = observations
         self.suspension = suspension
@@ -66,11 +66,11 @@ final class PostgresLifecycle {
             syncPlanner.beginStandbyReconnectGracePeriod()
             await callbacks.didStart(as: .primary)
         case .standby(let target):
-            let wasLeader = memory.role == .demoted || memory.role == .primary || memory.role == .standbyLeader
+            let wasLeader = ruleState.role == .demoted || ruleState.role == .primary || ruleState.role == .standbyLeader
             try await startStandby(
                 following: cluster.upstream(for: target, settings), as: .replica, isRoleChange: wasLeader)
         case .standbyLeader:
-            let isRoleChange = postgres.hasRunStartCallback && memory.role != .standbyLeader
+            let isRoleChange = postgres.hasRunStartCallback && ruleState.role != .standbyLeader
             try await startStandby(
                 following: .remote(try settings.requireRemoteSource()), as: .standbyLeader, isRoleChange: isRoleChange)
         }
@@ -79,7 +79,7 @@ final class PostgresLifecycle {
 
     /// Runs the start callback once for a server that was already running when the agent started (HA-303).
     func runStartCallbackIfAlreadyRunning() async {
-        guard !postgres.hasRunStartCallback, memory.current.bootstrap == .inactive,
+        guard !postgres.hasRunStartCallback, ruleState.current.bootstrap == .inactive,
             let running = postgres.status.running
         else { return }
         postgres.markStartCallbackRun()
@@ -120,9 +120,9 @@ final class PostgresLifecycle {
     func follow(_ target: FollowTarget, restart: Bool) async throws(JobFailure) {
         try await replication.follow(cluster.upstream(for: target, settings), restart: restart)
         if restart {
-            await callbacks.didRestart(as: memory.role)
+            await callbacks.didRestart(as: ruleState.role)
         } else {
-            await callbacks.didReload(as: memory.role)
+            await callbacks.didReload(as: ruleState.role)
         }
     }
 
@@ -139,7 +139,7 @@ final class PostgresLifecycle {
         await callbacks.didRestart(as: .replica)
     }
 
-    private var standbyRole: MemberRole { memory.role == .standbyLeader ? .standbyLeader : .replica }
+    private var standbyRole: MemberRole { ruleState.role == .standbyLeader ? .standbyLeader : .replica }
 
     private func startStandby(following upstream: Upstream, as role: MemberRole, isRoleChange: Bool)
         async throws(JobFailure)

@@ -16,7 +16,7 @@ final class Promoter {
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
     private let postgres: PostgresStateCache
-    private let memory: DecisionMemory
+    private let ruleState: RuleStateHolder
     private let jobs: JobStatus
     private let lease: LeaseStatus
     private let leaseKeeper: LeaseKeeper
@@ -36,7 +36,7 @@ final class Promoter {
     private let log: Logger
 
     init(
-        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, memory: DecisionMemory,
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
         jobs: JobStatus, lease: LeaseStatus, leaseKeeper: LeaseKeeper, takeoverLists: TakeoverLists,
         heartbeats: HeartbeatService, syncReplication: SyncReplicationManager, syncPlanner: SyncPlanner,
         upgradePlan: UpgradePlanClient, citusWorker: CitusWorker, flightRecord: FlightRecordKeeper,
@@ -46,7 +46,7 @@ final class Promoter {
         self.config = config
         self.cluster = cluster
         self.postgres = postgres
-        self.memory = memory
+        self.ruleState = ruleState
         self.jobs = jobs
         self.lease = lease
         self.leaseKeeper = leaseKeeper
@@ -218,7 +218,7 @@ final class Promoter {
         for _ in 0..<3 {
             let claim = TimelineIDReservation(
                 currentTimeline: postgres.status.running?.timeline ?? Timeline(1), in: state,
-                wasStandbyCluster: memory.role == .standbyLeader)
+                wasStandbyCluster: ruleState.role == .standbyLeader)
             switch await dcs.claimTimeline(
                 claim.newTimeline, after: state?.newestReservedTimeline, by: lease.dcsRequestDeadline())
             {

@@ -14,7 +14,7 @@ final class ShutdownCoordinator {
 
     private let cluster: ClusterCache
     private let postgres: PostgresStateCache
-    private let memory: DecisionMemory
+    private let ruleState: RuleStateHolder
     private let jobs: JobStatus
     private let jobRunner: JobRunner
     private let lease: LeaseStatus
@@ -35,7 +35,7 @@ final class ShutdownCoordinator {
     private let log: Logger
 
     init(
-        cluster: ClusterCache, postgres: PostgresStateCache, memory: DecisionMemory, jobs: JobStatus,
+        cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder, jobs: JobStatus,
         jobRunner: JobRunner, lease: LeaseStatus, leaseKeeper: LeaseKeeper, observations: ObservationBuilder,
         postgresObserver: PostgresObserver, suspension: SuspensionController, publisher: StatusPublisher,
         board: StatusBoard, citusWorker: CitusWorker, flightRecord: FlightRecordKeeper, dcs: any DCSClient,
@@ -44,7 +44,7 @@ final class ShutdownCoordinator {
     ) {
         self.cluster = cluster
         self.postgres = postgres
-        self.memory = memory
+        self.ruleState = ruleState
         self.jobs = jobs
         self.jobRunner = jobRunner
         self.lease = lease
@@ -79,7 +79,7 @@ final class ShutdownCoordinator {
         if purpose != .neverJoinedCluster { await suspension.stopIfSuspended() }
         if case .stopFailed = result { return }
         leaseKeeper.record(.fencingUnneeded)
-        if case .stopped = result { await callbacks.didStop(as: memory.role) }
+        if case .stopped = result { await callbacks.didStop(as: ruleState.role) }
     }
 
     /// Stops the primary as part of the running demotion job.

@@ -13,13 +13,13 @@ final class LeaseStatus {
 
     private let config: ActiveConfiguration
     private let postgres: PostgresStateCache
-    private let memory: DecisionMemory
+    private let ruleState: RuleStateHolder
     private let time: any TimeSource
 
-    init(config: ActiveConfiguration, postgres: PostgresStateCache, memory: DecisionMemory, time: any TimeSource) {
+    init(config: ActiveConfiguration, postgres: PostgresStateCache, ruleState: RuleStateHolder, time: any TimeSource) {
         self.config = config
         self.postgres = postgres
-        self.memory = memory
+        self.ruleState = ruleState
         self.time = time
         current.isPaused = config.settings.isPaused
     }
@@ -34,7 +34,7 @@ final class LeaseStatus {
     var expiry: Moment? { if case .held(let until) = current.currentLease { until } else { nil } }
 
     /// Whether this member is allowed to accept writes. In maintenance mode a primary needs no lease.
-    var allowsWrites: Bool { isValid || settings.isPaused && memory.role == .primary }
+    var allowsWrites: Bool { isValid || settings.isPaused && ruleState.role == .primary }
 
     /// Whether the lease has only enough time left to stop PostgreSQL. Always false in maintenance mode, which has no
     /// failover.

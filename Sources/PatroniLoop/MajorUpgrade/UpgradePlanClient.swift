@@ -58,8 +58,8 @@ final class UpgradePlanClient {
         return next
     }
 
-    /// Marks an uncommitted upgrade as failed in the DCS. Has no effect if this member has lost the leader lock,
-    /// because the next leader takes over the plan.
+    /// Marks the upgrade as failed in the DCS, unless the new database has already replaced the old one. Has no effect
+    /// if this member has lost the leader lock, because the next leader takes over the plan.
     func reportFailure(_ reason: String) async {
         guard JobToken.current.reasonToAbort(at: now, asPrimary: true) == nil, let plan = try? await read(),
             plan.needsConversion,
@@ -77,7 +77,7 @@ final class UpgradePlanClient {
         _ = await dcs.writeUpgrade(plan.recordingProblem(reason), over: plan, by: lease.dcsRequestDeadline())
     }
 
-    /// Takes over an uncommitted upgrade plan before this replica is promoted with its pre-upgrade data. This prevents
+    /// Takes over an unfinished upgrade plan before this replica is promoted with its pre-upgrade data. This prevents
     /// the former leader from committing a pg_upgrade that might still be running. Returns nil on success, or the
     /// reason why the promotion must not proceed.
     func takeOverPendingUpgrade() async -> String? {

@@ -10,7 +10,7 @@ final class CycleObserver {
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
     private let postgres: PostgresStateCache
-    private let memory: DecisionMemory
+    private let ruleState: RuleStateHolder
     private let jobs: JobStatus
     private let leaseKeeper: LeaseKeeper
     private let clusterObserver: ClusterObserver
@@ -23,7 +23,7 @@ final class CycleObserver {
     private let time: any TimeSource
 
     init(
-        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, memory: DecisionMemory,
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
         jobs: JobStatus, leaseKeeper: LeaseKeeper, clusterObserver: ClusterObserver, postgresObserver: PostgresObserver,
         observations: ObservationBuilder, duplicates: MemberKeyGuard, walReceiver: WALReceiverMonitor,
         lifecycle: PostgresLifecycle, bootstrapper: any Bootstrapping, time: any TimeSource
@@ -31,7 +31,7 @@ final class CycleObserver {
         self.config = config
         self.cluster = cluster
         self.postgres = postgres
-        self.memory = memory
+        self.ruleState = ruleState
         self.jobs = jobs
         self.leaseKeeper = leaseKeeper
         self.clusterObserver = clusterObserver
@@ -54,7 +54,7 @@ final class CycleObserver {
         async let server = queryPostgres()
         let view = await clusterObserver.observe(startedAt: start)
         postgres.record(await server, queriedAt: start)
-        if let state = cluster.current { memory.recordRead(of: state, me: me) }
+        if let state = cluster.current { ruleState.recordRead(of: state, me: me) }
         // A duplicate agent gives up its lease, so that it does not release the leader lock on exit. The lock has the
         // shared member name, but might belong to the original agent.
         if duplicates.checkWhetherThisAgentIsDuplicate() { leaseKeeper.endLeaseWithoutReleasingLock() }

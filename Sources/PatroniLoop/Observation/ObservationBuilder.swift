@@ -11,7 +11,7 @@ final class ObservationBuilder {
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
     private let postgres: PostgresStateCache
-    private let memory: DecisionMemory
+    private let ruleState: RuleStateHolder
     private let jobs: JobStatus
     private let lease: LeaseStatus
     private let requests: RequestQueue
@@ -24,7 +24,7 @@ final class ObservationBuilder {
     private let time: any TimeSource
 
     init(
-        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, memory: DecisionMemory,
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
         jobs: JobStatus, lease: LeaseStatus, requests: RequestQueue, failsafe: FailsafeMembership, seals: SealKeeper,
         suspension: SuspensionController, duplicates: MemberKeyGuard, walReceiver: WALReceiverMonitor,
         leaseGuard: any LeaseGuard, time: any TimeSource
@@ -32,7 +32,7 @@ final class ObservationBuilder {
         self.config = config
         self.cluster = cluster
         self.postgres = postgres
-        self.memory = memory
+        self.ruleState = ruleState
         self.jobs = jobs
         self.lease = lease
         self.requests = requests
@@ -50,7 +50,7 @@ final class ObservationBuilder {
     private var now: Moment { time.now }
 
     /// The cached state, including the current job, as the rules evaluate it.
-    var situation: Situation { Situation(current(), memory.current) }
+    var situation: Situation { Situation(current(), ruleState.current) }
 
     /// Returns an observation of the cached state.
     func current(ignoringJob: Bool = false) -> Observation {
@@ -67,10 +67,10 @@ final class ObservationBuilder {
             lease: lease.current.currentLease,
             mayBootstrap: config.local.bootstrap != nil, mayCloneWithoutLeader: postgres.canCloneWithoutLeader,
             missingLogicalSlots: server.logicalSlotsToCopy, isAgentShuttingDown: requests.isShuttingDown,
-            failsafe: failsafe.view)
+            failsafe: failsafe.snapshotForRules)
         observation.streamingObstacle = walReceiver.streamingObstacle
         observation.watchdogProblem = leaseGuard.stepDownReason
-        observation.sealedFailover = seals.view
+        observation.sealedFailover = seals.snapshotForRules
         observation.nameConflict = duplicates.conflict
         observation.dcsRollback = cluster.rollbackDetector.rollback
         observation.hasPendingPromotionRequest = server.hasPromotionRequest ? true : nil
@@ -80,7 +80,8 @@ final class ObservationBuilder {
 
     /// Returns the job that an operator's request would start in the cached state, or the reason for refusing the request.
     func evaluate(_ request: OperatorRequest) -> OperatorRequestOutcome {
-        request.evaluate(current(), memory.current, isRestartPending: !postgres.latest.parametersPendingRestart.isEmpty)
+        request.evaluate(
+            current(), ruleState.current, isRestartPending: !postgres.latest.parametersPendingRestart.isEmpty)
     }
 
     /// Returns the server that this member should replicate from.

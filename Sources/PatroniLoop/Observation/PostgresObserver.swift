@@ -12,7 +12,7 @@ final class PostgresObserver {
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
     private let postgres: PostgresStateCache
-    private let memory: DecisionMemory
+    private let ruleState: RuleStateHolder
     private let jobs: JobStatus
     private let requests: RequestQueue
     private let leaseKeeper: LeaseKeeper
@@ -21,14 +21,14 @@ final class PostgresObserver {
     private let time: any TimeSource
 
     init(
-        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, memory: DecisionMemory,
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
         jobs: JobStatus, requests: RequestQueue, leaseKeeper: LeaseKeeper, suspension: SuspensionController,
         monitor: any ServerMonitoring, time: any TimeSource
     ) {
         self.config = config
         self.cluster = cluster
         self.postgres = postgres
-        self.memory = memory
+        self.ruleState = ruleState
         self.jobs = jobs
         self.requests = requests
         self.leaseKeeper = leaseKeeper
@@ -69,9 +69,9 @@ final class PostgresObserver {
         // A standby with a promotion request is treated as starting. It can become a primary at any moment, so the
         // fencer's deadline must stay in force.
         let status = state.hasPromotionRequest && state.status.running != nil ? .starting : state.status
-        suspension.observe(isSuspended: state.isSuspended, isStopped: status == .stopped)
+        suspension.updateState(isSuspended: state.isSuspended, hasPostmasterExited: status == .stopped)
         // A crashed primary is restarted as a primary.
-        let restartsAsPrimary = memory.role == .primary && !jobs.isDemoting && !requests.isClosed
+        let restartsAsPrimary = ruleState.role == .primary && !jobs.isDemoting && !requests.isClosed
         let mayWrite = status == .stopped ? restartsAsPrimary : status.isPrimary || !settings.isStandbyCluster
         leaseKeeper.observe(status, mayWrite: mayWrite, isStopping: jobs.isDemoting)
     }

@@ -12,19 +12,19 @@ final class WALReceiverMonitor {
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
-    private let memory: DecisionMemory
+    private let ruleState: RuleStateHolder
     private let jobs: JobStatus
     private let wakeUp: WakeUpSignal
     private let replication: any ReplicationControl
     private let time: any TimeSource
 
     init(
-        config: ActiveConfiguration, cluster: ClusterCache, memory: DecisionMemory, jobs: JobStatus,
+        config: ActiveConfiguration, cluster: ClusterCache, ruleState: RuleStateHolder, jobs: JobStatus,
         wakeUp: WakeUpSignal, replication: any ReplicationControl, time: any TimeSource
     ) {
         self.config = config
         self.cluster = cluster
-        self.memory = memory
+        self.ruleState = ruleState
         self.jobs = jobs
         self.wakeUp = wakeUp
         self.replication = replication
@@ -74,7 +74,7 @@ final class WALReceiverMonitor {
 
     private var isUpstreamRunning: Bool {
         guard let leader = cluster.current?.leaderMember else { return false }
-        if leader.name == me { return memory.role == .standbyLeader }
+        if leader.name == me { return ruleState.role == .standbyLeader }
         return leader.role == .primary || leader.role == .standbyLeader
     }
 }

@@ -9,17 +9,17 @@ final class MemberStatus {
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
     private let postgres: PostgresStateCache
-    private let memory: DecisionMemory
+    private let ruleState: RuleStateHolder
     private let jobs: JobStatus
 
     init(
-        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, memory: DecisionMemory,
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
         jobs: JobStatus
     ) {
         self.config = config
         self.cluster = cluster
         self.postgres = postgres
-        self.memory = memory
+        self.ruleState = ruleState
         self.jobs = jobs
     }
 
@@ -41,7 +41,7 @@ final class MemberStatus {
     var role: MemberRole {
         if jobs.isPromoting, jobs.current?.isIrreversible == true { return .promoted }
         if case .empty = postgres.latest.directory, postgres.status == .stopped { return .uninitialized }
-        return memory.role
+        return ruleState.role
     }
 
     /// The server's status as reported to other members. If `sharedTimeline` is set, it replaces the server's own
@@ -52,7 +52,7 @@ final class MemberStatus {
     /// this member and the cluster the same timeline ID.
     var sharedTimeline: Timeline? {
         if cluster.current?.leader?.name == me { return nil }
-        return memory.current.conflictingHistoryRow(
+        return ruleState.current.conflictingHistoryRow(
             in: cluster.current, me: me, ownHistoryRow: postgres.latest.timelineOrigin)?.timeline
     }
 
@@ -80,13 +80,13 @@ final class MemberStatus {
         case .starting: return .starting
         case .stopped:
             // A failed bootstrap has its own states (HA-048).
-            if case .failed = memory.current.bootstrap {
+            if case .failed = ruleState.current.bootstrap {
                 return isCustomBootstrap ? .customBootstrapFailed : .initdbFailed
             }
             // In maintenance mode an operator might have stopped the server deliberately, which must not raise an alert.
             if settings.isPaused { return .stopped }
-            if memory.current.startFailure != nil { return .startFailed }
-            return memory.current.crashedAt == nil ? .stopped : .crashed
+            if ruleState.current.startFailure != nil { return .startFailed }
+            return ruleState.current.crashedAt == nil ? .stopped : .crashed
         }
     }
 }

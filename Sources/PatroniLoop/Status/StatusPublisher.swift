@@ -15,7 +15,7 @@ final class StatusPublisher {
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
     private let postgres: PostgresStateCache
-    private let memory: DecisionMemory
+    private let ruleState: RuleStateHolder
     private let lease: LeaseStatus
     private let leaseFile: LeaseFile
     private let requests: RequestQueue
@@ -34,7 +34,7 @@ final class StatusPublisher {
     private let log: Logger
 
     init(
-        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, memory: DecisionMemory,
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
         lease: LeaseStatus, leaseFile: LeaseFile, requests: RequestQueue, memberStatus: MemberStatus,
         board: StatusBoard,
         duplicates: MemberKeyGuard, failsafe: FailsafeMembership, seals: SealKeeper,
@@ -45,7 +45,7 @@ final class StatusPublisher {
         self.config = config
         self.cluster = cluster
         self.postgres = postgres
-        self.memory = memory
+        self.ruleState = ruleState
         self.lease = lease
         self.leaseFile = leaseFile
         self.requests = requests
@@ -172,7 +172,7 @@ final class StatusPublisher {
             var history = await monitor.history(of: timeline, by: now + Timeouts.query)
         else { return }
         history.merge(
-            stored, leader: me, beganNewestTimeline: memory.current.ownTimeline == .createdByOwnPromotion(timeline))
+            stored, leader: me, beganNewestTimeline: ruleState.current.ownTimeline == .createdByOwnPromotion(timeline))
         history.addPlaceholderForSkippedTimelines(before: timeline)
         history.keepNewest(settings.maximumHistoryRows)
         _ = await dcs.writeHistory(history, over: stored, by: lease.dcsRequestDeadline())
@@ -182,7 +182,7 @@ final class StatusPublisher {
     /// leader race is over, to avoid overwriting another leader's LSN.
     private var leaderLSN: LSN? {
         postgres.primaryLSN
-            ?? (memory.role == .standbyLeader && lease.current.raceSnapshot == nil
+            ?? (ruleState.role == .standbyLeader && lease.current.raceSnapshot == nil
                 ? postgres.status.running?.position : nil)
     }
 

@@ -41,7 +41,7 @@ package final class LocalInstance {
         ControlDataReader(dataDirectory: settings.dataDirectory, binaries: binaries, time: time)
     }
 
-    /// Returns the current settings as a ``LocalServer``, reading the PostgreSQL version from the data directory if it
+    /// Builds a ``LocalServer`` from the current settings, reading the PostgreSQL version from the data directory if it
     /// is not cached (HA-319).
     ///
     /// - Throws: If `PG_VERSION` is unreadable. The volume might not be mounted, so the caller must not write any file
@@ -57,8 +57,8 @@ package final class LocalInstance {
         return server(version: version)
     }
 
-    /// Returns the current settings as a ``LocalServer`` with the given PostgreSQL version, without reading the data
-    /// directory.
+    /// Builds a ``LocalServer`` from the current settings. Uses `version` instead of reading the PostgreSQL version from
+    /// the data directory.
     func server(version: Int) -> LocalServer {
         LocalServer(scope: scope, name: name, settings: settings, version: version)
     }

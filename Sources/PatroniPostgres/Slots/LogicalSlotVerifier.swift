@@ -45,7 +45,7 @@ final class LogicalSlotVerifier {
         else { return }
         let physicalSlot = desired.cluster.topmostReplicaInCascade(of: desired.me, tags: desired.tags).slotName
         do throws(SQLError) {
-            var onLeader = try await LogicalSlotCopy.catalogXmins(
+            var onLeader = try await LogicalSlotStateFiles.catalogXmins(
                 of: unverifiedSlots + [physicalSlot], on: leader, server, by: deadline, time: time)
             let physicalHorizon = onLeader.removeValue(forKey: physicalSlot)
             for name in readiness.markNewlySafeSlots(

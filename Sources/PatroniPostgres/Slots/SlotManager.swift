@@ -129,7 +129,7 @@ final class SlotManager {
             let server = try? await instance.server()
         else { return [] }
         do throws(SQLError) {
-            return try await LogicalSlotCopy.usableSlots(
+            return try await LogicalSlotStateFiles.usableSlots(
                 round.slotsMissingWAL, withWALFrom: round.oldestWAL ?? .zero, on: leader, server, by: deadline,
                 time: time)
         } catch {
@@ -161,9 +161,9 @@ final class SlotManager {
     func copySlots(_ names: [String], from leader: Member, following upstream: Upstream) async throws(JobFailure) {
         guard let endpoint = leader.endpoint else { throw JobFailure("\(leader.name) has not said where it is") }
         let server = try await instance.server()
-        var copy: LogicalSlotCopy
+        var copy: LogicalSlotStateFiles
         do throws(SQLError) {
-            copy = try await LogicalSlotCopy.read(
+            copy = try await LogicalSlotStateFiles.read(
                 names, from: endpoint, server, by: time.now + .seconds(10), time: time)
         } catch { throw JobFailure("logical slots could not be read from \(leader.name): \(error)") }
         logicalSlotsToCopy = []

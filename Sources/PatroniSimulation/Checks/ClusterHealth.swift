@@ -13,7 +13,7 @@ enum ClusterHealth {
         }
         if let problem = leaderProblem(of: primary, named: leader, in: world) { return problem }
         for member in world.members where ServerID(member.index) != primary && !member.isReservedForClone {
-            guard member.incarnation != nil else { return "\(member.name)'s agent has ended" }
+            guard member.agentProcess != nil else { return "\(member.name)'s agent has ended" }
             guard case .running(let server) = world.postgresServers.status(of: ServerID(member.index)),
                 let standby = server.standby
             else {

@@ -38,7 +38,7 @@ struct ClusterPromotionCheck {
             let member = world.members.first(where: { $0.name == currentLeader.name }),
             isFreeOfFaultsAndCommands(member, world),
             // Skip a leader whose host has rebooted. Its agent has no lease and does not renew the old leader lock.
-            member.incarnation?.lease != Lease.none, leaderLockOutlastsNextCycle(world),
+            member.agentProcess?.lease != Lease.none, leaderLockOutlastsNextCycle(world),
             !isOnOutdatedTimeline(member, world)
         else { return }
         expectedPrimary = (member.index, world.now)
@@ -76,7 +76,7 @@ struct ClusterPromotionCheck {
     }
 
     private func isFreeOfFaultsAndCommands(_ member: SimulatedMember, _ world: SimulationWorld) -> Bool {
-        guard let life = member.incarnation, !life.isDead, !life.isFrozen, !life.isInMaintenanceMode,
+        guard let life = member.agentProcess, !life.isDead, !life.isFrozen, !life.isInMaintenanceMode,
             !life.isShutdownRequested,
             life.operatorJobCount == 0, !member.isDiskStalled, member.tags.isEmpty, world.network.isHealthy,
             !world.dcsFaults.isAnyActive, world.dcs.cluster.failover == nil,

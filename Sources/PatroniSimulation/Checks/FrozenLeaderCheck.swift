@@ -28,7 +28,7 @@ struct FrozenLeaderCheck {
             frozenLeader = (member.index, world.now)
             return nil
         }
-        let ttl = world.members[member.index].incarnation?.dcsTimings.ttl ?? .seconds(30)
+        let ttl = world.members[member.index].agentProcess?.dcsTimings.ttl ?? .seconds(30)
         return world.now - frozenLeader.at > ttl / 2 + Self.stepDownGracePeriod ? member.name : nil
     }
 
@@ -42,7 +42,7 @@ struct FrozenLeaderCheck {
         guard !world.dcsFaults.isAnyActive, world.network.isHealthy else { return false }
         return world.members.allSatisfy { member in
             if member.isReservedForClone { return true }
-            guard let life = member.incarnation, !life.isDead, !life.isFrozen, !life.isInMaintenanceMode,
+            guard let life = member.agentProcess, !life.isDead, !life.isFrozen, !life.isInMaintenanceMode,
                 !life.isShutdownRequested,
                 // A pending operator request, such as a restart, blocks on the frozen server and can delay the
                 // step-down.

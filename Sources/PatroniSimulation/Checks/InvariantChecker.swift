@@ -64,9 +64,9 @@ struct InvariantChecker {
             if member.isFencingDisabledForMaintenance { isSpared = true }
             // Count the member as a lease holder only if its lease lasts at least another 2% of `ttl`. Agents stop
             // writes shortly before expiry to allow for up to 1% clock drift.
-            if !isUnsupervised, let incarnation = member.incarnation,
-                incarnation.lease.isValid(
-                    at: member.clock.localTime(atGlobal: world.now) + incarnation.dcsTimings.ttl / 50)
+            if !isUnsupervised, let agentProcess = member.agentProcess,
+                agentProcess.lease.isValid(
+                    at: member.clock.localTime(atGlobal: world.now) + agentProcess.dcsTimings.ttl / 50)
             {
                 leaseHolders += 1
             }
@@ -95,8 +95,8 @@ struct InvariantChecker {
     /// restarted agent stops the old primary, but needs a short time to do so.
     private func isUnsupervisedPrimary(_ member: SimulatedMember, _ world: SimulationWorld) -> Bool {
         let isAgentThere =
-            member.incarnation.map { incarnation in
-                !incarnation.isFrozen && incarnation.firstDecisionTime.map { world.now > $0 + .seconds(2) } ?? false
+            member.agentProcess.map { agentProcess in
+                !agentProcess.isFrozen && agentProcess.firstDecisionTime.map { world.now > $0 + .seconds(2) } ?? false
             } ?? false
         guard !isAgentThere, world.postgresServers.commitsWaitForStandbys(on: ServerID(member.index)) else {
             return false
@@ -109,7 +109,7 @@ struct InvariantChecker {
     /// times.
     private func isAnyMemberPaused(_ world: SimulationWorld) -> Bool {
         world.dcs.cluster.configuration?.values["pause"] == true
-            || world.members.contains { $0.incarnation?.isInMaintenanceMode ?? $0.wasInMaintenanceMode }
+            || world.members.contains { $0.agentProcess?.isInMaintenanceMode ?? $0.wasInMaintenanceMode }
     }
 
     /// Invariants 2 and 3: no acknowledged commit is lost, and the timeline history does not fork.
@@ -295,71 +295,19 @@ struct InvariantChecker {
         if !isPending { manualFailover?.promotionDeadline = world.now + .seconds(300) }
     }
 
-    // MARK: Decisions
+    // MARK: Requests to PostgreSQL
 
-    func checkDecision(
-        _ world: SimulationWorld, _ incarnation: SimulatedAgentProcess, _ verdict: RuleVerdict, _ cycle: DecisionCycle
-    ) {
-        if case .act(.takeOverInSealedFailover, _) = verdict.decision {
-            checkBoundedLoss(world, incarnation, cycle.observation)
-        }
-        checkMaintenanceMode(world, verdict, cycle)
-    }
-
-    /// Invariant 10: if an asynchronous replica takes over before the leader lock expires, its lag is within
-    /// `maximum_lag_on_failover`, as in a normal election.
-    private func checkBoundedLoss(_ world: SimulationWorld, _ incarnation: SimulatedAgentProcess, _ seen: Observation) {
-        guard !seen.settings.isSynchronous, seen.settings.allowsAsyncSealedFailover,
-            case .cluster(let cluster) = seen.dcs,
-            let reported = cluster.status.leaderLSN,
-            let wal = world.postgresServers[ServerID(incarnation.memberIndex)].files?.wal,
-            wal.end.lag(behind: reported) > seen.settings.maximumLagOnFailover
-        else { return }
-        world.recordViolation(
-            .boundedDataLoss, "\(seen.me) takes over at \(wal.end), and the leader has reported \(reported)")
-    }
-
-    /// Invariant 5: in maintenance mode, no promotion, demotion or start happens without an operator's request.
-    private func checkMaintenanceMode(_ world: SimulationWorld, _ verdict: RuleVerdict, _ cycle: DecisionCycle) {
-        guard cycle.observation.settings.isPaused, case .act(.startJob(let job), _) = verdict.decision else { return }
-        let request: FailoverRequest? =
-            if case .cluster(let cluster) = cycle.observation.dcs { cluster.failover } else { nil }
-        let isAllowed =
-            switch job {
-            case .promote: request?.candidate == cycle.observation.me
-            case .demote(.graceful): true
-            // These demotions are allowed because neither affects a primary that serves clients. The first cancels a
-            // pending promotion without the leader lock, and the second stops a suspended server.
-            case .demote(.withoutDCS):
-                cycle.observation.hasPendingPromotionRequest == true && !cycle.observation.server.isPrimary
-            case .demote(.immediate), .demote(.immediateWithoutLock): cycle.observation.postgresSuspendedSince != nil
-            // These jobs are part of an operator's request. A switchover ends with the old primary as a replica,
-            // rewound if necessary (HA-032). A reinitialization ends with a running replica, and demote-cluster with a
-            // standby leader.
-            case .start(.standbyLeader): cycle.ruleState.role == .demoted
-            case .start(.standby): cycle.ruleState.role == .demoted || cycle.ruleState.cloneJobAwaitingFirstStart != nil
-            case .rewind: cycle.ruleState.role == .demoted
-            case .follow(_, restart: false), .checkDivergence: true
-            default: false
-            }
-        if !isAllowed {
-            world.recordViolation(
-                .maintenanceModeRespected,
-                "\(cycle.observation.me) begins \"\(job.name)\" in maintenance mode [\(verdict.ruleName)]")
-        }
-    }
-
-    mutating func recordPromotionRequest(_ world: SimulationWorld, _ incarnation: SimulatedAgentProcess) {
-        promotionRequestTimes[incarnation.memberIndex] = world.now
+    mutating func recordPromotionRequest(_ world: SimulationWorld, _ agentProcess: SimulatedAgentProcess) {
+        promotionRequestTimes[agentProcess.memberIndex] = world.now
     }
 
     /// Part of invariant 1: an agent must not resume a suspended primary without a valid lease. The primary was
     /// suspended because another member might have become the leader.
-    func checkLeaseBeforeResumingPrimary(_ world: SimulationWorld, _ incarnation: SimulatedAgentProcess) {
-        let member = world.members[incarnation.memberIndex]
-        guard world.postgresServers.acceptsWrites(on: ServerID(incarnation.memberIndex)),
-            !incarnation.isInMaintenanceMode,
-            !incarnation.lease.isValid(at: member.clock.localTime(atGlobal: world.now))
+    func checkLeaseBeforeResumingPrimary(_ world: SimulationWorld, _ agentProcess: SimulatedAgentProcess) {
+        let member = world.members[agentProcess.memberIndex]
+        guard world.postgresServers.acceptsWrites(on: ServerID(agentProcess.memberIndex)),
+            !agentProcess.isInMaintenanceMode,
+            !agentProcess.lease.isValid(at: member.clock.localTime(atGlobal: world.now))
         else { return }
         world.recordViolation(.oneWriter, "\(member.name) lets its primary go on without the leader key")
     }

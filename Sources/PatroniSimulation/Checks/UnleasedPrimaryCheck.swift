@@ -35,7 +35,7 @@ struct UnleasedPrimaryCheck {
 
     /// Returns whether the member has no valid lease and its agent is able to stop the server.
     private func lacksLeaseWithWorkingAgent(_ member: SimulatedMember, _ world: SimulationWorld) -> Bool {
-        guard let life = member.incarnation, !life.isDead, !life.isFrozen, !life.isInMaintenanceMode,
+        guard let life = member.agentProcess, !life.isDead, !life.isFrozen, !life.isInMaintenanceMode,
             !member.isDiskStalled
         else { return false }
         return !life.lease.isValid(at: member.clock.localTime(atGlobal: world.now))

@@ -75,8 +75,8 @@ extension SimulationWorld {
         }
         guard dcsFaults.hungServer == nil else { return }
         let leader = dcs.cluster.leader?.name
-        let user = members.first { ($0.name == leader) == usedByLeader && $0.incarnation != nil } ?? members[0]
-        let number = user.incarnation?.dcsLink.serverIndex ?? user.index % DCSServerSelection.serverCount
+        let user = members.first { ($0.name == leader) == usedByLeader && $0.agentProcess != nil } ?? members[0]
+        let number = user.agentProcess?.dcsLink.serverIndex ?? user.index % DCSServerSelection.serverCount
         dcsFaults.hungServer = HungDCSServer(
             serverIndex: number, staleContents: dcs, raftTerm: dcsFaults.raftTerm, wasRaftLeader: wasRaftLeader,
             fault: fault)

@@ -85,7 +85,7 @@ struct ModelDCS {
     /// Returns the number of keys and whether any was written after `base`.
     func checkForChanges(after base: Int64) -> KeyChangeCheck {
         KeyChangeCheck(
-            hasNews: keys.contains { $0.value.version.number ?? 0 > base }, count: keys.count, revision: revision)
+            hasNewerKeys: keys.contains { $0.value.version.number ?? 0 > base }, count: keys.count, revision: revision)
     }
 
     func events(from revision: Int64) -> [KeyEvent] {

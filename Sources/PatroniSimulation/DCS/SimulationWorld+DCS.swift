@@ -65,13 +65,13 @@ extension SimulationWorld {
         guard !changes.isEmpty else { return }
         let message = KeyWatchMessage.events(changes.map(\.event))
         for member in members {
-            guard let incarnation = member.incarnation, !incarnation.isDead, incarnation.watchStream.isOpen else {
+            guard let agentProcess = member.agentProcess, !agentProcess.isDead, agentProcess.watchStream.isOpen else {
                 continue
             }
-            if isHung(incarnation.watchStream.dcsServerIndex) {
-                incarnation.watchStream.isStuck = true
+            if isHung(agentProcess.watchStream.dcsServerIndex) {
+                agentProcess.watchStream.isStuck = true
             } else {
-                send([message], to: incarnation)
+                send([message], to: agentProcess)
             }
         }
     }

@@ -5,11 +5,11 @@ import PatroniLoop
 import PatroniPorts
 import PatroniSupport
 
-/// One simulated agent process, also called an incarnation. A restarted agent is a new incarnation of the same member,
-/// and incarnations are numbered throughout a simulation run.
+/// One simulated agent process. A restarted agent is a new process of the same member,
+/// and processes are numbered throughout a simulation run.
 ///
 /// An agent makes progress only through simulated I/O and timers, and each of its pending waits is represented by a
-/// ``PendingWait``. The waits of a frozen incarnation are completed when it thaws. When an incarnation dies, all of its
+/// ``PendingWait``. The waits of a frozen process are completed when it thaws. When a process dies, all of its
 /// waits are abandoned at once. Its tasks then run to completion without any effect and with a fast-forwarded clock, so
 /// that their memory is released.
 final class SimulatedAgentProcess {
@@ -33,7 +33,7 @@ final class SimulatedAgentProcess {
     var watchStream = SimulatedWatchStream()
     /// The timings that the agent's DCS client uses.
     var dcsTimings = DCSTimings()
-    /// The DCS client. It is closed when the incarnation dies, so that its tasks end.
+    /// The DCS client. It is closed when the process dies, so that its tasks end.
     private var dcs: (any DCSClient)?
     /// The leader lease as the agent sees it, measured on the member's local clock.
     var lease = Lease.none
@@ -62,14 +62,14 @@ final class SimulatedAgentProcess {
     func use(_ dcs: any DCSClient) { self.dcs = dcs }
     func releaseAgent() { (agent, dcs) = (nil, nil) }
 
-    // MARK: Tickets
+    // MARK: Pending waits
 
-    func allocateTicketNumber() -> Int { pendingWaits.allocateTicketNumber() }
+    func allocateWaitID() -> Int { pendingWaits.allocateWaitID() }
 
-    func registerWait(ticket number: Int, _ ticket: any AbandonableWait) { pendingWaits.put(ticket, number) }
+    func registerWait(waitID number: Int, _ waitID: any AbandonableWait) { pendingWaits.put(waitID, number) }
 
-    /// Removes and returns the pending wait that has this ticket number. Returns nil if that wait has already ended.
-    func takeWait(ticket number: Int) -> (any AbandonableWait)? { pendingWaits.take(number) }
+    /// Removes and returns the pending wait that has this wait ID. Returns nil if that wait has already ended.
+    func takeWait(waitID number: Int) -> (any AbandonableWait)? { pendingWaits.take(number) }
 
     /// Runs the action immediately. If the agent is frozen, defers the action until the agent resumes.
     func runOrDeferWhileFrozen(_ action: @escaping () -> Void) {
@@ -90,7 +90,7 @@ final class SimulatedAgentProcess {
         deferredDeliveries = []
         timeAfterDeath = now
         postmasterExitContinuation.finish()
-        for ticket in pendingWaits.takeAll() { ticket.abandon() }
+        for waitID in pendingWaits.takeAll() { waitID.abandon() }
         if let dcs { Task { @Sendable in await dcs.close() } }
     }
 }
@@ -100,35 +100,35 @@ protocol AbandonableWait {
     func abandon()
 }
 
-/// An agent's pending waits, indexed by ticket number. Slots are reused, but ticket numbers always increase, so that a
+/// An agent's pending waits, indexed by wait ID. Slots are reused, but wait IDs always increase, so that a
 /// late result never completes a different wait.
 private struct PendingWaitTable {
     private var slots: [(number: Int, ticket: (any AbandonableWait)?)] = []
     private var freeSlots: [Int] = []
-    private var issuedTicketCount = 0
+    private var issuedWaitIDCount = 0
 
     private static let slotBits = 16
 
     private static func slotIndex(_ number: Int) -> Int { number & (1 << slotBits - 1) }
 
-    mutating func allocateTicketNumber() -> Int {
+    mutating func allocateWaitID() -> Int {
         let place = freeSlots.popLast() ?? slots.count
-        issuedTicketCount += 1
-        let number = issuedTicketCount << Self.slotBits | place
+        issuedWaitIDCount += 1
+        let number = issuedWaitIDCount << Self.slotBits | place
         if place < slots.count { slots[place].number = number } else { slots.append((number, nil)) }
         return number
     }
 
-    mutating func put(_ ticket: any AbandonableWait, _ number: Int) { slots[Self.slotIndex(number)].ticket = ticket }
+    mutating func put(_ waitID: any AbandonableWait, _ number: Int) { slots[Self.slotIndex(number)].ticket = waitID }
 
     mutating func take(_ number: Int) -> (any AbandonableWait)? {
         let place = Self.slotIndex(number)
-        guard slots[place].number == number, let ticket = slots[place].ticket.take() else { return nil }
+        guard slots[place].number == number, let waitID = slots[place].ticket.take() else { return nil }
         freeSlots.append(place)
-        return ticket
+        return waitID
     }
 
-    /// Removes and returns all tickets in the order in which they were issued.
+    /// Removes and returns all pending waits in the order in which they were issued.
     mutating func takeAll() -> [any AbandonableWait] {
         let open = slots.sorted { $0.number < $1.number }
         for place in slots.indices { _ = take(slots[place].number) }

@@ -33,7 +33,7 @@ struct SimulatedMember {
     /// When the replay of the current promotion finishes.
     var replayEndTime: Moment?
     /// The running agent.
-    var incarnation: SimulatedAgentProcess?
+    var agentProcess: SimulatedAgentProcess?
     /// False after the operator has stopped the agent.
     var isAgentEnabled = true
     // The following properties count active faults instead of being Booleans, because faults can overlap.
@@ -64,7 +64,7 @@ struct SimulatedMember {
     /// The ID of the base backup that is running in the data directory.
     var baseBackupID: Int?
     /// The ID of the agent process that started the base backup.
-    var baseBackupIncarnationID: Int?
+    var baseBackupAgentProcessID: Int?
     var lastDecisionRuleName = ""
 
     /// Whether the disk is stalled, so that operations on it do not complete.

@@ -10,21 +10,22 @@ extension SimulationWorld {
     /// Opens a DCS client for a member. Any previous client of that member is killed, leaving its DCS session to
     /// expire.
     func openDCS(_ member: Int, ttl: Duration, loopWait: Duration) -> PathBasedDCSClient {
-        if let earlier = members[member].incarnation { earlier.die(at: now) }
-        let incarnation = SimulatedAgentProcess(number: incarnations.count, memberIndex: member)
-        incarnations.append(incarnation)
-        members[member].incarnation = incarnation
-        return makeDCS(incarnation, DCSTimings(ttl: ttl, loopWait: loopWait, retryTimeout: .seconds(5)))
+        if let earlier = members[member].agentProcess { earlier.die(at: now) }
+        let agentProcess = SimulatedAgentProcess(number: agentProcesses.count, memberIndex: member)
+        agentProcesses.append(agentProcess)
+        members[member].agentProcess = agentProcess
+        return makeDCS(agentProcess, DCSTimings(ttl: ttl, loopWait: loopWait, retryTimeout: .seconds(5)))
     }
 
-    func makeDCS(_ incarnation: SimulatedAgentProcess, _ timings: DCSTimings) -> PathBasedDCSClient {
-        incarnation.dcsTimings = timings
+    func makeDCS(_ agentProcess: SimulatedAgentProcess, _ timings: DCSTimings) -> PathBasedDCSClient {
+        agentProcess.dcsTimings = timings
         let keys = SessionKeyBackend(
-            SimulatedKeyServer(world: self, incarnationID: incarnation.number), timings: timings,
-            time: SimulatedTime(world: self, incarnationID: incarnation.number), logger: logger(incarnation.memberIndex)
+            SimulatedKeyServer(world: self, agentProcessID: agentProcess.number), timings: timings,
+            time: SimulatedTime(world: self, agentProcessID: agentProcess.number),
+            logger: logger(agentProcess.memberIndex)
         )
-        let dcs = PathBasedDCSClient(keys, member: members[incarnation.memberIndex].name)
-        incarnation.use(dcs)
+        let dcs = PathBasedDCSClient(keys, member: members[agentProcess.memberIndex].name)
+        agentProcess.use(dcs)
         return dcs
     }
 

@@ -38,10 +38,10 @@ extension SimulationWorld {
     }
 
     func notifyAgentOfPostmasterExit(_ member: Int) {
-        guard let incarnation = members[member].incarnation, !incarnation.isDead else { return }
+        guard let agentProcess = members[member].agentProcess, !agentProcess.isDead else { return }
         schedule(after: .milliseconds(2)) {
-            if !incarnation.isDead {
-                incarnation.runOrDeferWhileFrozen { incarnation.postmasterExitContinuation.yield() }
+            if !agentProcess.isDead {
+                agentProcess.runOrDeferWhileFrozen { agentProcess.postmasterExitContinuation.yield() }
             }
         }
     }
@@ -53,7 +53,7 @@ extension SimulationWorld {
         statistics.baseBackups += 1
         let number = statistics.baseBackups
         members[member].baseBackupID = number
-        members[member].baseBackupIncarnationID = members[member].incarnation?.number
+        members[member].baseBackupAgentProcessID = members[member].agentProcess?.number
         schedule(after: random.duration(.seconds(1)...(.seconds(12)))) {
             guard self.members[member].baseBackupID == number else { return }
             self.members[member].baseBackupID = nil

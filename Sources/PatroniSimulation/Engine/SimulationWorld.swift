@@ -32,7 +32,7 @@ final class SimulationWorld: @unchecked Sendable {
     var dcs: ModelDCS
     var postgresServers: ModelPostgresServers
     var members: [SimulatedMember]
-    var incarnations: [SimulatedAgentProcess] = []
+    var agentProcesses: [SimulatedAgentProcess] = []
     var dcsFaults = ModelDCSFaults()
     /// The number of faults that have started and not ended.
     var activeFaults = 0
@@ -81,9 +81,9 @@ final class SimulationWorld: @unchecked Sendable {
         while processNextEvent(notAfter: end) {}
         if violation == nil { invariantChecker.checkFinalState(self) }
         statistics.simulatedTime = now - startMoment
-        for incarnation in incarnations where !incarnation.isDead { kill(incarnation) }
+        for agentProcess in agentProcesses where !agentProcess.isDead { kill(agentProcess) }
         runReadyTasks()
-        for incarnation in incarnations { incarnation.releaseAgent() }
+        for agentProcess in agentProcesses { agentProcess.releaseAgent() }
         events.removeAll()
         triggers = []
         dcsFaults.bufferedRequests = []
@@ -145,76 +145,79 @@ final class SimulationWorld: @unchecked Sendable {
 
     // MARK: Suspending agents
 
-    /// Suspends the agent until a result arrives. `begin` receives the ticket number to pass to
-    /// ``completeWait(of:ticket:with:)``.
-    func wait<Value: Sendable>(_ incarnation: SimulatedAgentProcess, otherwise: Value, begin: (Int) -> Void) async
+    /// Suspends the agent until a result arrives. `begin` receives the wait ID to pass to
+    /// ``resumeTask(in:waitID:returning:)``.
+    func wait<Value: Sendable>(_ agentProcess: SimulatedAgentProcess, otherwise: Value, begin: (Int) -> Void) async
         -> Value
     {
-        if incarnation.isDead {
-            await yieldInDeadAgent(incarnation)
+        if agentProcess.isDead {
+            await yieldInDeadAgent(agentProcess)
             return otherwise
         }
-        let number = incarnation.allocateTicketNumber()
+        let number = agentProcess.allocateWaitID()
         return await withUnsafeContinuation { continuation in
-            incarnation.registerWait(
-                ticket: number, PendingWait(continuation: continuation, resultIfAbandoned: otherwise))
+            agentProcess.registerWait(
+                waitID: number, PendingWait(continuation: continuation, resultIfAbandoned: otherwise))
             begin(number)
         }
     }
 
     /// Like `wait`, but returns immediately if the task is cancelled.
     func waitUnlessCancelled<Value: Sendable>(
-        _ incarnation: SimulatedAgentProcess, otherwise: Value, begin: (Int) -> Void
+        _ agentProcess: SimulatedAgentProcess, otherwise: Value, begin: (Int) -> Void
     ) async
         -> Value
     {
-        if incarnation.isDead || Task.isCancelled {
-            await yieldInDeadAgent(incarnation)
+        if agentProcess.isDead || Task.isCancelled {
+            await yieldInDeadAgent(agentProcess)
             return otherwise
         }
-        let (number, place) = (incarnation.allocateTicketNumber(), incarnation.number)
+        let (number, place) = (agentProcess.allocateWaitID(), agentProcess.number)
         return await withTaskCancellationHandler {
             await withUnsafeContinuation { continuation in
-                incarnation.registerWait(
-                    ticket: number, PendingWait(continuation: continuation, resultIfAbandoned: otherwise))
+                agentProcess.registerWait(
+                    waitID: number, PendingWait(continuation: continuation, resultIfAbandoned: otherwise))
                 begin(number)
             }
         } onCancel: {
-            incarnations[place].takeWait(ticket: number)?.abandon()
+            agentProcesses[place].takeWait(waitID: number)?.abandon()
         }
     }
 
-    /// Schedules a timer that calls `ring` at `moment`. Returns a ticket number for cancelling the timer.
-    func setAlarm(_ incarnation: SimulatedAgentProcess, at moment: Moment, _ ring: @escaping @Sendable () -> Void)
+    /// Schedules a timer that calls `ring` at `moment`. Returns a wait ID for cancelling the timer.
+    func setAlarm(_ agentProcess: SimulatedAgentProcess, at moment: Moment, _ ring: @escaping @Sendable () -> Void)
         -> Int
     {
-        let number = incarnation.allocateTicketNumber()
-        incarnation.registerWait(ticket: number, SimulatedAlarm(onFire: ring))
-        schedule(at: moment) { self.fireAlarm(of: incarnation, ticket: number) }
+        let number = agentProcess.allocateWaitID()
+        agentProcess.registerWait(waitID: number, SimulatedAlarm(onFire: ring))
+        schedule(at: moment) { self.fireAlarm(of: agentProcess, waitID: number) }
         return number
     }
 
-    private func fireAlarm(of incarnation: SimulatedAgentProcess, ticket number: Int) {
-        if incarnation.isFrozen {
-            return incarnation.runOrDeferWhileFrozen { self.fireAlarm(of: incarnation, ticket: number) }
+    private func fireAlarm(of agentProcess: SimulatedAgentProcess, waitID number: Int) {
+        if agentProcess.isFrozen {
+            return agentProcess.runOrDeferWhileFrozen { self.fireAlarm(of: agentProcess, waitID: number) }
         }
-        incarnation.takeWait(ticket: number)?.abandon()
+        agentProcess.takeWait(waitID: number)?.abandon()
     }
 
-    /// Resumes the agent's task that is waiting on this ticket number, passing it `value`. Does nothing if the wait has
+    /// Resumes the agent's task that is waiting on this wait ID, passing it `value`. Does nothing if the wait has
     /// already ended.
-    func completeWait<Value: Sendable>(of incarnation: SimulatedAgentProcess, ticket number: Int, with value: Value) {
-        if incarnation.isFrozen {
-            return incarnation.runOrDeferWhileFrozen { self.completeWait(of: incarnation, ticket: number, with: value) }
+    func resumeTask<Value: Sendable>(in agentProcess: SimulatedAgentProcess, waitID number: Int, returning value: Value)
+    {
+        if agentProcess.isFrozen {
+            return agentProcess.runOrDeferWhileFrozen {
+                self.resumeTask(in: agentProcess, waitID: number, returning: value)
+            }
         }
-        guard let ticket = incarnation.takeWait(ticket: number) as? PendingWait<Value> else { return }
-        ticket.continuation.resume(returning: value)
+        guard let waitID = agentProcess.takeWait(waitID: number) as? PendingWait<Value> else { return }
+        waitID.continuation.resume(returning: value)
     }
 
     /// Yields once in a task of a dead agent, so that the task can run to completion and release its memory.
-    func yieldInDeadAgent(_ incarnation: SimulatedAgentProcess) async {
-        incarnation.taskYieldsAfterDeath += 1
-        if incarnation.taskYieldsAfterDeath > 20_000 {
+    func yieldInDeadAgent(_ agentProcess: SimulatedAgentProcess) async {
+        agentProcess.taskYieldsAfterDeath += 1
+        if agentProcess.taskYieldsAfterDeath > 20_000 {
             // After this many yields the task will never finish, because it depends on a live agent. Leave it suspended
             // permanently.
             await withUnsafeContinuation { (_: UnsafeContinuation<Void, Never>) in }
@@ -225,16 +228,16 @@ final class SimulationWorld: @unchecked Sendable {
     }
 
     /// Suspends the agent until the global time `moment`, or until its task is cancelled.
-    func sleep(_ incarnation: SimulatedAgentProcess, until moment: Moment) async {
-        await waitUnlessCancelled(incarnation, otherwise: ()) { number in
-            schedule(at: moment) { self.completeWait(of: incarnation, ticket: number, with: ()) }
+    func sleep(_ agentProcess: SimulatedAgentProcess, until moment: Moment) async {
+        await waitUnlessCancelled(agentProcess, otherwise: ()) { number in
+            schedule(at: moment) { self.resumeTask(in: agentProcess, waitID: number, returning: ()) }
         }
     }
 
     /// Suspends the agent for `delay` while the rest of the simulation continues.
-    func suspend(_ incarnation: SimulatedAgentProcess, _ delay: Duration) async {
-        await wait(incarnation, otherwise: ()) { number in
-            schedule(after: delay) { self.completeWait(of: incarnation, ticket: number, with: ()) }
+    func suspend(_ agentProcess: SimulatedAgentProcess, _ delay: Duration) async {
+        await wait(agentProcess, otherwise: ()) { number in
+            schedule(after: delay) { self.resumeTask(in: agentProcess, waitID: number, returning: ()) }
         }
     }
 }

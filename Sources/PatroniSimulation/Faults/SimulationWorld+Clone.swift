@@ -23,7 +23,7 @@ extension SimulationWorld {
     func powerOffClone() {
         guard let spare = members.firstIndex(where: { $0.isReservedForClone && $0.isAgentEnabled }) else { return }
         members[spare].isAgentEnabled = false
-        if let life = members[spare].incarnation { kill(life) }
+        if let life = members[spare].agentProcess { kill(life) }
         killServer(spare)
     }
 }

@@ -92,8 +92,8 @@ extension SimulationWorld {
 
     private func setAgentDown(_ member: Int, _ isOn: Bool) {
         members[member].agentDownCount += isOn ? 1 : -1
-        if isOn, let incarnation = members[member].incarnation {
-            kill(incarnation)
+        if isOn, let agentProcess = members[member].agentProcess {
+            kill(agentProcess)
         } else if members[member].agentDownCount == 0 {
             schedule(after: random.duration(.milliseconds(100)...(.seconds(2)))) { self.startAgent(member) }
         }
@@ -101,8 +101,8 @@ extension SimulationWorld {
 
     private func setAgentFrozen(_ member: Int, _ isOn: Bool) {
         members[member].agentFreezeCount += isOn ? 1 : -1
-        guard let incarnation = members[member].incarnation, !incarnation.isDead else { return }
-        if members[member].agentFreezeCount > 0 { incarnation.isFrozen = true } else { incarnation.thaw() }
+        guard let agentProcess = members[member].agentProcess, !agentProcess.isDead else { return }
+        if members[member].agentFreezeCount > 0 { agentProcess.isFrozen = true } else { agentProcess.thaw() }
     }
 
     /// Freezes or unfreezes the running postmaster and its children. If they are killed, the fault ends, and a
@@ -209,7 +209,7 @@ extension SimulationWorld {
     func setDCSOutage(isOn: Bool, renewsSessions isForgiving: Bool) {
         dcsFaults.activeOutageCount += isOn ? 1 : -1
         guard !isOn, !dcsFaults.isDown else {
-            for member in members { member.incarnation?.watchStream.isStuck = true }
+            for member in members { member.agentProcess?.watchStream.isStuck = true }
             return
         }
         let held = dcsFaults.bufferedRequests
@@ -234,7 +234,7 @@ extension SimulationWorld {
         trace.log(now, .simulator, "from now on everything works")
         for index in members.indices {
             if !members[index].tags.isEmpty, !members[index].isReservedForClone { setTags(index, [:]) }
-            if members[index].incarnation == nil { startAgent(index) }
+            if members[index].agentProcess == nil { startAgent(index) }
         }
         // End maintenance mode 1 ms later, because a DCS outage that ends at the same time might be processed after
         // this event.

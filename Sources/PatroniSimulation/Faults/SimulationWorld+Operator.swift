@@ -48,26 +48,28 @@ extension SimulationWorld {
     }
 
     private func restart(_ member: Int) {
-        guard let incarnation = members[member].incarnation, !incarnation.isFrozen, let agent = incarnation.agent else {
+        guard let agentProcess = members[member].agentProcess, !agentProcess.isFrozen, let agent = agentProcess.agent
+        else {
             return
         }
-        incarnation.operatorJobCount += 1
-        Task { @Sendable [number = incarnation.number] in
+        agentProcess.operatorJobCount += 1
+        Task { @Sendable [number = agentProcess.number] in
             _ = await agent.restart(RestartRequest())
-            self.incarnations[number].operatorJobCount -= 1
+            self.agentProcesses[number].operatorJobCount -= 1
         }
     }
 
     private func reinitialize(_ member: Int, force: Bool) {
-        guard let incarnation = members[member].incarnation, !incarnation.isFrozen, let agent = incarnation.agent else {
+        guard let agentProcess = members[member].agentProcess, !agentProcess.isFrozen, let agent = agentProcess.agent
+        else {
             return
         }
-        incarnation.operatorJobCount += 1
-        Task { @Sendable [number = incarnation.number] in
+        agentProcess.operatorJobCount += 1
+        Task { @Sendable [number = agentProcess.number] in
             _ = await agent.reinitialize(force: force, fromLeader: false)
             // Stop counting the operator's request as active, although the base backup continues. The invariant checks
             // then apply again to whatever the agent starts next.
-            self.incarnations[number].operatorJobCount -= 1
+            self.agentProcesses[number].operatorJobCount -= 1
         }
     }
 
@@ -87,7 +89,7 @@ extension SimulationWorld {
 
     func setTags(_ member: Int, _ tags: JSONObject) {
         members[member].tags = tags
-        guard let incarnation = members[member].incarnation, let agent = incarnation.agent else { return }
+        guard let agentProcess = members[member].agentProcess, let agent = agentProcess.agent else { return }
         Task { @Sendable in await agent.requestReload() }
     }
 }

@@ -26,8 +26,8 @@ extension SimulationWorld {
         }
         guard activeFaults == 0, ClusterHealth.problem(in: self) == nil, dcs.cluster.failover == nil,
             members.allSatisfy({
-                !$0.wasInMaintenanceMode && $0.incarnation?.operatorJobCount == 0
-                    && $0.incarnation?.isShutdownRequested == false
+                !$0.wasInMaintenanceMode && $0.agentProcess?.operatorJobCount == 0
+                    && $0.agentProcess?.isShutdownRequested == false
             })
         else { return schedule(after: .seconds(5)) { self.restoreDCS(restore) } }
         let before = faultAndCommandCount

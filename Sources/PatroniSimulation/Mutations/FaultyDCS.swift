@@ -10,21 +10,21 @@ import PatroniSupport
 struct FaultyDCS: DCSClient {
     let inner: PathBasedDCSClient
     let world: SimulationWorld
-    let incarnationID: Int
+    let agentProcessID: Int
     let bug: InjectedBug
 
     var dcsType: String { inner.dcsType }
     var capabilities: DCSCapabilities { inner.capabilities }
     var changes: AsyncStream<DCSChange> { inner.changes }
 
-    private var member: Int { world.incarnations[incarnationID].memberIndex }
+    private var member: Int { world.agentProcesses[agentProcessID].memberIndex }
     private var name: MemberName { world.members[member].name }
 
     // MARK: Injected bugs
 
     private func treatingUnknownAsGranted(_ outcome: LeaderLockResponse) -> LeaderLockResponse {
         if bug == .timeoutTreatedAsSuccess, case .unknown = outcome {
-            return .held(for: world.incarnations[incarnationID].dcsTimings.ttl)
+            return .held(for: world.agentProcesses[agentProcessID].dcsTimings.ttl)
         }
         return outcome
     }
@@ -52,7 +52,7 @@ struct FaultyDCS: DCSClient {
             let names = SynchronousNames.waitingForAll(of: state.standbys).settingValue
             try? world.postgresServers.setSynchronousNames(names, on: ServerID(member), at: world.now)
             world.fireTriggers(.synchronousStandbyDropped(member))
-            await world.suspend(world.incarnations[incarnationID], .milliseconds(20))
+            await world.suspend(world.agentProcesses[agentProcessID], .milliseconds(20))
         }
         return treatingUnknownAsConflict(await inner.writeSync(state, ifVersion: ifVersion, by: deadline))
     }
@@ -78,7 +78,7 @@ struct FaultyDCS: DCSClient {
         if bug == .dropsSuccessorWithoutDCSWrite, isShrinking {
             // Delay the fake response so that simulated time advances. The leader retries this write until the
             // successor list changes, and would otherwise loop forever.
-            await world.suspend(world.incarnations[incarnationID], .milliseconds(20))
+            await world.suspend(world.agentProcesses[agentProcessID], .milliseconds(20))
             return .written(nil)
         }
         return await inner.writeSuccessors(list, ifVersion: ifVersion, by: deadline)

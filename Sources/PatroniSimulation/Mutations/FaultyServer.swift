@@ -96,7 +96,7 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
 
     func observe(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerObservation {
         var observation = await inner.observe(leaderTimeline: leaderTimeline, by: deadline)
-        if bug == .missesRunningServer, !inner.incarnation.hasStartedServer { observation.status = .stopped }
+        if bug == .missesRunningServer, !inner.agentProcess.hasStartedServer { observation.status = .stopped }
         return observation
     }
 

@@ -11,11 +11,11 @@ import SystemPackage
 
 struct SimulatedHost: AgentHost {
     let world: SimulationWorld
-    let incarnationID: Int
+    let agentProcessID: Int
 
     /// Returns the member's local configuration with the current tags.
     func load(_ loader: ConfigurationLoader) async throws(ConfigurationError) -> LocalConfiguration {
-        let own = world.incarnations[incarnationID]
+        let own = world.agentProcesses[agentProcessID]
         await world.suspend(own, .milliseconds(2))
         let member = world.members[own.memberIndex]
         return LocalConfiguration(
@@ -36,7 +36,7 @@ struct SimulatedHost: AgentHost {
     }
 
     func loadSeal(of member: MemberName, in directory: FilePath) async -> Seal? {
-        world.members[world.incarnations[incarnationID].memberIndex].seal
+        world.members[world.agentProcesses[agentProcessID].memberIndex].seal
     }
 
     func recordClusterHasHadOtherMembers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async
@@ -46,20 +46,20 @@ struct SimulatedHost: AgentHost {
     }
 
     func hasHadOtherMembers(in directory: FilePath) async -> Bool {
-        world.members[world.incarnations[incarnationID].memberIndex].hasHadOtherMembers
+        world.members[world.agentProcesses[agentProcessID].memberIndex].hasHadOtherMembers
     }
 
     /// Persists the lease for the next agent, on the member's own clock.
     func save(_ note: PersistedLease?, in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> Bool
     {
-        let own = world.incarnations[incarnationID]
+        let own = world.agentProcesses[agentProcessID]
         if own.isDead || world.members[own.memberIndex].isDiskStalled { return false }
         world.members[own.memberIndex].persistedLease = note
         return true
     }
 
     func loadLease(of member: MemberName, in directory: FilePath) async -> PersistedLease? {
-        world.members[world.incarnations[incarnationID].memberIndex].persistedLease
+        world.members[world.agentProcesses[agentProcessID].memberIndex].persistedLease
     }
 
     // The simulator does not model log files, a service manager or credentials.
@@ -70,7 +70,7 @@ struct SimulatedHost: AgentHost {
 
     /// Simulates writing a file in the data directory. Returns an error message on failure.
     private func write(_ change: (inout SimulatedMember) -> Void) async -> String? {
-        let own = world.incarnations[incarnationID]
+        let own = world.agentProcesses[agentProcessID]
         await world.suspend(own, .milliseconds(3))
         if own.isDead { return "the agent is gone" }
         if world.members[own.memberIndex].isDiskStalled { return "the disk does not answer" }
@@ -93,17 +93,17 @@ struct SimulatedCallbacks: RoleCallbacks {
 /// Records the agent's decisions and its view of the lease.
 struct SimulatedAgentObserver: AgentObserver {
     let world: SimulationWorld
-    let incarnationID: Int
+    let agentProcessID: Int
 
     func didDecide(_ verdict: RuleVerdict, in cycle: DecisionCycle) {
-        let own = world.incarnations[incarnationID]
+        let own = world.agentProcesses[agentProcessID]
         guard !own.isDead else { return }
         own.firstDecisionTime = own.firstDecisionTime ?? world.now
         own.isInMaintenanceMode = cycle.observation.settings.isPaused
         world.members[own.memberIndex].wasInMaintenanceMode = own.isInMaintenanceMode
         if verdict.decision.isEndOfCycle { world.statistics.haCycleCount += 1 }
         world.trace.addToHash(world.now, .member(own.memberIndex), named: verdict.ruleName)
-        world.invariantChecker.checkDecision(world, own, verdict, cycle)
+        DecisionInvariants.check(world, own, verdict, cycle)
         if world.trace.output != nil { logDecision(verdict, own, cycle) }
     }
 
@@ -124,7 +124,7 @@ struct SimulatedAgentObserver: AgentObserver {
     }
 
     func didUpdateLease(to lease: Lease) {
-        let own = world.incarnations[incarnationID]
+        let own = world.agentProcesses[agentProcessID]
         guard !own.isDead else { return }
         own.lease = lease
     }

@@ -8,14 +8,14 @@ import PatroniSupport
 /// The DCS servers as seen from one member.
 struct SimulatedKeyServer: KeyServer {
     let world: SimulationWorld
-    let incarnationID: Int
+    let agentProcessID: Int
 
     let dcsType = "etcd3"
     let capabilities = DCSCapabilities.transactions
     let supportsCacheValidation = true
-    var serverSwitchCount: Int { incarnation.dcsLink.serverSwitchCount }
-    var dcsLeaderTerm: Int { trustsSingleServer ? 0 : incarnation.dcsLink.electionCount }
-    var incarnation: SimulatedAgentProcess { world.incarnations[incarnationID] }
+    var serverSwitchCount: Int { agentProcess.dcsLink.serverSwitchCount }
+    var dcsLeaderTerm: Int { trustsSingleServer ? 0 : agentProcess.dcsLink.electionCount }
+    var agentProcess: SimulatedAgentProcess { world.agentProcesses[agentProcessID] }
 
     /// Whether this run has the injected bug that makes the client trust any single DCS server without a quorum.
     private var trustsSingleServer: Bool { world.plan.injectedBug == .trustsSingleDCSServer }
@@ -29,7 +29,7 @@ struct SimulatedKeyServer: KeyServer {
         _ audience: ModelConsistency = .quorum, by deadline: Moment, detour: Duration = .zero,
         _ operation: @escaping (inout ModelDCS, Moment) -> Value
     ) async throws(DCSError) -> ModelDCSResponse<Value> {
-        let own = incarnation
+        let own = agentProcess
         let end = world.members[own.memberIndex].clock.globalTime(atLocal: deadline)
         if audience == .quorum, world.isHung(own.dcsLink.serverIndex) { await timeOutAndSwitchServer(own, by: end) }
         let server = own.dcsLink.serverIndex
@@ -37,12 +37,12 @@ struct SimulatedKeyServer: KeyServer {
         let response: ModelDCSResponse<Value>? = await world.waitUnlessCancelled(own, otherwise: nil) { number in
             world.sendToDCS(from: own.memberIndex, by: end, detour: detour) { [world] arrived in
                 guard arrived else {
-                    return world.completeWait(of: own, ticket: number, with: ModelDCSResponse<Value>?.none)
+                    return world.resumeTask(in: own, waitID: number, returning: ModelDCSResponse<Value>?.none)
                 }
                 let response = world.response(of: server, for: audience, operation)
                 world.sendFromDCS(to: own.memberIndex, by: end) { arrived in
-                    world.completeWait(
-                        of: own, ticket: number, with: arrived ? ModelDCSResponse<Value>?.some(response) : nil)
+                    world.resumeTask(
+                        in: own, waitID: number, returning: arrived ? ModelDCSResponse<Value>?.some(response) : nil)
                 }
             }
         }
@@ -74,7 +74,7 @@ struct SimulatedKeyServer: KeyServer {
             (ttl: dcs.keepAlive(id, at: now), leads: dcs.cluster.leader?.session == id)
         }
         if response.value.ttl != nil, response.value.leads {
-            world.fireTriggers(.leaderLockRenewed(incarnation.memberIndex))
+            world.fireTriggers(.leaderLockRenewed(agentProcess.memberIndex))
         }
         return response.value.ttl.map { SessionGrant(id: id, validity: $0, revision: response.revision) }
     }
@@ -92,7 +92,7 @@ struct SimulatedKeyServer: KeyServer {
     }
 
     func write(_ write: KeyWrite, isUrgent: Bool, by deadline: Moment) async throws(DCSError) -> KeyWriteResult {
-        let (world, member) = (world, incarnation.memberIndex)
+        let (world, member) = (world, agentProcess.memberIndex)
         let isDelayable = [ClusterKey.failover, ClusterKey.configuration, ClusterKey.sync, ClusterKey.successors]
             .contains(
                 write.conditionKey)
@@ -117,10 +117,10 @@ struct SimulatedKeyServer: KeyServer {
     /// Starts the faults that are waiting for this kind of DCS write, whether or not the write's response arrives.
     private func fireTriggers(_ write: KeyWrite) {
         if write.conditionKey == ClusterKey.sync || write.conditionKey == ClusterKey.successors {
-            world.fireTriggers(.syncKeyWritten(incarnation.memberIndex))
+            world.fireTriggers(.syncKeyWritten(agentProcess.memberIndex))
         }
         if write.operations.last == .delete(ClusterKey.leader) {
-            world.fireTriggers(.leaderLockReleased(incarnation.memberIndex))
+            world.fireTriggers(.leaderLockReleased(agentProcess.memberIndex))
         }
     }
 
@@ -129,7 +129,7 @@ struct SimulatedKeyServer: KeyServer {
     func watch(
         from revision: Int64, attempt: Int, by deadline: Moment, _ take: (KeyWatchMessage) -> Bool
     ) async throws(DCSError) {
-        let (world, own) = (world, incarnation)
+        let (world, own) = (world, agentProcess)
         let server = own.dcsLink.serverIndex
         let number = try await request(.anyServer, by: deadline) { dcs, _ in
             let number = own.watchStream.begin(at: server)
@@ -142,7 +142,7 @@ struct SimulatedKeyServer: KeyServer {
 
     // MARK: Lifecycle
 
-    func applyTimings(_ timings: DCSTimings) async { incarnation.dcsTimings = timings }
+    func applyTimings(_ timings: DCSTimings) async { agentProcess.dcsTimings = timings }
     func close() async {}
 }
 
@@ -159,32 +159,32 @@ struct SimulatedWatchStream {
     /// When the last message in transit arrives.
     var lastArrival = Moment(nanoseconds: 0)
     private var inbox: [KeyWatchMessage] = []
-    /// The ticket number of the task that is waiting for the next message, if there is one.
-    private var waitingReaderTicket: Int?
+    /// The wait ID of the task that is waiting for the next message, if there is one.
+    private var readerWaitID: Int?
 
     mutating func begin(at server: Int) -> Int {
         sequenceNumber += 1
         self.dcsServerIndex = server
-        (isOpen, isStuck, inbox, waitingReaderTicket) = (true, false, [], nil)
+        (isOpen, isStuck, inbox, readerWaitID) = (true, false, [], nil)
         return sequenceNumber
     }
 
-    /// Queues the messages. Returns the ticket number of the task that is waiting for a message, so that the caller can
+    /// Queues the messages. Returns the wait ID of the task that is waiting for a message, so that the caller can
     /// wake it.
     mutating func receive(_ messages: [KeyWatchMessage]) -> Int? {
         inbox += messages
-        return waitingReaderTicket.take()
+        return readerWaitID.take()
     }
 
-    /// Closes the connection. Returns the ticket number of the task that is waiting for a message, so that the caller
+    /// Closes the connection. Returns the wait ID of the task that is waiting for a message, so that the caller
     /// can wake it.
     mutating func end() -> Int? {
         isOpen = false
-        return waitingReaderTicket.take()
+        return readerWaitID.take()
     }
 
     mutating func next() -> KeyWatchMessage? { inbox.isEmpty ? nil : inbox.removeFirst() }
-    mutating func registerReader(_ ticket: Int) { waitingReaderTicket = ticket }
+    mutating func registerReader(_ waitID: Int) { readerWaitID = waitID }
 }
 
 extension SimulationWorld {
@@ -200,8 +200,8 @@ extension SimulationWorld {
         schedule(at: life.watchStream.lastArrival) {
             life.runOrDeferWhileFrozen {
                 guard !life.isDead, life.watchStream.sequenceNumber == number else { return }
-                if let ticket = life.watchStream.receive(messages) {
-                    self.completeWait(of: life, ticket: ticket, with: ())
+                if let waitID = life.watchStream.receive(messages) {
+                    self.resumeTask(in: life, waitID: waitID, returning: ())
                 }
             }
         }
@@ -220,7 +220,7 @@ extension SimulationWorld {
     /// Closes each blocked watch stream whose DCS server is reachable again, so that the client reconnects.
     func closeStuckWatches() {
         for member in members {
-            guard let life = member.incarnation, !life.isDead, life.watchStream.isStuck, !dcsFaults.isDown,
+            guard let life = member.agentProcess, !life.isDead, life.watchStream.isStuck, !dcsFaults.isDown,
                 !isHung(life.watchStream.dcsServerIndex),
                 network.isOpen(from: .dcs, to: .member(member.index)),
                 network.isOpen(from: .member(member.index), to: .dcs)
@@ -229,7 +229,7 @@ extension SimulationWorld {
             schedule(after: random.duration(.milliseconds(10)...(.seconds(1)))) {
                 guard !life.isDead, life.watchStream.sequenceNumber == number else { return }
                 life.runOrDeferWhileFrozen {
-                    if let ticket = life.watchStream.end() { self.completeWait(of: life, ticket: ticket, with: ()) }
+                    if let waitID = life.watchStream.end() { self.resumeTask(in: life, waitID: waitID, returning: ()) }
                 }
             }
         }

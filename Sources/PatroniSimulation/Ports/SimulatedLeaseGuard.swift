@@ -8,10 +8,10 @@ import PatroniSupport
 
 struct SimulatedLeaseGuard: LeaseGuard {
     let world: SimulationWorld
-    let incarnationID: Int
+    let agentProcessID: Int
 
     func allowWrites(until end: Moment?) {
-        let own = world.incarnations[incarnationID]
+        let own = world.agentProcesses[agentProcessID]
         guard !own.isDead else { return }
         let late: Duration = world.plan.injectedBug == .fencerDeadlineTooLate ? .seconds(15) : .zero
         var end = end
@@ -25,7 +25,7 @@ struct SimulatedLeaseGuard: LeaseGuard {
     }
 
     func setSuspensionDeadline(_ moment: Moment?) {
-        let own = world.incarnations[incarnationID]
+        let own = world.agentProcesses[agentProcessID]
         guard !own.isDead else { return }
         world.members[own.memberIndex].suspensionDueAt = moment.map {
             world.members[own.memberIndex].clock.globalTime(atLocal: $0)

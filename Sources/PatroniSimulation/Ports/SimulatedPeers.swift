@@ -8,12 +8,12 @@ import PatroniSupport
 
 struct SimulatedPeers: PeerClient {
     let world: SimulationWorld
-    let incarnationID: Int
+    let agentProcessID: Int
 
-    private var incarnation: SimulatedAgentProcess { world.incarnations[incarnationID] }
+    private var agentProcess: SimulatedAgentProcess { world.agentProcesses[agentProcessID] }
 
     func status(of targets: [Member], by deadline: Moment) async -> [PeerStatus] {
-        let own = incarnation
+        let own = agentProcess
         let unanswered = targets.map { PeerStatus(name: $0.name, response: nil) }
         if targets.isEmpty { return unanswered }
         if await isAnsweredByOtherCluster(targets.map(\.name)) {
@@ -23,12 +23,12 @@ struct SimulatedPeers: PeerClient {
         let end = world.members[own.memberIndex].clock.globalTime(atLocal: deadline)
         let heard = await world.wait(own, otherwise: unanswered) { number in
             let poll = ResponseCollector(unanswered)
-            world.schedule(at: end) { world.completeWait(of: own, ticket: number, with: poll.results) }
+            world.schedule(at: end) { world.resumeTask(in: own, waitID: number, returning: poll.results) }
             for (place, member) in targets.enumerated() {
                 world.requestStatus(from: own.memberIndex, to: member.name) { response in
                     poll.results[place].response = response
                     poll.pending.remove(place)
-                    if poll.pending.isEmpty { world.completeWait(of: own, ticket: number, with: poll.results) }
+                    if poll.pending.isEmpty { world.resumeTask(in: own, waitID: number, returning: poll.results) }
                 }
             }
         }
@@ -46,7 +46,7 @@ struct SimulatedPeers: PeerClient {
         if world.plan.injectedBug == .forgetsFailsafePromise {
             return await consentWithoutPromise(of: circle, by: deadline)
         }
-        let own = incarnation
+        let own = agentProcess
         let names = circle.keys.sorted()
         let silence: FailsafeReply.Response =
             world.plan.injectedBug == .timeoutTreatedAsConsent
@@ -59,12 +59,12 @@ struct SimulatedPeers: PeerClient {
         let end = world.members[own.memberIndex].clock.globalTime(atLocal: deadline)
         return await world.wait(own, otherwise: unanswered) { number in
             let poll = ResponseCollector(unanswered)
-            world.schedule(at: end) { world.completeWait(of: own, ticket: number, with: poll.results) }
+            world.schedule(at: end) { world.resumeTask(in: own, waitID: number, returning: poll.results) }
             for (place, name) in names.enumerated() {
                 world.requestFailsafe(own.memberIndex, name, notice, until: end) { response in
                     guard poll.pending.remove(place) != nil else { return }
                     poll.results[place].response = response
-                    if poll.pending.isEmpty { world.completeWait(of: own, ticket: number, with: poll.results) }
+                    if poll.pending.isEmpty { world.resumeTask(in: own, waitID: number, returning: poll.results) }
                 }
             }
         }
@@ -81,14 +81,14 @@ struct SimulatedPeers: PeerClient {
     }
 
     func membersReaching(_ leader: MemberName, among members: [Member], by deadline: Moment) async -> [MemberName] {
-        let own = incarnation
+        let own = agentProcess
         let end = world.members[own.memberIndex].clock.globalTime(atLocal: deadline)
         var hearing: [MemberName] = []
         for member in members {
             let heard: MemberName? = await world.wait(own, otherwise: nil) { number in
-                world.schedule(at: end) { world.completeWait(of: own, ticket: number, with: MemberName?.none) }
+                world.schedule(at: end) { world.resumeTask(in: own, waitID: number, returning: MemberName?.none) }
                 world.requestHeartbeatLeader(from: own.memberIndex, to: member.name) {
-                    world.completeWait(of: self.incarnation, ticket: number, with: $0)
+                    world.resumeTask(in: self.agentProcess, waitID: number, returning: $0)
                 }
             }
             if heard == leader { hearing.append(member.name) }
@@ -103,18 +103,18 @@ struct SimulatedPeers: PeerClient {
             return .promisedNoTakeover(Heartbeat.noTakeoverPromiseDuration)
         }
         let version = world.plan.injectedBug == .sealsOnAnySyncVersion ? world.dcs.cluster.sync.version : version
-        let own = incarnation
+        let own = agentProcess
         let end = world.members[own.memberIndex].clock.globalTime(atLocal: deadline)
         return await world.wait(own, otherwise: nil) { number in
-            world.schedule(at: end) { world.completeWait(of: own, ticket: number, with: HeartbeatResponse?.none) }
+            world.schedule(at: end) { world.resumeTask(in: own, waitID: number, returning: HeartbeatResponse?.none) }
             world.sendHeartbeat(own.memberIndex, member.name, of: leader, on: version) {
-                world.completeWait(of: self.incarnation, ticket: number, with: $0)
+                world.resumeTask(in: self.agentProcess, waitID: number, returning: $0)
             }
         }
     }
 
     func announceStepDown(of leader: MemberName, to members: [Member], by deadline: Moment) async {
-        for member in members { world.sendStepDownNotice(from: incarnation.memberIndex, to: member.name, of: leader) }
+        for member in members { world.sendStepDownNotice(from: agentProcess.memberIndex, to: member.name, of: leader) }
     }
 
     func isAlive(_ member: Member, by deadline: Moment) async -> Bool { false }
@@ -127,8 +127,8 @@ struct SimulatedPeers: PeerClient {
     /// Returns whether the requests are misrouted to another cluster with the same member names, and that cluster
     /// accepts them.
     private func isAnsweredByOtherCluster(_ names: [MemberName]) async -> Bool {
-        guard world.members[incarnation.memberIndex].reachesOtherCluster,
-            let sender = incarnation.agent?.ports.status.current.identity
+        guard world.members[agentProcess.memberIndex].reachesOtherCluster,
+            let sender = agentProcess.agent?.ports.status.current.identity
         else {
             return false
         }
@@ -139,7 +139,7 @@ struct SimulatedPeers: PeerClient {
             return PeerIdentity(headerValue: sender.peer(named: name).headerValue).mismatch(with: other) != nil
         }
         if isMisdirected, world.plan.injectedBug != .trustsAnyAddress { return false }
-        await world.suspend(incarnation, .milliseconds(1))
+        await world.suspend(agentProcess, .milliseconds(1))
         return true
     }
 
@@ -163,7 +163,7 @@ extension SimulationWorld {
     ) {
         guard let to = members.firstIndex(where: { $0.name == name }) else { return }
         send(from: from, to: to) { [self] in
-            guard let life = members[to].incarnation, !life.isDead, !life.isFrozen, let agent = life.agent else {
+            guard let life = members[to].agentProcess, !life.isDead, !life.isFrozen, let agent = life.agent else {
                 return
             }
             arrive(to, life.number, agent)
@@ -188,7 +188,9 @@ extension SimulationWorld {
     private func sendStatusReply(
         incarnationID life: Int, responder to: Int, requester from: Int, snapshot: StatusSnapshot, requestID: Int
     ) {
-        guard let reply = statusReplyHandlers.removeValue(forKey: requestID), !incarnations[life].isDead else { return }
+        guard let reply = statusReplyHandlers.removeValue(forKey: requestID), !agentProcesses[life].isDead else {
+            return
+        }
         let page = JSON.object(StatusPage.json(snapshot, now: members[to].clock.localTime(atGlobal: now)))
         // A member that reports no LSN is treated as unreachable, as in MemberClient.
         let response = page["xlog"]?.object == nil ? nil : PeerResponse(statusPage: page)
@@ -227,7 +229,7 @@ extension SimulationWorld {
         sendToAgent(from: from, to: name) { [self] to, life, agent in
             Task { @Sendable in
                 let heard = await agent.responsiveLeader
-                if !incarnations[life].isDead { send(from: to, to: from) { reply(heard) } }
+                if !agentProcesses[life].isDead { send(from: to, to: from) { reply(heard) } }
             }
         }
     }
@@ -240,7 +242,7 @@ extension SimulationWorld {
         sendToAgent(from: from, to: name) { [self] to, life, agent in
             Task { @Sendable in
                 let response = await agent.handleHeartbeat(from: leader, version: version)
-                if !incarnations[life].isDead { send(from: to, to: from) { reply(response) } }
+                if !agentProcesses[life].isDead { send(from: to, to: from) { reply(response) } }
             }
         }
     }
@@ -249,9 +251,9 @@ extension SimulationWorld {
         guard let to = members.firstIndex(where: { $0.name == name }) else { return }
         // The connection belongs to the recipient's current agent process, so the message is lost if that agent
         // restarts.
-        let life = members[to].incarnation
+        let life = members[to].agentProcess
         send(from: from, to: to) { [self] in
-            guard let life, members[to].incarnation === life, !life.isDead, !life.isFrozen, let agent = life.agent
+            guard let life, members[to].agentProcess === life, !life.isDead, !life.isFrozen, let agent = life.agent
             else {
                 return
             }
@@ -262,7 +264,7 @@ extension SimulationWorld {
     private func sendFailsafeReply(
         incarnationID life: Int, responder to: Int, requester from: Int, consent answer: FailsafeConsent, requestID: Int
     ) {
-        guard let reply = failsafeReplyHandlers.removeValue(forKey: requestID), !incarnations[life].isDead else {
+        guard let reply = failsafeReplyHandlers.removeValue(forKey: requestID), !agentProcesses[life].isDead else {
             return
         }
         let response: FailsafeReply.Response =

@@ -22,7 +22,7 @@ extension SimulatedServer {
     }
 
     func setAsideFailedBootstrap() async {
-        if incarnation.isDead { return }
+        if agentProcess.isDead { return }
         world.killServer(member)
         try? world.postgresServers.removeData(on: id, at: world.now)
         world.members[member].savedConfiguration = nil
@@ -56,7 +56,7 @@ extension SimulatedServer {
         let isEnded = await waitUntil(time.now + .seconds(36_000)) {
             world.members[member].baseBackupID != copy
         }
-        if incarnation.isDead { throw JobFailure("the agent is gone") }
+        if agentProcess.isDead { throw JobFailure("the agent is gone") }
         if !isEnded { world.members[member].baseBackupID = nil }
         if case .initialized = world.postgresServers.directory(of: id) { return }
         world.killServer(member)

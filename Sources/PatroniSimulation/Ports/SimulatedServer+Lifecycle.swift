@@ -12,7 +12,7 @@ extension SimulatedServer {
         throws(JobFailure)
         -> Value
     {
-        if incarnation.isDead { throw JobFailure("the agent is gone") }
+        if agentProcess.isDead { throw JobFailure("the agent is gone") }
         do throws(ModelFailure) { return try body(&world.postgresServers) } catch {
             throw JobFailure(error.description)
         }
@@ -36,7 +36,7 @@ extension SimulatedServer {
     private func launch(_ role: ServerRole, timeout: Duration) async throws(JobFailure) {
         let isCrashed = world.postgresServers[id].files?.state.isUnclean ?? false
         let takes = world.randomStartDuration(afterCrash: isCrashed)
-        if role != .primary || !incarnation.knowsSynchronousStandbyNames {
+        if role != .primary || !agentProcess.knowsSynchronousStandbyNames {
             try withPostgresServers { fleet throws(ModelFailure) in
                 try fleet.setSynchronousNames(nil, on: id, at: world.now)
             }
@@ -45,7 +45,7 @@ extension SimulatedServer {
             try fleet.start(id, as: role, takes: takes, at: world.now)
         }
         world.trace.addToHash(world.now, .member(member), "started")
-        incarnation.hasStartedServer = true
+        agentProcess.hasStartedServer = true
         let upstream = if case .standby(let server?) = role { " of \(world.postgresServers[server].name)" } else { "" }
         log("PostgreSQL starts as a \(role == .primary ? "primary" : "standby")\(upstream)")
         let deadline = time.now + timeout
@@ -55,7 +55,7 @@ extension SimulatedServer {
             default: true
             }
         }
-        if incarnation.isDead { throw JobFailure("the agent is gone") }
+        if agentProcess.isDead { throw JobFailure("the agent is gone") }
         if !world.postgresServers[id].hasPostmaster {
             throw JobFailure("PostgreSQL ended while starting; its own log tells why")
         }
@@ -78,7 +78,7 @@ extension SimulatedServer {
 
     func stop(_ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {
         world.postgresServers.advance(to: world.now)
-        guard world.postgresServers[id].hasPostmaster, !incarnation.isDead else { return }
+        guard world.postgresServers[id].hasPostmaster, !agentProcess.isDead else { return }
         try checkJobToken()
         world.fireTriggers(.stopRequested(member))
         log("PostgreSQL is stopped, \(mode.rawValue)")
@@ -94,7 +94,7 @@ extension SimulatedServer {
         if await waitUntil(min(now + timeout, end), isGone) { return recordStop() }
         if await waitUntil(end, { isGone() || world.postgresServers[id].isFrozen }), isGone() { return recordStop() }
         let isFrozen = world.postgresServers[id].isFrozen
-        guard !incarnation.isDead, !Task.isCancelled, isFrozen || mode == .immediate else {
+        guard !agentProcess.isDead, !Task.isCancelled, isFrozen || mode == .immediate else {
             throw JobFailure("PostgreSQL has not stopped in time")
         }
         log("PostgreSQL is killed")
@@ -110,7 +110,7 @@ extension SimulatedServer {
     ) async throws(JobFailure) {
         await simulateDiskWrite(.milliseconds(1)...(.milliseconds(10)))
         try checkJobToken(asPrimary: true)
-        world.invariantChecker.recordPromotionRequest(world, incarnation)
+        world.invariantChecker.recordPromotionRequest(world, agentProcess)
         let replay = isPromoting ? .zero : replayTime
         let takes = replay + world.randomPromotionDuration()
         try withPostgresServers { fleet throws(ModelFailure) in
@@ -127,7 +127,7 @@ extension SimulatedServer {
         _ = await waitUntil(deadline) {
             world.postgresServers[id].phase == .primary || !world.postgresServers[id].hasPostmaster
         }
-        if incarnation.isDead { throw JobFailure("the agent is gone") }
+        if agentProcess.isDead { throw JobFailure("the agent is gone") }
         let isPrimary = world.postgresServers[id].phase == .primary
         try killPrimaryIfJobTokenExpired(hasFinishedStarting: isPrimary)
         if isPrimary { return world.fireTriggers(.promoted(member)) }
@@ -164,13 +164,13 @@ extension SimulatedServer {
     }
 
     private func setSuspended(_ isHeld: Bool) {
-        if incarnation.isDead || world.members[member].isSuspended == isHeld
+        if agentProcess.isDead || world.members[member].isSuspended == isHeld
             || isHeld && !world.postgresServers[id].hasPostmaster
         {
             return
         }
         log(isHeld ? "PostgreSQL is made to stand still" : "PostgreSQL goes on")
-        if !isHeld { world.invariantChecker.checkLeaseBeforeResumingPrimary(world, incarnation) }
+        if !isHeld { world.invariantChecker.checkLeaseBeforeResumingPrimary(world, agentProcess) }
         world.setSuspended(member, isHeld)
     }
 

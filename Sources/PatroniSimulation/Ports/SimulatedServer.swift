@@ -10,13 +10,13 @@ import PatroniSupport
 
 struct SimulatedServer: AllServerCapabilities {
     let world: SimulationWorld
-    let incarnationID: Int
+    let agentProcessID: Int
 
-    var incarnation: SimulatedAgentProcess { world.incarnations[incarnationID] }
-    var member: Int { incarnation.memberIndex }
-    var id: ServerID { ServerID(incarnation.memberIndex) }
-    var changeEvents: AsyncStream<Void> { incarnation.postmasterExits }
-    var time: SimulatedTime { SimulatedTime(world: world, incarnationID: incarnationID) }
+    var agentProcess: SimulatedAgentProcess { world.agentProcesses[agentProcessID] }
+    var member: Int { agentProcess.memberIndex }
+    var id: ServerID { ServerID(agentProcess.memberIndex) }
+    var changeEvents: AsyncStream<Void> { agentProcess.postmasterExits }
+    var time: SimulatedTime { SimulatedTime(world: world, agentProcessID: agentProcessID) }
     var isDiskStalled: Bool { world.members[member].isDiskStalled }
 
     func globalTime(_ deadline: Moment) -> Moment { world.members[member].clock.globalTime(atLocal: deadline) }
@@ -24,25 +24,25 @@ struct SimulatedServer: AllServerCapabilities {
     /// Waits for a random time in `span`. Returns false if the task was cancelled or the agent died.
     func cancellableDelay(_ span: ClosedRange<Duration>) async -> Bool {
         let delay = world.random.duration(span)
-        await world.sleep(incarnation, until: world.now + delay)
-        return !Task.isCancelled && !incarnation.isDead
+        await world.sleep(agentProcess, until: world.now + delay)
+        return !Task.isCancelled && !agentProcess.isDead
     }
 
     /// Waits for a random time in `span`, even if the task is cancelled.
     func uninterruptibleDelay(_ span: ClosedRange<Duration>) async {
-        await world.suspend(incarnation, world.random.duration(span))
+        await world.suspend(agentProcess, world.random.duration(span))
     }
 
     /// Simulates a disk write, which cannot be cancelled and does not complete while the disk is stalled.
     func simulateDiskWrite(_ span: ClosedRange<Duration>) async {
         await uninterruptibleDelay(span)
-        while isDiskStalled, !incarnation.isDead { await world.suspend(incarnation, .milliseconds(500)) }
+        while isDiskStalled, !agentProcess.isDead { await world.suspend(agentProcess, .milliseconds(500)) }
     }
 
     /// Throws if the agent is dead or the current job was cancelled. If `asPrimary` is true, also throws if the lease
     /// has expired. Call it immediately before each change to the server.
     func checkJobToken(asPrimary: Bool = false) throws(JobFailure) {
-        if incarnation.isDead { throw JobFailure("the agent is gone") }
+        if agentProcess.isDead { throw JobFailure("the agent is gone") }
         if let refusal = JobToken.current.reasonToAbort(at: time.now, asPrimary: asPrimary) {
             throw JobFailure(refusal)
         }
@@ -50,21 +50,21 @@ struct SimulatedServer: AllServerCapabilities {
 
     /// Waits for as long as the disk is stalled, as a disk operation would.
     private func waitForDisk() async {
-        while isDiskStalled, !incarnation.isDead, !Task.isCancelled {
-            await world.sleep(incarnation, until: world.now + .milliseconds(500))
+        while isDiskStalled, !agentProcess.isDead, !Task.isCancelled {
+            await world.sleep(agentProcess, until: world.now + .milliseconds(500))
         }
     }
 
     /// Waits until `condition` is true. Returns false at the deadline or if the task was cancelled.
     func waitUntil(_ deadline: Moment, _ condition: () -> Bool) async -> Bool {
         let end = globalTime(deadline)
-        while !incarnation.isDead {
+        while !agentProcess.isDead {
             world.postgresServers.advance(to: world.now)
             if condition() { return true }
             if world.now >= end || Task.isCancelled { return false }
             let change = world.postgresServers.nextChange(of: id) ?? world.now + .milliseconds(200)
             let next = min(end, max(change, world.now + .milliseconds(1)))
-            await world.sleep(incarnation, until: next)
+            await world.sleep(agentProcess, until: next)
         }
         return false
     }
@@ -75,15 +75,15 @@ struct SimulatedServer: AllServerCapabilities {
         await uninterruptibleDelay(.microseconds(300)...(.milliseconds(3)))
         await waitForDisk()
         world.postgresServers.advance(to: world.now)
-        if world.postgresServers[id].hasPostmaster { incarnation.knowsSynchronousStandbyNames = true }
+        if world.postgresServers[id].hasPostmaster { agentProcess.knowsSynchronousStandbyNames = true }
         if world.postgresServers[id].isFrozen, world.postgresServers[id].hasPostmaster {
             let rest = globalTime(deadline) - world.now
-            if rest > .zero { await world.suspend(incarnation, rest) }
+            if rest > .zero { await world.suspend(agentProcess, rest) }
         }
-        guard !incarnation.isDead else {
+        guard !agentProcess.isDead else {
             return ServerObservation(directory: .inaccessible("the agent is gone"), status: .stopped)
         }
-        if world.members[member].baseBackupID != nil, world.members[member].baseBackupIncarnationID != incarnationID {
+        if world.members[member].baseBackupID != nil, world.members[member].baseBackupAgentProcessID != agentProcessID {
             return ServerObservation(
                 directory: .inaccessible("a program of an earlier agent works there"), status: .stopped)
         }
@@ -104,13 +104,13 @@ struct SimulatedServer: AllServerCapabilities {
 
     func shutdownCheckpoint(by deadline: Moment) async -> ShutdownCheckpoint? {
         await uninterruptibleDelay(.milliseconds(1)...(.milliseconds(8)))
-        if isDiskStalled || incarnation.isDead { return nil }
+        if isDiskStalled || agentProcess.isDead { return nil }
         world.postgresServers.advance(to: world.now)
         return world.postgresServers.shutdownCheckpoint(of: id)
     }
 
     func history(of timeline: Timeline, by deadline: Moment) async -> TimelineHistory? {
-        await world.suspend(incarnation, .milliseconds(2))
+        await world.suspend(agentProcess, .milliseconds(2))
         world.postgresServers.advance(to: world.now)
         return isDiskStalled ? nil : world.postgresServers.history(of: timeline, on: id)
     }
@@ -119,11 +119,11 @@ struct SimulatedServer: AllServerCapabilities {
         if rejectsLogins { return nil }
         await uninterruptibleDelay(.milliseconds(1)...(.milliseconds(3)))
         world.postgresServers.advance(to: world.now)
-        return incarnation.isDead ? nil : world.postgresServers.synchronousStatus(of: id)
+        return agentProcess.isDead ? nil : world.postgresServers.synchronousStatus(of: id)
     }
 
     func compareRecoverySettings(with upstream: Upstream, by deadline: Moment) async -> RecoverySettingsStatus {
-        await world.suspend(incarnation, .microseconds(100))
+        await world.suspend(agentProcess, .microseconds(100))
         return world.postgresServers[id].upstream == server(for: upstream) ? .upToDate : .needsReload
     }
 
@@ -143,8 +143,8 @@ struct SimulatedServer: AllServerCapabilities {
     func setSynchronousNames(_ names: SynchronousStandbyNamesSource, by deadline: Moment) async throws(JobFailure) {
         let text: String? = if case .managedByAgent(let text) = names { text } else { nil }
         world.postgresServers.advance(to: world.now)
-        if incarnation.isDead { throw JobFailure("the agent is gone") }
-        incarnation.knowsSynchronousStandbyNames = true
+        if agentProcess.isDead { throw JobFailure("the agent is gone") }
+        agentProcess.knowsSynchronousStandbyNames = true
         if world.postgresServers[id].synchronousStandbyNames != text { try await write(names: text) }
         guard text?.isEmpty == false, world.postgresServers[id].hasPostmaster,
             world.plan.injectedBug != .trustsStandbyNamesTooEarly
@@ -172,8 +172,8 @@ struct SimulatedServer: AllServerCapabilities {
             world.fireTriggers(.synchronousStandbyDropped(member))
         }
         if world.postgresServers[id].hasPostmaster {
-            await world.suspend(incarnation, .milliseconds(100))
-            if !incarnation.isDead { _ = world.postgresServers.commit(on: id, at: world.now) }
+            await world.suspend(agentProcess, .milliseconds(100))
+            if !agentProcess.isDead { _ = world.postgresServers.commit(on: id, at: world.now) }
         }
     }
 
@@ -191,18 +191,18 @@ struct SimulatedServer: AllServerCapabilities {
         // Record the start of maintenance mode before the simulated disk write, because the real agent notifies the
         // fencer and the watchdog first. The end of maintenance mode is recorded during an HA cycle instead.
         if cluster.isPaused {
-            (incarnation.isInMaintenanceMode, world.members[incarnation.memberIndex].wasInMaintenanceMode) = (
+            (agentProcess.isInMaintenanceMode, world.members[agentProcess.memberIndex].wasInMaintenanceMode) = (
                 true, true
             )
         }
-        await world.suspend(incarnation, .milliseconds(5))
+        await world.suspend(agentProcess, .milliseconds(5))
         await waitForDisk()
     }
 
     func reconcileSlots(_ desired: SlotRequirements, by deadline: Moment) async {}
 
     func reconnectWALReceiverNow() async {
-        if incarnation.isDead { return }
+        if agentProcess.isDead { return }
         world.postgresServers.wakeReceiver(id, at: world.now)
     }
 }

@@ -5,19 +5,19 @@ import PatroniSupport
 
 struct SimulatedTime: TimeSource {
     let world: SimulationWorld
-    let incarnationID: Int
+    let agentProcessID: Int
 
-    private var incarnation: SimulatedAgentProcess { world.incarnations[incarnationID] }
+    private var agentProcess: SimulatedAgentProcess { world.agentProcesses[agentProcessID] }
 
     var now: Moment {
-        let own = incarnation
+        let own = agentProcess
         return own.isDead ? own.timeAfterDeath : world.members[own.memberIndex].clock.localTime(atGlobal: world.now)
     }
 
-    var wallTime: WallTime { world.members[incarnation.memberIndex].clock.wallTime(atGlobal: world.now) }
+    var wallTime: WallTime { world.members[agentProcess.memberIndex].clock.wallTime(atGlobal: world.now) }
 
     func alarm(at deadline: Moment, _ ring: @escaping @Sendable () -> Void) -> Alarm {
-        let own = incarnation
+        let own = agentProcess
         // A dead agent's clock advances only while it waits.
         if own.isDead {
             let task = Task {
@@ -27,11 +27,11 @@ struct SimulatedTime: TimeSource {
             return Alarm { task.cancel() }
         }
         let number = world.setAlarm(own, at: world.members[own.memberIndex].clock.globalTime(atLocal: deadline), ring)
-        return Alarm { [world, incarnationID] in _ = world.incarnations[incarnationID].takeWait(ticket: number) }
+        return Alarm { [world, agentProcessID] in _ = world.agentProcesses[agentProcessID].takeWait(waitID: number) }
     }
 
     func sleep(until deadline: Moment) async {
-        let own = incarnation
+        let own = agentProcess
         if own.isDead {
             own.timeAfterDeath = max(
                 own.timeAfterDeath + .milliseconds(1), min(deadline, own.timeAfterDeath + .seconds(3600)))

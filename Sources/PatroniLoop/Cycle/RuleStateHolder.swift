@@ -5,7 +5,7 @@ import PatroniHA
 import PatroniSupport
 
 /// Owns the rules' `RuleState` and applies the few changes that do not come from a rule.
-final class DecisionMemory {
+final class RuleStateHolder {
     private(set) var current = RuleState()
     private var hasReadDCS = false
 

@@ -10,7 +10,7 @@ import PatroniSupport
 import SystemPackage
 
 /// The state of logical slots as read from a primary.
-struct LogicalSlotCopy: Sendable, Hashable {
+struct LogicalSlotStateFiles: Sendable, Hashable {
     struct Slot: Sendable, Hashable {
         var name: String
         var database: String
@@ -32,9 +32,9 @@ struct LogicalSlotCopy: Sendable, Hashable {
     static func read(
         _ names: [String], from leader: Endpoint, _ server: LocalServer, by deadline: Moment,
         time: any TimeSource = SystemClock()
-    ) async throws(SQLError) -> LogicalSlotCopy {
+    ) async throws(SQLError) -> LogicalSlotStateFiles {
         let rows = try await queryLeader(leader, query, about: names, server, by: deadline, time)
-        return LogicalSlotCopy(
+        return LogicalSlotStateFiles(
             slots: rows.compactMap { row in
                 guard let name = row[0], let database = row[1], let plugin = row[2],
                     let state = row.hexDecodedBytes("state")

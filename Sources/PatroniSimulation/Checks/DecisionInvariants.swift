@@ -1,0 +1,61 @@
+// The invariants that every decision of the rules must satisfy.
+
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
+
+enum DecisionInvariants {
+    static func check(
+        _ world: SimulationWorld, _ agentProcess: SimulatedAgentProcess, _ verdict: RuleVerdict, _ cycle: DecisionCycle
+    ) {
+        if case .act(.takeOverInSealedFailover, _) = verdict.decision {
+            checkBoundedLoss(world, agentProcess, cycle.observation)
+        }
+        checkMaintenanceMode(world, verdict, cycle)
+    }
+
+    /// Invariant 10: if an asynchronous replica takes over before the leader lock expires, its lag is within
+    /// `maximum_lag_on_failover`, as in a normal election.
+    private static func checkBoundedLoss(
+        _ world: SimulationWorld, _ agentProcess: SimulatedAgentProcess, _ seen: Observation
+    ) {
+        guard !seen.settings.isSynchronous, seen.settings.allowsAsyncSealedFailover,
+            case .cluster(let cluster) = seen.dcs,
+            let reported = cluster.status.leaderLSN,
+            let wal = world.postgresServers[ServerID(agentProcess.memberIndex)].files?.wal,
+            wal.end.lag(behind: reported) > seen.settings.maximumLagOnFailover
+        else { return }
+        world.recordViolation(
+            .boundedDataLoss, "\(seen.me) takes over at \(wal.end), and the leader has reported \(reported)")
+    }
+
+    /// Invariant 5: in maintenance mode, no promotion, demotion or start happens without an operator's request.
+    private static func checkMaintenanceMode(_ world: SimulationWorld, _ verdict: RuleVerdict, _ cycle: DecisionCycle) {
+        guard cycle.observation.settings.isPaused, case .act(.startJob(let job), _) = verdict.decision else { return }
+        let request: FailoverRequest? =
+            if case .cluster(let cluster) = cycle.observation.dcs { cluster.failover } else { nil }
+        let isAllowed =
+            switch job {
+            case .promote: request?.candidate == cycle.observation.me
+            case .demote(.graceful): true
+            // These demotions are allowed because neither affects a primary that serves clients. The first cancels a
+            // pending promotion without the leader lock, and the second stops a suspended server.
+            case .demote(.withoutDCS):
+                cycle.observation.hasPendingPromotionRequest == true && !cycle.observation.server.isPrimary
+            case .demote(.immediate), .demote(.immediateWithoutLock): cycle.observation.postgresSuspendedSince != nil
+            // These jobs are part of an operator's request. A switchover ends with the old primary as a replica,
+            // rewound if necessary (HA-032). A reinitialization ends with a running replica, and demote-cluster with a
+            // standby leader.
+            case .start(.standbyLeader): cycle.ruleState.role == .demoted
+            case .start(.standby): cycle.ruleState.role == .demoted || cycle.ruleState.cloneJobAwaitingFirstStart != nil
+            case .rewind: cycle.ruleState.role == .demoted
+            case .follow(_, restart: false), .checkDivergence: true
+            default: false
+            }
+        if !isAllowed {
+            world.recordViolation(
+                .maintenanceModeRespected,
+                "\(cycle.observation.me) begins \"\(job.name)\" in maintenance mode [\(verdict.ruleName)]")
+        }
+    }
+}
