@@ -32,15 +32,15 @@ private struct Sample {
 
     let wal: MemoryWAL
     let header: WALFileHeader
-    let catalog: KeptCatalog
+    let catalog: CatalogSnapshot
 
     private init() {
         let contents = Self.read(String(cString: getenv("FUZZ_SEGMENT")))
         do {
             header = try WALFileHeader(contents)
-            catalog = try JSON.parse(Self.read(String(cString: getenv("FUZZ_CATALOG")))).decoded(KeptCatalog.self)
+            catalog = try JSON.parse(Self.read(String(cString: getenv("FUZZ_CATALOG")))).decoded(CatalogSnapshot.self)
         } catch { preconditionFailure("could not read the sample: \(error)") }
-        wal = MemoryWAL(start: header.address.rawValue, contents: contents)
+        wal = MemoryWAL(start: header.startLSN.rawValue, contents: contents)
     }
 
     private static func read(_ path: String) -> [UInt8] {
@@ -58,10 +58,10 @@ private struct Sample {
             [InputFormat.pages.rawValue] + wal.contents.dropFirst(offset).prefix(size)
         }
         var records: [UInt8] = []
-        var reader = WALReader(header, wal, firstAfter: header.address)
+        var reader = WALReader(header, wal, firstAfter: header.startLSN)
         while let record = reader?.next() {
             records += record.bytes
-            guard record.keepsTransaction(header.format) else { continue }
+            guard record.commitsOrPrepares(header.format) else { continue }
             inputs.append([InputFormat.records.rawValue] + records)
             records = []
         }
@@ -90,7 +90,7 @@ private func records(inSequence bytes: [UInt8]) -> [WALRecord] {
     while bytes.count - offset >= WALRecord.headerSize {
         var cursor = ByteCursor(bytes, offset..<bytes.count)
         let length = min(max(Int(cursor.next(UInt32.self)), WALRecord.headerSize), bytes.count - offset)
-        found.append(WALRecord(start: LSN(UInt64(offset)), bytes: Array(bytes[offset..<offset + length])))
+        found.append(WALRecord(startLSN: LSN(UInt64(offset)), bytes: Array(bytes[offset..<offset + length])))
         offset += length
     }
     return found
@@ -111,13 +111,13 @@ private func records(inSequence bytes: [UInt8]) -> [WALRecord] {
     let bytes = Array(UnsafeBufferPointer(start: start + 1, count: count - 1))
     let isPages = InputFormat(rawValue: start.pointee % 2) == .pages
     var counter = CommitCounter(sample.header.format, from: .zero)
-    var decoder = ChangeDecoder(sample.catalog, sample.header.format, fork: .zero, storage: MemorySpool()) { event in
-        if case .begin(let transaction) = event { _ = transaction.at.iso8601() }
+    var decoder = ChangeDecoder(sample.catalog, sample.header.format, forkLSN: .zero, storage: MemorySpool()) { event in
+        if case .begin(let transaction) = event { _ = transaction.committedAt.iso8601() }
     }
     for record in isPages ? records(inPages: bytes, sample.header) : records(inSequence: bytes) {
         _ = RunningTransactions(record, sample.header.format)
-        counter.take(record)
-        try? decoder.take(record)
+        counter.process(record)
+        try? decoder.process(record)
     }
     decoder.finish()
     _ = counter.result(end: .zero).lastCommit?.iso8601()
