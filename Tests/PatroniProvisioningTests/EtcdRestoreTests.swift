@@ -73,10 +73,8 @@ import Testing
             try await plan(damaged.string, on: pg1).rehearse(in: pg1.layout.root, force: true)
         }
         #expect(refusal.contains("snapshot"), "\(refusal)")
-        let plans = [
-            try await plan(file.string, on: pg1), try await plan(file.string, on: pg2),
-            try await plan(file.string, on: pg3),
-        ]
+        var plans = [try await plan(file.string, on: pg1)]
+        for node in [pg2, pg3] { plans.append(try await plan(file.string, on: node)) }
         #expect(
             try await plans[0].snapshot.trialRestoreAndReadContents(scope: "shop", in: pg1.layout.stateDirectory)
                 == .init(systemIdentifier: "7000000000000000001", memberNames: ["pg1"], witnessAddresses: ["127.0.0.3"])
@@ -115,13 +113,11 @@ import Testing
         pg3.stopEtcd()
         try OwnedFile.remove(pg3.layout.etcdDataDirectory)
         #expect(await complaint { _ = try plans[2].isComplete() }.contains("--attempt"))
-        try EtcdUpgradePath(localVersion: "3.4.23", oldestMemberVersion: "3.4.23").save(
-            in: pg3.layout, allMembersReported: true)
+        let versions = EtcdUpgradePath(localVersion: "3.4.23", oldestMemberVersion: "3.4.23")
+        for node in [pg2, pg3] { try versions.save(in: node.layout, allMembersReported: true) }
         #expect(
             await complaint { try EtcdStartCheckCommand.requireSafeToStart(pg3.layout, installedVersion: nil) }
                 .contains("has been lost"))
-        try EtcdUpgradePath(localVersion: "3.4.23", oldestMemberVersion: "3.4.23").save(
-            in: pg2.layout, allMembersReported: true)
         try EtcdStartCheckCommand.requireSafeToStart(pg2.layout, installedVersion: nil)
         withExtendedLifetime(nodes) {}
     }

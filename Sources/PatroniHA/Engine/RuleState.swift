@@ -287,8 +287,7 @@ extension RuleState {
             cloneFailure = failureRecord
             cloneJobAwaitingFirstStart = outcome == .succeeded ? job : nil
             divergence = outcome == .succeeded ? .none : .unchecked
-            // Forget this member's own timeline only if the clone succeeded. After a failed clone, the old data might
-            // still exist.
+            // After a failed clone, the old data might still exist, so the record of this member's timeline is kept.
             if outcome == .succeeded { ownTimeline = nil }
             wasPostgresRunning = false
             crashedAt = nil
@@ -302,8 +301,7 @@ extension RuleState {
             if failure != nil { raceBackoffUntil = now + settings.ttl }
             if outcome == .succeeded { role = .primary }
         case .demote:
-            // A failed demotion means that PostgreSQL could not be stopped. Keep the role unchanged, so that the rules
-            // retry the stop.
+            // If PostgreSQL could not be stopped, keep the role unchanged, so that the rules retry the demotion.
             if failure != nil { break }
             mayHavePromotionRequestFromPreviousAgent = false
             // Treat the demoted primary's timeline as created by this member, even if the promotion happened before

@@ -20,7 +20,8 @@ extension FactRequest {
 
     /// The entries are sorted because the order of a dictionary differs from one process to the next.
     private static func sortedText(_ members: [MemberName: String]) -> String {
-        members.map { "\($0.key): \($0.value.debugDescription)" }.sorted().joined(separator: ", ")
+        if members.isEmpty { return ":" }
+        return members.map { "\($0.key): \($0.value.debugDescription)" }.sorted().joined(separator: ", ")
     }
 }
 

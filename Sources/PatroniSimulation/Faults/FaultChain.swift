@@ -96,7 +96,7 @@ extension TriggerEvent {
 extension FaultChain {
     /// Generates a random fault chain that suits the cluster settings. Returns nil if this simulation run gets no
     /// chain.
-    static func random(
+    static func generate(
         using source: inout RandomSource, dynamicConfiguration dynamic: JSONObject, latestStart: Duration
     ) -> FaultChain? {
         guard source.chance(30) else { return nil }

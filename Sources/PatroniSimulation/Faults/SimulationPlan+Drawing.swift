@@ -35,7 +35,7 @@ extension SimulationPlan {
             dynamicConfiguration["sealed_failover"] = false
         }
         if theme == .noFaults { return }
-        faultChain = FaultChain.random(using: &chains, dynamicConfiguration: dynamicConfiguration, latestStart: busy)
+        faultChain = FaultChain.generate(using: &chains, dynamicConfiguration: dynamicConfiguration, latestStart: busy)
         if dynamicConfiguration["synchronous_mode"] != nil, dynamicConfiguration["sealed_failover"] == nil,
             sealing.chance(40)
         {
