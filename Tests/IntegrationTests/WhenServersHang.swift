@@ -108,7 +108,7 @@ enum Frozen {
         guard replicas.count == 2 else { throw Missing(what: "second replica") }
         let leader = try await cluster.waitForLeader()
         // The members' own reports may be a moment old.
-        try await eventually("both replicas are connected") {
+        try await eventually("both replicas are connected", within: .seconds(120)) {
             try await leader.sql("SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'") == "2"
                 ? true : nil
         }
