@@ -50,7 +50,7 @@ struct AuxiliaryFileCopier: Sendable {
 
     private func copy(_ source: FilePath, to target: FilePath) throws(FileError) {
         if let destination = FileReading.rawLinkTarget(source) {
-            if symlink(destination, target.string) != 0 { throw FileError("create the link", target, .last) }
+            if symlink(destination, target.string) != 0 { throw FileError("create symbolic link", target, .last) }
             return
         }
         guard let owner = try FileOwnership.of(source) else { return }

@@ -50,7 +50,7 @@ struct ExternalWALDirectory: Sendable {
             try DurableFile.move(new, to: layout.workspace.path.appending("new-wal"))
         }
         if FileReading.linkTarget(new) == nil, symlink(directory.string, new.string) != 0 {
-            throw FileError("create the link", new, .last)
+            throw FileError("create symbolic link", new, .last)
         }
         try DurableFile.syncDirectory(layout.newClusterStagingDirectory)
     }

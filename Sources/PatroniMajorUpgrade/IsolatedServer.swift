@@ -78,7 +78,7 @@ struct IsolatedServer: Sendable {
                 Redaction.redactText(String(decoding: $0, as: UTF8.self))
             }
             throw JobFailure(
-                "PostgreSQL \(version) does not start with this member's configuration: "
+                "could not start PostgreSQL \(version) with this member's configuration: "
                     + (lines.isEmpty ? result.errorSummary : lines.joined(separator: " ")))
         }
         try await body()

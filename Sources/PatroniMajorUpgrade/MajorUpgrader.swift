@@ -67,7 +67,7 @@ package final class MajorUpgrader {
     {
         let facts = try await UpgradeFacts.read(connections.maintenanceConnectionString, by: deadline, time: time)
         guard facts.version < request.version else {
-            throw JobFailure("this member is running PostgreSQL \(facts.version) already")
+            throw JobFailure("this member is already running PostgreSQL \(facts.version)")
         }
         return UpgradeContext(
             configuration: MemberConfiguration(server: try await instance.server(), layout: await readLayout()),
@@ -80,7 +80,9 @@ package final class MajorUpgrader {
     /// the client that requested it has disconnected.
     private func acquireRehearsalDirectories(by deadline: Moment) async throws(JobFailure) {
         while areRehearsalDirectoriesInUse {
-            if Task.isCancelled || time.now >= deadline { throw JobFailure("another rehearsal is still running") }
+            if Task.isCancelled || time.now >= deadline {
+                throw JobFailure("another upgrade rehearsal is still running")
+            }
             await time.sleep(until: time.now + .milliseconds(200))
         }
         areRehearsalDirectoriesInUse = true
@@ -101,7 +103,7 @@ package final class MajorUpgrader {
         }
         defer { areRehearsalDirectoriesInUse = false }
         if attempt.preparedPgUpgrade != nil {
-            return UpgradeReport([UpgradeFinding(.blocking, "an upgrade is running on this member")])
+            return UpgradeReport([UpgradeFinding(.blocking, "a major upgrade is in progress on this member")])
         }
         attempt.lastRehearsal = nil
         var report = UpgradeReport()
@@ -112,7 +114,8 @@ package final class MajorUpgrader {
                 subject.facts.version, subject.facts.physicalReceiverNames
             )
             report.binDirectory = subject.newBinaries.binDirectory.string
-            report.addFinding(.ok, "PostgreSQL \(request.version) is in \(subject.newBinaries.binDirectory)")
+            report.addFinding(
+                .ok, "found PostgreSQL \(request.version) binaries in \"\(subject.newBinaries.binDirectory)\"")
             try await subject.checkPreconditions(&report, by: deadline)
             if report.isUpgradePossible {
                 try await UpgradeRehearsal(context: subject, connectionString: connections.maintenanceConnectionString)
@@ -151,7 +154,7 @@ package final class MajorUpgrader {
     package func runPgUpgrade(by deadline: Moment) async throws(JobFailure) -> PgUpgradeResult {
         guard let conversion = attempt.preparedPgUpgrade else { throw JobFailure("the upgrade has not been prepared") }
         guard conversion.context.configuration.server.settings == instance.settings else {
-            throw JobFailure("the PostgreSQL configuration has changed since the rehearsal")
+            throw JobFailure("the PostgreSQL configuration has changed since the upgrade rehearsal")
         }
         if let refusal = JobToken.current.reasonToAbort(at: time.now) { throw JobFailure(refusal) }
         // Suspend the search for a postmaster, so that the agent does not mistake the servers that pg_upgrade starts
@@ -170,7 +173,7 @@ package final class MajorUpgrader {
                 + result.postUpgradeAdvice
             if let warning = await subject.debianRegistrationWarning() { result.postUpgradeAdvice.append(warning) }
             result.postUpgradeAdvice.append(
-                "pg_upgrade's output and scripts are in \"\(conversion.layout.reportDirectory)\" on \(instance.name)")
+                "the pg_upgrade logs and scripts are in \"\(conversion.layout.reportDirectory)\" on \(instance.name)")
             return result
         }
     }
@@ -186,9 +189,16 @@ package final class MajorUpgrader {
             guard let (database, old) = found else { return }
             hasOldClusterCopyToDelete = database.oldDataDeletionScope == .everything
             switch database.oldDataDeletionScope {
-            case .everything: log.info("the old data are in \"\(old)\" until an up-to-date replica exists")
-            case .tablespacesOnly: log.warning("the old cluster in \"\(old)\" must never be started. You can delete it")
-            case nil: log.warning("the old data are kept in \"\(old)\" until you delete them")
+            case .everything:
+                log.info("keeping the old data directory as \"\(old)\" until an up-to-date replica exists")
+            case .tablespacesOnly:
+                log.warning(
+                    """
+                    the old data directory "\(old)" is no longer usable and must never be started. HINT: You can \
+                    delete it.
+                    """
+                )
+            case nil: log.warning("keeping the old data directory as \"\(old)\" until you delete it")
             }
         } catch {
             let failure = "could not replace the data directory with the upgraded cluster: \(error)"
@@ -204,7 +214,7 @@ package final class MajorUpgrader {
             let layout = await readLayout()
             attempt.preparedPgUpgrade = nil
             do throws(JobFailure) { try await layout.rollBack(time: time) } catch {
-                attempt.failure = "could not withdraw the upgrade: \(error)"
+                attempt.failure = "could not roll back the upgrade: \(error)"
                 attempt.newClusterIdentifier = await offPool {
                     UpgradedClusterMarker.read(in: layout)?.systemIdentifier
                 }
@@ -231,7 +241,7 @@ package final class MajorUpgrader {
             do throws(JobFailure) {
                 try await UpgradeRehearsal.removeRehearsalFiles(layout.rehearsalLayout, time: time)
             } catch {
-                log.warning("could not remove the files of an interrupted rehearsal: \(error)")
+                log.warning("could not remove the files of an interrupted upgrade rehearsal: \(error)")
             }
             areRehearsalDirectoriesInUse = false
         }
@@ -278,7 +288,7 @@ package final class MajorUpgrader {
         from leader: Member, _ plan: MajorUpgrade, deletion: OldDataDeletion
     ) async throws(JobFailure) -> UpgradedCloneResult {
         guard let address = leader.endpoint.map(ServerAddress.init), let identifier = plan.newSystemIdentifier else {
-            throw JobFailure("the address of the leader \"\(leader.name)\" is not known")
+            throw JobFailure("leader \"\(leader.name)\" has not published its connection address")
         }
         let (server, layout) = (try await instance.server(), await readLayout())
         let replica = ReplicaUpgrade(
@@ -299,16 +309,20 @@ package final class MajorUpgrader {
         let hasUniqueData = hasCommits || isDelayed
         if let reason = obstacle ?? shortage, deletion == .forbidden || deletion == .allowedIfRedundant && hasUniqueData
         {
-            let wait = hasUniqueData ? "" : "wait until another replica has the new cluster, "
+            let hint = reason.contains("HINT: ") ? " Alternatively," : ". HINT: Fix the problem. Alternatively,"
+            let wait = hasUniqueData ? "" : "wait until another replica has been upgraded, or "
             throw JobFailure(
-                "not deleting the old data, and cannot keep them beside the new cluster: \(reason). Correct that, "
-                    + "\(wait)or run patronictl reinit to delete them")
+                """
+                cannot keep the old data directory during the base backup of the upgraded cluster: \(reason)\(hint) \
+                \(wait)run "patronictl reinit" to delete the old data.
+                """
+            )
         }
         if obstacle != nil { return .needsEmptyDirectory }
         let discardsOldTables = shortage != nil || deletion == .requestedByOperator
         if let refusal = JobToken.current.reasonToAbort(at: time.now) { throw JobFailure(refusal) }
         if discardsOldTables {
-            log.warning("deleting the tables of the old cluster before the base backup")
+            log.warning("deleting the old cluster's table files before taking the base backup")
             try await replica.discardOldTables()
         }
         do throws(JobFailure) {
@@ -333,9 +347,9 @@ package final class MajorUpgrader {
             let tail = try await replica.preserveUnreplicatedCommits(control, comparedWith: leader, lastTimeline: last)
             hasCommits = tail.map { $0.lossSummary?.isEmpty != true || !$0.problems.isEmpty } ?? false
             if let tail { lostWAL.retainIfUnwritten(tail) }
-            if let tail, hasCommits { log.warning("\(tail.summary); see patronictl lost") }
+            if let tail, hasCommits { log.warning("\(tail.summary). HINT: Run \"patronictl lost\" for details.") }
         } else {
-            log.warning("could not determine whether the old data hold unreplicated commits")
+            log.warning("could not determine whether the old data directory contains unreplicated commits")
         }
         attempt.hasUnreplicatedCommits = hasCommits
         return hasCommits
@@ -353,7 +367,7 @@ package final class MajorUpgrader {
             return
         }
         do throws(JobFailure) { try await retired.deleteOldData(in: layout) } catch { return log.warning("\(error)") }
-        if disposal == .everything { log.info("deleted the old data in \"\(retired.path)\"") }
+        if disposal == .everything { log.info("deleted the old data directory \"\(retired.path)\"") }
     }
 }
 

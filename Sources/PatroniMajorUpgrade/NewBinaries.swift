@@ -61,9 +61,13 @@ extension PostgresBinaries {
             let found = await findBinariesOfVersion(
                 request.version, insteadOf: old, in: request.binDirectory, by: deadline)
         else {
-            let place = request.binDirectory.map { "\"\($0)\"" } ?? "the usual directories"
+            let place = request.binDirectory.map { "\"\($0)\"" } ?? "the standard installation directories"
             throw JobFailure(
-                "could not find PostgreSQL \(request.version) in \(place). Install it, or use --bin-dir")
+                """
+                could not find PostgreSQL \(request.version) binaries in \(place). HINT: Install them, or specify \
+                their directory with "--bin-dir".
+                """
+            )
         }
         return await found.withResolvedDirectory()
     }
@@ -88,7 +92,8 @@ extension PostgresBinaries {
                 result = try await run(.postgres, ["-C", name, "-D", "/", "--config-file=/dev/null"], by: deadline)
             } catch { throw JobFailure(error.description) }
             if result.isSuccess || result.termination == .exited(1) && name != "port" { return result.isSuccess }
-            throw JobFailure("could not query \"\(path(.postgres))\" for its settings: \(result.errorSummary)")
+            throw JobFailure(
+                "could not query \"\(path(.postgres))\" for its supported parameters: \(result.errorSummary)")
         }
         // Test each setting that `postgres --describe-config` does not list, because that list omits hidden settings
         // and the former names of renamed settings.

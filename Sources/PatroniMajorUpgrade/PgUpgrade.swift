@@ -33,7 +33,7 @@ struct PgUpgrade: Sendable {
             new.binaries.path(.upgrade), arguments, with: new.binaries,
             environment: Self.environment(version: old.version), by: deadline)
         if result.isSuccess { return result.output }
-        throw JobFailure("pg_upgrade: \(Self.errorSummary(result, await offPool { errorDetails() }))")
+        throw JobFailure("pg_upgrade failed: \(Self.errorSummary(result, await offPool { errorDetails() }))")
     }
 
     /// Builds a one-line error message from pg_upgrade's output after its last successful step, followed by `details`.

@@ -73,13 +73,18 @@ struct PreparedPgUpgrade: Sendable {
             where FileReading.exists(file)
                 && !FileReading.exists(configuration.layout.relocating(file, to: staged))
             {
-                throw FileError("carry over the configuration file", file, .notFound)
+                throw FileError("copy configuration file", file, .notFound)
             }
         }
         let written = try await configuration.isolatedServer(
             on: staged, binaries: binaries, version: version, in: workspace, by: deadline)
         omittedSettingWarnings =
-            disabled.sorted().map { "PostgreSQL \(version) has no setting \"\($0)\": it is commented out" }
+            disabled.sorted().map {
+                """
+                parameter "\($0)" does not exist in PostgreSQL \(version) and is commented out in the new \
+                configuration
+                """
+            }
             + written.warnings.map { "PostgreSQL \(version): \($0)" }
         (self.context, self.layout, newServer) = (context, layout, written.server)
         try await newServer.run(.privateSocketWithMemberAuthentication, by: deadline)
@@ -102,7 +107,7 @@ struct PreparedPgUpgrade: Sendable {
         try await configuration.copyFiles(to: staged, for: newServer.binaries, by: deadline)
         let current = try await controlData(of: newServer, by: deadline)
         guard current.timeline == timeline.number, let oldTimeline = last.timeline, let checkpoint = last.checkpoint
-        else { throw JobFailure("the new cluster is not on timeline \(timeline.number)") }
+        else { throw JobFailure("the upgraded cluster is not on the expected timeline \(timeline.number)") }
         try await runFileOperation { () throws(FileError) in
             try timeline.writeHistory(
                 from: layout.dataDirectory, leaving: oldTimeline, after: checkpoint, to: staged,

@@ -34,7 +34,10 @@ struct ReplicaUpgrade: Sendable {
             let (needed, free) = (bytes + bytes / 10, try FileSystemSpace.at(directory).availableBytes)
             if free < needed {
                 return
-                    "a second copy of the data needs \(needed >> 20) MB at \"\(directory)\", and \(free >> 20) MB are free"
+                    """
+                    not enough disk space in "\(directory)" for both the old and the new data (\(needed >> 20) MB \
+                    required, \(free >> 20) MB free)
+                    """
             }
         }
         return nil
@@ -61,7 +64,8 @@ struct ReplicaUpgrade: Sendable {
         try await takeBaseBackup(of: leader, into: staged)
         let reader = ControlDataReader(dataDirectory: staged, binaries: newBinaries, time: time)
         guard (try? await reader.read(by: time.now + .seconds(60)))?.systemIdentifier == identifier else {
-            throw JobFailure("the base backup of \(leader) is not of the upgraded cluster")
+            throw JobFailure(
+                "the base backup from \(leader) does not have the system identifier of the upgraded cluster")
         }
         try await configuration.copyFiles(to: staged, for: newBinaries, by: time.now + .seconds(600))
         try await runFileOperation { () throws(FileError) in
@@ -111,7 +115,7 @@ struct ReplicaUpgrade: Sendable {
         _ control: ControlData, comparedWith leader: ServerAddress, lastTimeline: Timeline
     ) async throws(JobFailure) -> DivergedWAL? {
         let server = configuration.server
-        guard let own = control.newestTimeline else { throw JobFailure("the control file has no timeline") }
+        guard let own = control.newestTimeline else { throw JobFailure("the control file contains no timeline") }
         let rows = await offPool { HistoryFile.read(own, in: server.files.walDirectory)?.history.rows ?? [] }
         let upgraded = try await history(of: leader).filter { $0.timeline <= lastTimeline }
         guard let (timeline, position) = UpgradeTimeline.divergencePoint(of: own, own: rows, upgraded: upgraded) else {

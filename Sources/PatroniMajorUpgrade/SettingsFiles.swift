@@ -53,7 +53,7 @@ struct SettingsFiles: Sendable {
             let bytes = try FileReading.bytes(path, limit: ServerFileWriter.maximumFileSize)
             let lines = bytes.split(separator: 0x0A, omittingEmptySubsequences: false).map { line -> [UInt8] in
                 let isDisabled = Self.setting(line).map { present.contains($0.name) } ?? false
-                return Array(isDisabled ? "# not in this version: ".utf8 : "".utf8) + line
+                return Array(isDisabled ? "# not supported by this PostgreSQL version: ".utf8 : "".utf8) + line
             }
             let mode = try FileOwnership.of(path)?.mode ?? 0o600
             try AtomicFile.write(path, lines.joined(separator: [0x0A]), mode: mode)

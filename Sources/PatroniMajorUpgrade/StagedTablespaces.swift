@@ -36,7 +36,7 @@ struct StagedTablespaces: Sendable {
             guard let link = folder.link, staging.fileName == Self.stagingName else { continue }
             let directory = staging.removingLastComponent()
             try DurableFile.remove(link)
-            if symlink(directory.string, link.string) != 0 { throw FileError("create the link", link, .last) }
+            if symlink(directory.string, link.string) != 0 { throw FileError("create symbolic link", link, .last) }
             try DurableFile.syncDirectory(link.removingLastComponent())
             // Move only the files of the new version. The base backup can also contain files of the source server's old
             // cluster.

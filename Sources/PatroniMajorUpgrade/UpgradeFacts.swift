@@ -62,13 +62,22 @@ struct UpgradeFacts: Sendable {
         return [
             (
                 databasesWithWrongAllowConnections,
-                "pg_upgrade requires template0 to refuse connections and all other databases to accept them"
+                """
+                these databases have the wrong ALLOW_CONNECTIONS setting for pg_upgrade (it must be false for \
+                template0 and true for all others)
+                """
             ),
-            (filesFailingToArchive, "WAL archiving is failing, and the new cluster would not archive the old WAL"),
-            (preparedTransactions, "prepared transactions must be committed or rolled back first"),
+            (
+                filesFailingToArchive,
+                "WAL archiving is failing, and these files would not be archived after the upgrade"
+            ),
+            (preparedTransactions, "these prepared transactions must be committed or rolled back before the upgrade"),
             (
                 version >= 17 ? unconsumedLogicalSlots : [],
-                "pg_upgrade requires logical slots to be valid and fully consumed. Connect their consumers, or drop them"
+                """
+                these logical slots are invalid or have unconsumed WAL, and must catch up or be dropped before the \
+                upgrade
+                """
             ),
         ].filter { !$0.0.isEmpty }.map { names, text in "\(text): \(names.prefix(20).joined(separator: ", "))" }
     }
@@ -79,30 +88,41 @@ struct UpgradeFacts: Sendable {
         let names = Set(extensions.map(\.name)).sorted()
         let missing = names.filter { capabilities.extensionVersions[$0] == nil }
         if missing.isEmpty {
-            report.addFinding(.ok, "extensions are installed: \(names.joined(separator: ", "))")
+            report.addFinding(
+                .ok, "all extensions in use are installed for PostgreSQL \(new): \(names.joined(separator: ", "))")
         } else {
             report.addFinding(
                 .blocking,
-                "extensions are not installed for PostgreSQL \(new): \(missing.joined(separator: ", ")). Install or drop them"
+                """
+                these extensions are not installed for PostgreSQL \(new): \(missing.joined(separator: ", ")). HINT: \
+                Install them for the new version, or drop them.
+                """
             )
         }
         guard isPrimary else { return }
         let changed = capabilities.changedDefaults(from: unconfiguredSettingDefaults)
-        if !changed.isEmpty { report.addFinding(.notice, "changed defaults: \(changed.joined(separator: ", "))") }
-        report.addFinding(.ok, "data checksums stay \(initdbSettings.hasChecksums ? "on" : "off")")
+        if !changed.isEmpty {
+            report.addFinding(
+                .notice, "parameter defaults that change in PostgreSQL \(new): \(changed.joined(separator: ", "))")
+        }
+        report.addFinding(.ok, "data checksums will remain \(initdbSettings.hasChecksums ? "enabled" : "disabled")")
         if !inactivePhysicalSlots.isEmpty {
             report.addFinding(
                 .notice,
-                "physical slots are inactive: \(inactivePhysicalSlots.joined(separator: ", ")). If one belongs to a member "
-                    + "that is down, install PostgreSQL \(new) and this release of the agent there before it starts")
+                """
+                these physical replication slots are inactive: \(inactivePhysicalSlots.joined(separator: ", ")). \
+                HINT: If a slot belongs to a member that is down, install PostgreSQL \(new) and this release of \
+                patroni-swift on that node before you start it.
+                """
+            )
         }
         if version >= 17, !subscriptions.isEmpty {
-            report.addFinding(.ok, "subscriptions are migrated: \(subscriptions.joined(separator: ", "))")
+            report.addFinding(.ok, "these subscriptions will be migrated: \(subscriptions.joined(separator: ", "))")
         }
         if version >= 17, !logicalSlots.isEmpty {
             report.addFinding(
                 .notice,
-                "logical slots are migrated if their consumers stay connected until the primary has stopped: "
+                "these logical slots will be migrated if their consumers stay connected until the primary has stopped: "
                     + logicalSlots.joined(separator: ", "))
         }
         for text in postUpgradeTasks(capabilities) { report.addFinding(.notice, text) }
@@ -113,15 +133,21 @@ struct UpgradeFacts: Sendable {
         var texts: [String] = []
         if version < 17, !subscriptions.isEmpty {
             texts.append(
-                "subscriptions STOP, because PostgreSQL \(version) cannot migrate their state: "
-                    + "\(subscriptions.joined(separator: ", ")). Enabling them without preparation loses changes: "
-                    + "follow \"Subscriptions\" in major-upgrade.md")
+                """
+                the upgrade DISABLES these subscriptions, because their state cannot be migrated from PostgreSQL \
+                \(version): \(subscriptions.joined(separator: ", ")). HINT: To avoid data loss, follow \
+                "Subscriptions" in major-upgrade.md before you enable them again.
+                """
+            )
         }
         if version < 17, !logicalSlots.isEmpty {
             texts.append(
-                "logical slots are lost, because PostgreSQL \(version) cannot migrate them: "
-                    + "\(logicalSlots.joined(separator: ", ")). Their consumers must catch up before the upgrade, "
-                    + "or resynchronize after it")
+                """
+                the upgrade drops these logical slots, because they cannot be migrated from PostgreSQL \(version): \
+                \(logicalSlots.joined(separator: ", ")). HINT: Let their consumers catch up before the upgrade, or \
+                resynchronize the consumers afterwards.
+                """
+            )
         }
         let outdated = extensions.compactMap { used -> String? in
             guard let newest = capabilities.extensionVersions[used.name], newest != used.version else { return nil }
@@ -130,7 +156,10 @@ struct UpgradeFacts: Sendable {
         if !outdated.isEmpty {
             let more = outdated.count > 20 ? " and \(outdated.count - 20) more" : ""
             texts.append(
-                "after the upgrade, run ALTER EXTENSION … UPDATE for \(outdated.prefix(20).joined(separator: ", "))\(more)"
+                """
+                after the upgrade, run "ALTER EXTENSION … UPDATE" for these extensions: \
+                \(outdated.prefix(20).joined(separator: ", "))\(more)
+                """
             )
         }
         for (provider, old) in collationVersions.sorted(by: { $0.key < $1.key }) {
@@ -140,14 +169,21 @@ struct UpgradeFacts: Sendable {
                 continue
             }
             texts.append(
-                "the new binaries use \(provider) collations of version \(new) instead of \(old). After the upgrade, run "
-                    + "REINDEX DATABASE and then ALTER DATABASE … REFRESH COLLATION VERSION in: \(users.joined(separator: ", "))"
+                """
+                the \(provider) collation version changes from \(old) to \(new), which affects these databases: \
+                \(users.joined(separator: ", ")). HINT: After the upgrade, run "REINDEX DATABASE" and then "ALTER \
+                DATABASE … REFRESH COLLATION VERSION" in each of them.
+                """
             )
         }
         if isArchiving {
             texts.append(
-                "existing backups cannot be rolled forward past the upgrade. Take a full backup immediately after it. "
-                    + "With pgBackRest, run stanza-upgrade first: WAL archiving fails until then")
+                """
+                existing backups cannot be recovered to a point after the upgrade. HINT: Take a full backup \
+                immediately after the upgrade. With pgBackRest, run "stanza-upgrade" first, because WAL archiving \
+                fails until then.
+                """
+            )
         }
         return texts
     }
@@ -181,7 +217,7 @@ extension UpgradeFacts {
                 return facts
             }
         } catch { throw JobFailure("could not query the running server: \(error)") }
-        throw JobFailure("the database template0, which pg_upgrade requires, does not exist")
+        throw JobFailure("database \"template0\" does not exist, but is required by pg_upgrade")
     }
 
     private static func read(_ connection: SQLConnection, by deadline: Moment) async throws(SQLError) -> UpgradeFacts? {

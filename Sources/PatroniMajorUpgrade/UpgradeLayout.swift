@@ -87,7 +87,10 @@ extension UpgradeLayout {
             try probeWrite(beside: BinDirectoryOverride.filePath(forDataDirectory: configuredDataDirectory))
         } catch {
             found.append(
-                "cannot exchange the data directory \"\(dataDirectory)\": \(error). The directory that contains it must be writable"
+                """
+                cannot replace data directory "\(dataDirectory)" with the upgraded one: \(error). HINT: Make its \
+                parent directory writable.
+                """
             )
         }
         return found
@@ -105,8 +108,14 @@ extension UpgradeLayout {
         let table = (try? FileReading.bytes("/proc/self/mountinfo", limit: 64 << 20)) ?? []
         return Self.mountPoints(table).filter { $0.starts(with: dataDirectory) }.map { point in
             point == dataDirectory
-                ? "the data directory \"\(dataDirectory)\" is a mount point. Move the data into a subdirectory of that file system"
-                : "\"\(point)\" is a mount point inside the data directory. Mount it elsewhere and use a symbolic link"
+                ? """
+                data directory "\(dataDirectory)" is a mount point and cannot be renamed. HINT: Move the data \
+                into a subdirectory of that file system.
+                """
+                : """
+                "\(point)" is a mount point inside the data directory. HINT: Mount the file system elsewhere and \
+                use a symbolic link.
+                """
         }
     }
 
@@ -130,19 +139,33 @@ extension UpgradeLayout {
     private func symlinkBlockers(version: Int) throws(FileError) -> [String] {
         var found = AuxiliaryFileCopier.postgresOwnedDirectories.subtracting(["pg_wal", "pg_stat_tmp"]).sorted()
             .map { dataDirectory.appending($0) }.filter { FileReading.linkTarget($0) != nil }
-            .map { "\"\($0)\" is a symbolic link. Only pg_wal and tablespaces can be outside the data directory" }
+            .map {
+                """
+                "\($0)" is a symbolic link, but only pg_wal and tablespaces are allowed to be outside the data \
+                directory
+                """
+            }
         let tablespaces = try externalDirectories(.tablespace)
         for directory in try tablespaces + externalDirectories(.wal) {
             if directory.starts(with: dataDirectory) {
                 found.append(
-                    "the tablespace or WAL directory \"\(directory)\" is inside the data directory. Move it out")
+                    """
+                    tablespace or WAL directory "\(directory)" is inside the data directory. HINT: Move it out of the \
+                    data directory.
+                    """
+                )
             } else if !SystemInfo.isWritable(directory) {
-                found.append("the directory \"\(directory)\" is not writable")
+                found.append("directory \"\(directory)\" is not writable")
             }
         }
         for directory in tablespaces {
             for name in try FileReading.entryNames(in: directory) where name.hasPrefix("PG_\(version)_") {
-                found.append("\"\(directory.appending(name))\" exists already. Remove it if no cluster uses it")
+                found.append(
+                    """
+                    directory "\(directory.appending(name))" already exists. HINT: Remove it if no other cluster uses \
+                    it.
+                    """
+                )
             }
         }
         return found

@@ -20,21 +20,27 @@ extension UpgradeContext {
         for text in obstacles { report.addFinding(.blocking, text) }
         let upgrade = newBinaries.path(.upgrade)
         if await offPool({ !FileReading.exists(FilePath(upgrade)) }) {
-            report.addFinding(.blocking, "\"\(upgrade)\" is not installed")
+            report.addFinding(.blocking, "could not find executable \"\(upgrade)\"")
         }
         for name in try await newBinaries.unknownSettings(among: facts.roleAndDatabaseSettings, by: deadline).sorted() {
             report.addFinding(
                 .blocking,
-                "PostgreSQL \(newVersion) has no setting \"\(name)\", which is set for a role or a database. Reset it")
+                """
+                parameter "\(name)" is set for a role or database, but does not exist in PostgreSQL \(newVersion). \
+                HINT: Remove it with "ALTER ROLE … RESET" or "ALTER DATABASE … RESET".
+                """
+            )
         }
         let free = try await runFileOperation { () throws(FileError) in
             try FileSystemSpace.at(layout.dataDirectory).availableBytes
         }
         if free < Self.requiredSpace {
             report.addFinding(
-                .blocking, "\(free >> 20) MB are free, and the upgrade needs \(Self.requiredSpace >> 20) MB")
+                .blocking,
+                "not enough disk space for the upgrade (\(Self.requiredSpace >> 20) MB required, \(free >> 20) MB free)"
+            )
         } else {
-            report.addFinding(.ok, "\(free >> 20) MB are free")
+            report.addFinding(.ok, "\(free >> 20) MB of disk space is free")
         }
         if !facts.isPrimary { try await checkReplica(&report) }
         if let warning = await debianRegistrationWarning() { report.addFinding(.notice, warning) }
@@ -46,16 +52,22 @@ extension UpgradeContext {
         }
         report.hasSpaceForBothClusters = shortage == nil
         switch (shortage, isDelayed) {
-        case (nil, false): report.addFinding(.ok, "the old data are kept until the new copy has caught up")
+        case (nil, false):
+            report.addFinding(.ok, "the old data directory will be kept until the upgraded replica has caught up")
         case (nil, true):
-            report.addFinding(.notice, "this is a delayed replica: its old data are kept until you delete them")
+            report.addFinding(
+                .notice, "this is a delayed replica, so its old data directory will be kept until you delete it")
         case (let shortage?, false):
             report.addFinding(
-                .notice, "\(shortage): this replica stops and waits until another one has the new cluster")
+                .notice, "\(shortage): this replica will stay stopped until another replica has been upgraded")
         case (let shortage?, true):
             report.addFinding(
                 .notice,
-                "\(shortage): this delayed replica stops and keeps its old data until you run patronictl reinit")
+                """
+                \(shortage): this delayed replica will stay stopped and keep its old data until you run "patronictl \
+                reinit"
+                """
+            )
         }
     }
 
@@ -63,9 +75,11 @@ extension UpgradeContext {
     /// are purged.
     func debianRegistrationWarning() async -> String? {
         await DebianCluster.clusters(containing: configuration.layout.dataDirectory).first.map { cluster in
-            "WARNING: purging the package postgresql-\(cluster.version) would delete the UPGRADED data, because the data "
-                + "directory is registered in \"\(cluster.configurationDirectory)\". "
-                + "Follow \"Removing the old version\" in major-upgrade.md"
+            """
+            WARNING: purging the package postgresql-\(cluster.version) would delete the UPGRADED data, because the \
+            data directory is registered in "\(cluster.configurationDirectory)". HINT: Follow "Removing the old \
+            version" in major-upgrade.md.
+            """
         }
     }
 }

@@ -45,7 +45,12 @@ struct UpgradeRehearsal: Sendable {
             try database.swapIntoPlace(in: layout, binaries: context.oldBinaries.binDirectory)
         }
         report.addFinding(
-            .ok, "pg_upgrade converted a copy of the schema, the login works, and the directories can be exchanged")
+            .ok,
+            """
+            rehearsal succeeded: pg_upgrade upgraded a schema-only copy, the agent can connect to it, and the data \
+            directories can be swapped
+            """
+        )
     }
 
     /// Creates a cluster of the old version with the same roles, databases and object IDs. It has no tablespaces, because their
@@ -131,7 +136,14 @@ struct UpgradeRehearsal: Sendable {
                     _ = try await session.execute("LOAD \(SQLQuoting.literal(library))", by: deadline)
                 }
                 await session.close()
-            } catch { throw JobFailure("could not use PostgreSQL \(server.version) with the agent's login: \(error)") }
+            } catch {
+                throw JobFailure(
+                    """
+                    could not connect to PostgreSQL \(server.version) with the agent's credentials, or load its \
+                    archive_library: \(error)
+                    """
+                )
+            }
         }
     }
 

@@ -96,7 +96,7 @@ extension UpgradeLayout {
         try await runFileOperation { () throws(FileError) in
             let marker = UpgradedClusterMarker.markerPath(in: self)
             if FileReading.exists(marker), FileReading.exists(staged), !FileReading.exists(dataDirectory) {
-                throw FileError("return to the old cluster in", dataDirectory, .notFound)
+                throw FileError("restore the old data directory", dataDirectory, .notFound)
             }
             try restoreControlFile()
             try DurableFile.remove(marker)

@@ -36,7 +36,8 @@ package struct ChangeDecoder {
         if let xid = catalog.firstXIDAfterDivergence {
             emit(.sessionSetup(ReplaySessionSQL.setupStatements(forkXID: xid)))
         } else {
-            firstDecodingProblem = "could not verify that the table definitions are the same as at the fork"
+            firstDecodingProblem =
+                "could not verify that the table definitions are unchanged since the timelines diverged"
         }
     }
 
@@ -55,7 +56,7 @@ package struct ChangeDecoder {
         }
         let isUnderstood = try recorder.spoolChanges(of: record, kind: kind) && kind != .transactionEnd
         if !isUnderstood, firstDecodingProblem == nil {
-            reportMissingOrUnsupportedWAL("the WAL record at \(record.startLSN) is not supported")
+            reportMissingOrUnsupportedWAL("unsupported WAL record at \(record.startLSN)")
         }
     }
 
@@ -78,10 +79,16 @@ package struct ChangeDecoder {
             }
             emit(
                 .missingChanges(
-                    "database \"\(database.name)\" has unlogged tables, such as \(table), which are not in the WAL"))
+                    """
+                    changes to unlogged tables in database "\(database.name)", such as \(table), are not WAL-logged \
+                    and cannot be recovered
+                    """
+                ))
         }
         for xid in preparedXIDs.sorted() {
-            emit(.missingChanges("transaction \(xid) was prepared but not committed, and the cluster does not have it"))
+            emit(
+                .missingChanges(
+                    "transaction \(xid) was prepared but not committed, and does not exist on the current primary"))
         }
     }
 
@@ -105,10 +112,16 @@ package struct ChangeDecoder {
         let database = catalog.databases.first { $0.oid == summary.database }
         transaction.database = database?.name ?? ""
         transaction.reasonsNotToExecute = reasonsNotToReplay(summary)
-        if isPartial { transaction.reasonsNotToExecute.append("it might have begun before the first kept WAL record") }
+        if isPartial {
+            transaction.reasonsNotToExecute.append("the transaction might have begun before the start of the saved WAL")
+        }
         if wasPreparedBeforeFork {
             transaction.reasonsNotToExecute.append(
-                "it was prepared before the fork, so it requires COMMIT PREPARED on the leader")
+                """
+                the transaction was prepared before the timelines diverged, so it requires COMMIT PREPARED on the \
+                leader
+                """
+            )
         }
         if !transaction.isDecodedExactly {
             skippedTransactions.recordSkipped(summary, xid: end.xid, isPartial: isPartial, recorder.relationMap)
@@ -139,7 +152,7 @@ package struct ChangeDecoder {
                     ?? "a table")
         }
         if let xid = skippedTransactions.skippedXID(blocking: summary, recorder.relationMap) {
-            reasons.append("it might depend on transaction \(xid), which is not exact")
+            reasons.append("the transaction might depend on transaction \(xid), which cannot be replayed exactly")
         }
         return reasons + (firstDecodingProblem.map { [$0] } ?? [])
     }

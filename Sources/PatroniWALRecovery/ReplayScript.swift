@@ -61,7 +61,10 @@ package struct ReplayScript: LostTransactionRenderer {
         (sessionSetupStatements, connectedDatabase) = ([], nil)
         return Self.comment(divergedWAL.summary)
             + Self.comment(
-                "\(divergedWAL.discardedAt.iso8601(separator: " ")), timeline \(divergedWAL.commonTimeline) from \(divergedWAL.forkLSN) on"
+                """
+                discarded at \(divergedWAL.discardedAt.iso8601(separator: " ")); diverged on timeline \
+                \(divergedWAL.commonTimeline) at LSN \(divergedWAL.forkLSN)
+                """
             )
     }
 

@@ -8,6 +8,6 @@ package enum OldestSupportedVersion {
     /// Returns the reason why this major version is not supported, or nil if it is.
     package static func unsupportedReason(_ version: Int) -> String? {
         if version >= major { return nil }
-        return "PostgreSQL \(version) is too old, \(major) is the oldest that can be managed: upgrade it first"
+        return "PostgreSQL \(version) is not supported: version \(major) or later is required"
     }
 }

@@ -15,7 +15,10 @@ struct OrphanedTool: Sendable, Hashable, CustomStringConvertible {
     var pid: Int32
 
     var description: String {
-        "\(name) (pid \(pid)) of an agent that is gone still works on the data directory; waiting for its end"
+        """
+        waiting for \(name) (PID \(pid)) to exit: it was started by a previous agent and is still using the data \
+        directory
+        """
     }
 
     /// Returns a pg_basebackup, pg_rewind or initdb process that is working on the data directory, or nil if there is

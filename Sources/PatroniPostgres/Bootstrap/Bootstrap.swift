@@ -19,21 +19,26 @@ package enum BootstrapError: Error, Sendable, Hashable, CustomStringConvertible 
     package var description: String {
         switch self {
         case .forbiddenOptions(let tool, let names):
-            "these options of \(tool) are set by Patroni and not allowed: \(names.joined(separator: ", "))"
-        case .malformedCommand(let command): "can't make out the words of the command: \(command)"
+            """
+            the following \(tool) options are set by the agent and are not allowed in the configuration: \
+            \(names.joined(separator: ", "))
+            """
+        case .malformedCommand(let command): "could not parse command \"\(command)\""
         case .program(let error): error.description
         case .failed(let tool, let result):
             "\(tool) failed with \(result.termination): \(result.errorSummary)"
-                + (tool == "initdb" && SystemUser.current == nil ? ". \(Self.missingUserNameHint)" : "")
+                + (tool == "initdb" && SystemUser.current == nil ? ". HINT: \(Self.missingUserNameHint)" : "")
         case .file(let error): error.description
         case .server(let error): error.description
-        case .sql(let error, let doing): "\(doing): \(error)"
+        case .sql(let error, let doing): "could not \(doing): \(error)"
         }
     }
     /// Advice for a uid that has no user name. initdb is the only PostgreSQL binary that requires one.
     package static var missingUserNameHint: String {
-        "uid \(SystemInfo.userID) has no name in this system's user database, and initdb needs one: add a line for it to "
-            + "/etc/passwd (the image's entrypoint does), or run the container under a uid that has one"
+        """
+        initdb requires a user name for UID \(SystemInfo.userID). Add an entry for this UID to "/etc/passwd", as the \
+        entrypoint of the container image does, or run as a user that has an entry.
+        """
     }
 }
 

@@ -17,7 +17,7 @@ struct BootstrapUsers: Sendable {
         let connection: SQLConnection
         do throws(SQLError) {
             connection = try await SQLConnection.open(Self.connectionStringForSetup(from: local), by: deadline)
-        } catch { throw .sql(error, doing: "connecting to the new cluster") }
+        } catch { throw .sql(error, doing: "connect to the new cluster") }
         let settings = server.settings
         if !settings.superuser.username.isEmpty, settings.superuser.password != nil {
             try await createOrAlterRole(settings.superuser, "SUPERUSER", connection, deadline)
@@ -28,7 +28,7 @@ struct BootstrapUsers: Sendable {
             try await createOrAlterRole(rewind, nil, connection, deadline)
             for statement in Self.rewindGrantStatements(to: rewind.username) {
                 do throws(SQLError) { try await connection.execute(statement, by: deadline) } catch {
-                    throw .sql(error, doing: "granting pg_rewind's functions")
+                    throw .sql(error, doing: "grant EXECUTE on the functions required by pg_rewind")
                 }
             }
         }
@@ -78,7 +78,7 @@ struct BootstrapUsers: Sendable {
                 "SELECT 1 FROM pg_catalog.pg_authid WHERE rolname = $1", [user.username], by: deadline)
             let statement = Self.createOrAlterRoleStatement(for: user, attribute: attribute, exists: !found.isEmpty)
             try await connection.execute(statement, by: deadline)
-        } catch { throw .sql(error, doing: "creating user \(user.username)") }
+        } catch { throw .sql(error, doing: "create or alter role \"\(user.username)\"") }
     }
 
     /// Runs the operator's script with a connection string as its last argument. The password is supplied through the

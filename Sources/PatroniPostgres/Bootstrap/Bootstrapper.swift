@@ -52,8 +52,8 @@ struct Bootstrapper {
         guard await offPool({ FileReading.exists(directory) }) else { return }
         do throws(RemovalError) {
             let destination = try await DataDirectoryRemoval.moveAside(directory)
-            log.warning("what an attempt that failed has left is now in \(destination)")
-        } catch { log.error("what an attempt that failed has left could not be put aside: \(error)") }
+            log.warning("moved the data directory of the failed bootstrap to \"\(destination)\"")
+        } catch { log.error("could not rename the data directory of the failed bootstrap: \(error)") }
     }
 
     private func createCluster(_ settings: BootstrapSettings) async throws(JobFailure) {
@@ -119,11 +119,11 @@ struct Bootstrapper {
                 lastError = error.description
                 // Log each distinct connection error once. Errors are normal while PostgreSQL starts, but one of them
                 // might persist.
-                log.info("waiting for the new PostgreSQL to accept writes: \(lastError)")
+                log.info("waiting for the new PostgreSQL server to accept writes: \(lastError)")
             } catch {}
             await time.sleep(until: time.now + .milliseconds(50))
         }
-        throw JobFailure("called off")
+        throw JobFailure("the bootstrap was cancelled")
     }
 
     /// Replaces the temporary configuration that PostgreSQL used for its first start after the bootstrap with the
@@ -205,7 +205,7 @@ struct Bootstrapper {
 
     func removeDataDirectory() async throws(JobFailure) {
         if let refusal = JobToken.current.reasonToAbort(at: time.now) {
-            throw JobFailure("the data directory was not removed: \(refusal)")
+            throw JobFailure("not removing the data directory: \(refusal)")
         }
         do throws(RemovalError) {
             let outcome = try await DataDirectoryRemoval.remove(instance.settings.dataDirectory)

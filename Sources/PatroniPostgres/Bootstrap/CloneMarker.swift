@@ -12,8 +12,11 @@ struct CloneMarker: Sendable, Hashable {
     /// their files belong to the clone.
     var directories: [ExternalDirectory] = []
 
-    private static let header =
-        "# Patroni copies a database into the directory of this name. This file goes when that is done.\n"
+    private static let header = """
+        # Patroni is cloning a replica into the data directory of the same name.
+        # This file is removed when the clone is complete.
+
+        """
 
     static func path(_ data: FilePath) -> FilePath { data.appendingSuffix(".copying") }
 

@@ -17,9 +17,10 @@ package enum RemovalError: Error, Sendable, Hashable, CustomStringConvertible {
 
     package var description: String {
         switch self {
-        case .notADataDirectory(let path): "\(path) can't be a data directory: nothing was removed"
-        case .serverRunning(let pid): "PostgreSQL still runs there, pid \(pid): nothing was removed"
-        case .serverPossiblyRunning(let why): "PostgreSQL may still run there, so nothing was removed: \(why)"
+        case .notADataDirectory(let path): "not removing \"\(path)\": not a valid data directory path"
+        case .serverRunning(let pid): "not removing the data directory: PostgreSQL is still running (PID \(pid))"
+        case .serverPossiblyRunning(let why):
+            "not removing the data directory because PostgreSQL might still be running: \(why)"
         case .file(let error): error.description
         }
     }
@@ -39,7 +40,8 @@ package enum RemovalOutcome: Sendable, Hashable {
         switch self {
         case .removed: []
         case .removedLeavingOtherFiles(let messages): messages
-        case .renamed(let path, let error): ["the data directory could not be removed (\(error)): it is now \(path)"]
+        case .renamed(let path, let error):
+            ["could not remove the data directory, renamed it to \"\(path)\" instead: \(error)"]
         }
     }
 }

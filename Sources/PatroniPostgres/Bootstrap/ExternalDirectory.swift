@@ -61,16 +61,21 @@ package struct ExternalDirectory: Sendable, Hashable {
         let names = try FileReading.entryNames(in: path)
         let own = names.filter { isClusterFile($0, version: cluster.version) }
         if !own.isEmpty, let other = others.first(where: { $0.uses(self, version: cluster.version) }) {
-            return "\(path) belongs to the database in \(other.dataDirectory): it stays as it is"
+            return
+                "not removing the files in \"\(path)\": they are used by the data directory \"\(other.dataDirectory)\""
         }
         if cluster.version == nil, kind == .tablespace, own.count > 1 {
-            return "\(path) holds files of several versions of PostgreSQL, and which ones go can't be told: they stay"
+            return
+                """
+                not removing the files in tablespace directory "\(path)": it contains files of several PostgreSQL \
+                versions, and the version of this data directory is unknown
+                """
         }
         for name in own { try FileTree.remove(path.appending(name)) }
         let remaining = names.filter { !own.contains($0) && $0 != "lost+found" }
         guard let first = remaining.first else { return nil }
         let more = remaining.count > 1 ? " and \(remaining.count - 1) more" : ""
-        return "\(path)/\(first)\(more) is not of this database and stays"
+        return "not removing \"\(path)/\(first)\"\(more): not part of this database cluster"
     }
 
     /// Moves this cluster's files to a sibling directory with the suffix `.failed`, replacing any earlier one. If this

@@ -69,7 +69,7 @@ struct PointInTimeRecovery: Sendable {
             // Stop the postmaster in a separate task, so that the cancellation of the current task does not interrupt
             // the wait for the shutdown.
             _ = await Task { await postmaster.stop(.immediate, by: time.now + .seconds(10)) }.value
-            throw JobFailure("the recovery was cancelled")
+            throw JobFailure("point-in-time recovery was cancelled")
         }
         guard postmaster.process.waitStatus == 0 else {
             let failure = FailedStartDiagnoser(

@@ -37,12 +37,15 @@ extension ReplicaCreation {
                 if SystemInfo.userID != 0 { try FileTree.create(data.parent, mode: 0o755) }
                 try record.write(data)
             } catch {
-                logger.debug("the copy is not written down: \(error)")
+                logger.debug("could not write the marker file for the base backup in progress: \(error)")
             }
             return nonEmpty.map { directory in
-                let map = ", or map the tablespace to another folder with basebackup's tablespace-mapping"
-                return "\(directory.path) is not empty, and what is in it is not from a copy: it stays. Empty it"
-                    + (directory.kind == .tablespace ? map : "")
+                let alternative = ", or relocate the tablespace with the basebackup option \"tablespace-mapping\""
+                return """
+                    directory "\(directory.path)" is not empty and will not be cleared, because its files are not \
+                    from an earlier base backup. HINT: Empty the directory\
+                    \(directory.kind == .tablespace ? alternative : "").
+                    """
             }
         }
     }
@@ -67,7 +70,7 @@ extension ReplicaCreation {
                 Self.mappedTablespaceLocation(of: $0, baseBackupArguments: arguments)
             }
         }
-        logger.debug("the source doesn't tell where its tablespaces are")
+        logger.debug("could not query the source server for its tablespace locations")
         return []
     }
 

@@ -19,9 +19,10 @@ enum ReplicaCreationError: Error, Sendable, Hashable, CustomStringConvertible {
 
     var description: String {
         switch self {
-        case .allMethodsFailed(let reasons): "no replica could be created: \(reasons.joined(separator: "; "))"
-        case .noSourceAvailable: "there is no member to copy from, and no replica method that works without"
-        case .cancelled: "the creation of the replica was cancelled"
+        case .allMethodsFailed(let reasons): "could not create the replica: \(reasons.joined(separator: "; "))"
+        case .noSourceAvailable:
+            "could not create the replica: no source member is available, and all replica creation methods require one"
+        case .cancelled: "replica creation was cancelled"
         case .removal(let error): error.description
         case .file(let error): error.description
         }
@@ -96,8 +97,8 @@ package struct ReplicaCreation: Sendable {
                 ? try await runBaseBackup(from: address, connectionString: text, environment: environment)
                 : try await runCustomMethod(method, connectionString: text, environment: environment)
             if failure == nil, method != "basebackup", let version = await dataVersionIfOlderThanBinaries() {
-                failure = "\(method) restored a backup of PostgreSQL \(version)"
-                logger.error("\(failure ?? ""), which is from before a major upgrade")
+                failure = "method \"\(method)\" restored a backup of PostgreSQL \(version)"
+                logger.error("\(failure ?? ""), which predates a major upgrade and cannot be used")
                 try await removeDataDirectory()
                 if connection != nil, !methods.contains("basebackup") { methods.append("basebackup") }
             }
@@ -138,7 +139,7 @@ package struct ReplicaCreation: Sendable {
             switch result {
             case .success(let result) where result.isSuccess: return nil
             case .success(let result):
-                failure = "pg_basebackup ended with \(result.termination): \(result.errorSummary)"
+                failure = "pg_basebackup failed with \(result.termination): \(result.errorSummary)"
             case .failure(let error): failure = error.description
             }
             logger.error("Error when fetching backup: \(failure)")
@@ -154,7 +155,12 @@ package struct ReplicaCreation: Sendable {
         var arguments = ["--pgdata=\(server.files.dataDirectory)", "-X", "stream", "--dbname=\(connection)"]
         for argument in options.arguments {
             if argument.hasPrefix("--compress"), !argument.hasPrefix("--compress=server") {
-                logger.error("compress option for basebackup must name the server's side, such as server-gzip")
+                logger.error(
+                    """
+                    ignoring basebackup option "compress": only server-side compression, such as "server-gzip", is \
+                    supported
+                    """
+                )
             } else {
                 arguments.append(argument)
             }
@@ -174,13 +180,14 @@ package struct ReplicaCreation: Sendable {
         let keepsData = section["keep_data"].flatMap(Tags.parseBoolean) ?? false
         if keepsData { logger.info("Leaving data directory uncleaned") } else { try await removeDataDirectory() }
         let command = section["command"]?.string ?? method
-        guard let words = ParsedCommand(command) else { return "\(method): can't make out the words of: \(command)" }
+        guard let words = ParsedCommand(command) else { return "\(method): could not parse command \"\(command)\"" }
         let arguments = words.arguments + customMethodArguments(section: section, connectionString: connection)
         _ = await recordCloneStart(from: nil)
         let failure: String
         switch try await runTool(words.executable, arguments, environment) {
         case .success(let result) where result.isSuccess: return nil
-        case .success(let result): failure = "\(method) ended with \(result.termination): \(result.errorSummary)"
+        case .success(let result):
+            failure = "\(method): command failed with \(result.termination): \(result.errorSummary)"
         case .failure(let error): failure = "\(method): \(error)"
         }
         logger.error("Error creating replica using method \(failure)")

@@ -36,7 +36,8 @@ struct ScriptStartedServer: Sendable {
             }
             _ = await postmaster.process.waitForExit(by: time.now + .milliseconds(200), time: time)
         }
-        throw PostmasterError("the server that the script started (pid \(postmaster.pid)) did not complete recovery")
+        throw PostmasterError(
+            "the PostgreSQL server started by the script (PID \(postmaster.pid)) did not complete recovery")
     }
 
     /// Performs a fast shutdown and waits for it, unless the task is cancelled.
@@ -47,7 +48,8 @@ struct ScriptStartedServer: Sendable {
         case .stillRunning: reason = "the operation was cancelled"
         case .failed(let text): reason = text
         }
-        throw PostmasterError("could not stop the server that the script started (pid \(postmaster.pid)): \(reason)")
+        throw PostmasterError(
+            "could not stop the PostgreSQL server started by the script (PID \(postmaster.pid)): \(reason)")
     }
 
     /// Requests an immediate shutdown, and waits for it briefly even if the task is cancelled.

@@ -74,7 +74,10 @@ actor CitusNodeManager: CitusNodeTable {
                 return
             case .rollBack:
                 log.warning(
-                    "Citus: group \(queue.transaction?.group ?? 0) has not told of its new primary in time; statements that waited for it go on"
+                    """
+                    Citus: timed out waiting for group \(queue.transaction?.group ?? 0) to report its new primary; \
+                    rolling back the pg_dist_node update so that blocked queries resume
+                    """
                 )
                 queue.clearTransaction()
                 await disconnect()
@@ -97,9 +100,13 @@ actor CitusNodeManager: CitusNodeTable {
                 let group = update.desired.group
                 if error.indicatesDemotion {
                     log.info(
-                        "Citus: this server stops being the primary, so the next one changes pg_dist_node: \(error)")
+                        """
+                        Citus: leaving the pg_dist_node update to the next primary because this server is being \
+                        demoted: \(error)
+                        """
+                    )
                 } else {
-                    log.error("Citus: pg_dist_node could not be changed for group \(group): \(error)")
+                    log.error("Citus: could not update pg_dist_node for group \(group): \(error)")
                 }
             }
         }

@@ -25,7 +25,7 @@ struct CitusSetup: Sendable {
                 _ = try await connection.query(sql, parameters, by: deadline)
             }
             await connection.close()
-        } catch { throw .sql(error, doing: "setting up Citus in the database \(citus.database)") }
+        } catch { throw .sql(error, doing: "set up Citus in database \"\(citus.database)\"") }
     }
 
     private func createDatabase(by deadline: Moment) async throws(SQLError) {

@@ -47,7 +47,7 @@ actor BackgroundLogin {
         } onCancel: { [task = current.task] in
             task.cancel()
         }
-        guard let outcome else { throw .cannotConnect(.timedOut, message: "the login did not finish in time") }
+        guard let outcome else { throw .cannotConnect(.timedOut, message: "connection attempt timed out") }
         if attempt?.outcome === current.outcome { attempt = nil }
         return try outcome.result.get()
     }

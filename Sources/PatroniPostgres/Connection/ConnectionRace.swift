@@ -71,7 +71,7 @@ struct ConnectionRace {
     var timeoutError: SQLError {
         var all = self
         all.failures += runningAttempts.map {
-            .cannotConnect(.timedOut, message: "no answer from \($0.handle.hostAndPort) in time")
+            .cannotConnect(.timedOut, message: "connection to \($0.handle.hostAndPort) timed out")
         }
         return all.combinedError
     }
@@ -85,7 +85,8 @@ struct ConnectionRace {
             if found.reportingPriority > kind.reportingPriority { kind = found }
             if !messages.contains(message) { messages.append(message) }
         }
-        return .cannotConnect(kind, message: messages.isEmpty ? "no address" : messages.joined(separator: "; "))
+        return .cannotConnect(
+            kind, message: messages.isEmpty ? "no address to connect to" : messages.joined(separator: "; "))
     }
 }
 

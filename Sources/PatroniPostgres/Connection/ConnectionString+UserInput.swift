@@ -16,7 +16,7 @@ extension ConnectionString {
         guard let options = PQconninfoParse(text, &errorMessage) else {
             defer { PQfreemem(errorMessage) }
             throw ConnectionStringError(
-                description: errorMessage.map { String(cString: $0).trimmed } ?? "no memory")
+                description: errorMessage.map { String(cString: $0).trimmed } ?? "out of memory")
         }
         defer { PQconninfoFree(options) }
         var next = options

@@ -30,7 +30,7 @@ final class LibpqHandle {
 
     /// Blocks until libpq has connected, or has tried every host for `connect_timeout`.
     static func connect(_ connectionString: String) throws(SQLError) -> LibpqHandle {
-        guard let pg = PQconnectdb(connectionString) else { throw .cannotConnect(.other, message: "no memory left") }
+        guard let pg = PQconnectdb(connectionString) else { throw .cannotConnect(.other, message: "out of memory") }
         let handle = LibpqHandle(pg)
         guard PQstatus(pg) == CONNECTION_OK, PQsetnonblocking(pg, 1) == 0 else {
             throw .cannotConnect(.other, message: handle.verbatimErrorMessage)
@@ -69,7 +69,7 @@ final class LibpqHandle {
     /// libpq's most recent error message as a single line.
     var lastErrorMessage: String {
         let lines = verbatimErrorMessage.split(whereSeparator: \.isNewline).map(\.trimmed)
-        return lines.isEmpty ? "no reason given" : lines.joined(separator: "; ")
+        return lines.isEmpty ? "unknown libpq error" : lines.joined(separator: "; ")
     }
 
     var hostAndPort: String {

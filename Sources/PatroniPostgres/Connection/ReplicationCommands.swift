@@ -30,7 +30,7 @@ package enum ReplicationCommands {
         let row = try await connection.execute("IDENTIFY_SYSTEM", by: deadline).first
         guard let row, let identifier = row["systemid"].flatMap(SystemIdentifier.init),
             let timeline = row.int("timeline").flatMap({ Timeline(number: $0) }), let position = row.lsn("xlogpos")
-        else { throw .connectionLost("IDENTIFY_SYSTEM was answered oddly") }
+        else { throw .connectionLost("unexpected response to IDENTIFY_SYSTEM") }
         return SystemIdentity(systemIdentifier: identifier, timeline: timeline, lsn: position)
     }
 
@@ -39,7 +39,7 @@ package enum ReplicationCommands {
         _ timeline: Timeline, on connection: SQLConnection, by deadline: Moment
     ) async throws(SQLError) -> String {
         let row = try await connection.execute("TIMELINE_HISTORY \(timeline)", by: deadline).first
-        guard let content = row?["content"] else { throw .connectionLost("TIMELINE_HISTORY was answered oddly") }
+        guard let content = row?["content"] else { throw .connectionLost("unexpected response to TIMELINE_HISTORY") }
         return content
     }
 }

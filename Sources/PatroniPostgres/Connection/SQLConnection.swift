@@ -39,7 +39,7 @@ package actor SQLConnection {
                 return .failure(error)
             }
         }
-        guard let result else { throw .cannotConnect(.timedOut, message: "looking up the host name took too long") }
+        guard let result else { throw .cannotConnect(.timedOut, message: "host name lookup timed out") }
         try result.get()
         return connection
     }
@@ -59,7 +59,7 @@ package actor SQLConnection {
 
     private init(_ time: any TimeSource) throws(SQLError) {
         guard let wakeUp = PollWakeUpEvent() else {
-            throw .cannotConnect(.other, message: "no file descriptor left: \(Errno.last)")
+            throw .cannotConnect(.other, message: "could not allocate a file descriptor: \(Errno.last)")
         }
         executor = ThreadExecutor()
         self.cancellationWakeUp = wakeUp
@@ -315,7 +315,7 @@ extension SQLConnection {
                 case .timedOut:
                     handle.cancelRunningStatement()
                     throw wasCancelled
-                        ? .connectionLost("the server did not react to a cancellation")
+                        ? .connectionLost("the server did not respond to a cancel request")
                         : .timedOut(Self.shortenedForErrorMessage(what))
                 case .cancelled:
                     // The server has one second to confirm the cancellation before the connection is closed.
@@ -330,7 +330,7 @@ extension SQLConnection {
             case PGRES_TUPLES_OK, PGRES_SINGLE_TUPLE: last = SQLResult(copying: result)
             case PGRES_COMMAND_OK, PGRES_EMPTY_QUERY: last = SQLResult()
             case PGRES_COPY_IN, PGRES_COPY_OUT, PGRES_COPY_BOTH:
-                throw .connectionLost("the statement began a COPY, which this connection can't do")
+                throw .connectionLost("COPY is not supported on this connection")
             default: failure = failure ?? handle.error(result)
             }
         }

@@ -30,8 +30,8 @@ package enum SQLError: Error, Sendable, Hashable, CustomStringConvertible {
         switch self {
         case .cannotConnect(_, let message): "could not connect to PostgreSQL: \(message)"
         case .server(let response): response.description
-        case .timedOut(let what): "PostgreSQL did not answer in time: \(what)"
-        case .connectionLost(let message): "the connection to PostgreSQL was lost: \(message)"
+        case .timedOut(let what): "PostgreSQL query timed out: \(what)"
+        case .connectionLost(let message): "lost connection to PostgreSQL: \(message)"
         case .cancelled: "the query was cancelled"
         }
     }
@@ -49,7 +49,7 @@ package enum SQLError: Error, Sendable, Hashable, CustomStringConvertible {
     package var sqlState: String? { if case .server(let response) = self { response.sqlState } else { nil } }
 
     /// The connection was already closed. Nothing was sent, so the statement can be retried on another connection.
-    static let alreadyClosed = SQLError.connectionLost("it is closed")
+    static let alreadyClosed = SQLError.connectionLost("the connection is already closed")
 
     /// Whether the connection is unusable after this error.
     package var isConnectionUnusable: Bool {

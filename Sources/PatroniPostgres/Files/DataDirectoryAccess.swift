@@ -14,16 +14,24 @@ package enum DataDirectoryAccessError: Error, Sendable, Hashable, CustomStringCo
     package var description: String {
         switch self {
         case .wrongOwner(let path, let owner, let us):
-            "\(path) belongs to uid \(owner) and we are uid \(us): PostgreSQL only starts as the owner of its data "
-                + "directory. On a volume the mount point itself belongs to another user: let data_dir be a directory "
-                + "below it, which is ours because we make it; an existing one needs chown -R \(us) by its owner"
+            """
+            data directory "\(path)" has wrong ownership: it is owned by UID \(owner), but the agent runs as UID \
+            \(us). HINT: Run "chown -R \(us)" on the directory. If it is the mount point of a volume, set \
+            "postgresql.data_dir" to a subdirectory, which the agent will create.
+            """
         case .modeChangeFailed(let path, let mode, let error):
-            "\(path) has mode \(FileOwnership.octalString(mode: mode)), PostgreSQL wants 0700 or 0750, and: \(error). "
-                + "Is the volume mounted read-only?"
+            """
+            could not change the permissions of data directory "\(path)" from \
+            \(FileOwnership.octalString(mode: mode)) to 0700 or 0750, as required by PostgreSQL: \(error). HINT: \
+            Check whether the volume is mounted read-only.
+            """
         case .modeChangeIgnored(let path, let mode):
-            "\(path) keeps mode \(FileOwnership.octalString(mode: mode)) whatever it is set to, PostgreSQL wants 0700 or 0750: "
-                + "this file system keeps no permissions (CIFS, Azure Files, some FUSE mounts). Mount it with "
-                + "dir_mode=0700,file_mode=0600 and our uid, or use a block volume"
+            """
+            could not change the permissions of data directory "\(path)" from \
+            \(FileOwnership.octalString(mode: mode)) to 0700 or 0750, as required by PostgreSQL: the file system \
+            ignores chmod (as do CIFS, Azure Files and some FUSE mounts). HINT: Mount it with \
+            "dir_mode=0700,file_mode=0600" and the UID of the agent, or use a block volume.
+            """
         case .unreadable(let error): error.description
         }
     }
@@ -39,8 +47,11 @@ package enum DataDirectoryAccess {
         package var to: UInt32
 
         package var description: String {
-            "\(path) had mode \(FileOwnership.octalString(mode: from)), with which PostgreSQL does not start (a volume's "
-                + "fsGroup sets it at each mount); it is \(FileOwnership.octalString(mode: to)) now"
+            """
+            changed the permissions of data directory "\(path)" from \(FileOwnership.octalString(mode: from)) to \
+            \(FileOwnership.octalString(mode: to)), as required by PostgreSQL (on Kubernetes, fsGroup resets them at \
+            every mount)
+            """
         }
     }
 

@@ -55,7 +55,7 @@ extension RecoveryConfiguration {
         to desired: RecoverySettings, from running: RunningRecoverySettings, _ server: LocalServer, isFirstCheck: Bool
     ) -> RequiredRecoveryAction {
         guard running.hasStandbySignal else { return .restart(because: ["standby.signal is missing"]) }
-        var reload: [String] = isFirstCheck ? ["this server was found running"] : []
+        var reload: [String] = isFirstCheck ? ["PostgreSQL was already running when the agent started"] : []
         var restart: [String] = []
         for row in running.parameters where comparedSettings.contains(row.name.lowercased()) {
             guard !isConfiguredExternally(row, desired, server),
@@ -88,14 +88,14 @@ extension RecoveryConfiguration {
             guard desired.upstream != nil else { return nil }
             let current = running.receiver.map { $0.slotName ?? "" } ?? row.setting
             let slot = desired.parameters[row.name] ?? ""
-            return current == slot ? nil : "primary_slot_name: '\(current)' instead of '\(slot)'"
+            return current == slot ? nil : "primary_slot_name is '\(current)', expected '\(slot)'"
         case "recovery_min_apply_delay":
             let delay = desired.parameters[row.name] ?? "0"
             return ParameterText.areEqual(row.setting, delay, type: "integer", unit: "ms")
-                ? nil : "\(row.name): '\(row.setting)' instead of '\(delay)'"
+                ? nil : "\(row.name) is '\(row.setting)', expected '\(delay)'"
         default:
             let value = desired.parameters[row.name] ?? ""
-            return row.setting == value ? nil : "\(row.name): '\(row.setting)' instead of '\(value)'"
+            return row.setting == value ? nil : "\(row.name) is '\(row.setting)', expected '\(value)'"
         }
     }
 
@@ -103,10 +103,10 @@ extension RecoveryConfiguration {
         _ setting: String, _ desired: ConnectionString?, _ running: RunningRecoverySettings, _ server: LocalServer
     ) -> String? {
         guard let desired else {
-            return setting.isEmpty ? nil : "primary_conninfo: set, but there is no upstream to follow"
+            return setting.isEmpty ? nil : "primary_conninfo is set, but there is no upstream server"
         }
-        if setting.isEmpty { return "primary_conninfo: empty" }
-        guard let written = ConnectionString(parsing: setting) else { return "primary_conninfo: not readable" }
+        if setting.isEmpty { return "primary_conninfo is empty" }
+        guard let written = ConnectionString(parsing: setting) else { return "primary_conninfo could not be parsed" }
         var current = written
         if let receiver = running.receiver, let live = ConnectionString(parsing: receiver.conninfo) {
             current = live
@@ -115,7 +115,7 @@ extension RecoveryConfiguration {
         }
         if current["passfile"] != nil, current["password"] == nil, let password = desired["password"] {
             guard let passfile = running.passfileContents, Passfile.matches(passfile, desired) else {
-                return "primary_conninfo: the passfile holds other passwords"
+                return "the password file for primary_conninfo is out of date"
             }
             current["password"] = password
         }
@@ -125,8 +125,8 @@ extension RecoveryConfiguration {
             let actual = current[keyword] ?? libpqDefaults[keyword]
             if actual != value {
                 return keyword.hasSuffix("password")
-                    ? "primary_conninfo: another \(keyword)"
-                    : "primary_conninfo: \(keyword)=\(actual ?? "") instead of \(value)"
+                    ? "primary_conninfo has an outdated \(keyword)"
+                    : "primary_conninfo has \(keyword)=\(actual ?? ""), expected \(value)"
             }
         }
         return nil

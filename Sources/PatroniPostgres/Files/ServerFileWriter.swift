@@ -71,7 +71,7 @@ package struct ServerFileWriter: Sendable {
             return try DurableFile.move(path, to: files.baseConfigurationFile)
         }
         throw FileError(
-            "find the server's own settings, as initdb writes them, at", files.mainConfigurationFile, .notFound)
+            "find the original PostgreSQL configuration file", files.mainConfigurationFile, .notFound)
     }
 
     /// If the agent runs as root, gives the file the owner of its directory, because the server runs as a different

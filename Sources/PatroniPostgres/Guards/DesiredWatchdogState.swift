@@ -10,7 +10,7 @@ package struct WatchdogProblem: Error, Sendable, Hashable, CustomStringConvertib
     package var finding: String
     package var remedy: String
 
-    package var description: String { "\(finding); \(remedy)" }
+    package var description: String { "\(finding). HINT: \(remedy.prefix(1).uppercased())\(remedy.dropFirst())." }
 }
 
 /// The input for controlling the watchdog device: the watchdog settings and the expiry time of this member's leader
@@ -46,20 +46,28 @@ struct DesiredWatchdogState: Sendable, Equatable {
     /// The reason why the device is unusable, as far as that can be determined without activating it (HA-298).
     var problem: WatchdogProblem? {
         if settings.mode == .off {
-            return WatchdogProblem(finding: "watchdog.mode is off", remedy: "set it to automatic")
+            return WatchdogProblem(finding: "watchdog.mode is off", remedy: "set \"watchdog.mode\" to \"automatic\"")
         }
         guard driver != nil else {
-            return WatchdogProblem(finding: "there is no such watchdog.driver", remedy: "remove the setting")
+            return WatchdogProblem(
+                finding: "the configured watchdog.driver is not supported",
+                remedy: "remove the setting \"watchdog.driver\"")
         }
         if slackSeconds < 0 {
             return WatchdogProblem(
-                finding: "the watchdog's timeout would be \(timeout) s, less than loop_wait (\(loopWait) s)",
-                remedy: "raise ttl (\(ttl) s), or lower loop_wait or watchdog.safety_margin")
+                finding: "the watchdog timeout (\(timeout) s) would be shorter than loop_wait (\(loopWait) s)",
+                remedy: "increase \"ttl\" (currently \(ttl) s), or decrease \"loop_wait\" or \"watchdog.safety_margin\""
+            )
         }
         return WatchdogDevice.reasonCannotOpen(settings.device).map { problem in
             WatchdogProblem(
                 finding: problem,
-                remedy: "load a driver (modprobe softdog) and make this user the owner of \(settings.device)")
+                remedy:
+                    """
+                    load a watchdog driver ("modprobe softdog") and make the agent's user the owner of \
+                    "\(settings.device)"
+                    """
+            )
         }
     }
 

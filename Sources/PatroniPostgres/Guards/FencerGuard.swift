@@ -46,12 +46,15 @@ final class FencerGuard: Sendable {
         /// The reason why the fencer could not kill PostgreSQL when the lease expires, or nil if it could. For example,
         /// the fencer is not running or cannot see the postmaster.
         var unavailabilityReason: String? {
-            if let startError { return "no fencer: \(startError)" }
-            if fencer?.hasExited == true { return "the fencer is gone" }
-            if let postmasterLookupError { return "no fencer: \(postmasterLookupError)" }
+            if let startError { return "could not start the fencer: \(startError)" }
+            if fencer?.hasExited == true { return "the fencer process has exited" }
+            if let postmasterLookupError { return "the fencer cannot find the postmaster: \(postmasterLookupError)" }
             guard isServerUnfenceable, let postmaster else { return nil }
             return
-                "no fencer: \(Fencer.reasonCannotKill(postmaster) ?? "it can't see PostgreSQL (pid \(postmaster.pid))")"
+                """
+                the fencer cannot kill PostgreSQL: \
+                \(Fencer.reasonCannotKill(postmaster) ?? "PID \(postmaster.pid) is not visible")
+                """
         }
     }
 
@@ -135,8 +138,8 @@ final class FencerGuard: Sendable {
             return state.withLock { state in
                 let gap =
                     state.unavailabilityReason
-                    ?? (state.isFencerStillLocatingPostmaster ? "the fencer has not found PostgreSQL yet" : nil)
-                return gap.map { "fencer.mode is required, and there is none: \($0)" }
+                    ?? (state.isFencerStillLocatingPostmaster ? "the fencer has not found the postmaster yet" : nil)
+                return gap.map { "fencer.mode is \"required\", but \($0)" }
             }
         }
     }
@@ -146,7 +149,8 @@ final class FencerGuard: Sendable {
     var stepDownReason: String? {
         guard isRequired else { return nil }
         return state.withLock { state in
-            state.isServerUnfenceable ? state.unavailabilityReason.map { "fencer.mode is required: \($0)" } : nil
+            state.isServerUnfenceable
+                ? state.unavailabilityReason.map { "fencer.mode is \"required\", but \($0)" } : nil
         }
     }
 
@@ -163,13 +167,15 @@ final class FencerGuard: Sendable {
     }
 
     private func start(_ state: inout State) {
-        if state.fencer != nil { log.error("the fencer is gone, starting another one") }
+        if state.fencer != nil { log.error("the fencer process exited unexpectedly, restarting it") }
         do throws(PatroniPlatform.Errno) {
             let (fencer, earlier) = try Fencer.start(
                 guarding: FileReading.resolvingLinksInExistingPart(of: directory), server: state.postmaster)
             (state.fencer, state.unreportedKill, state.startError) = (fencer, earlier, nil)
         } catch {
-            if state.startError == nil { log.warning("no fencer: \(error). \(Self.splitBrainWarning)") }
+            if state.startError == nil {
+                log.warning("could not start the fencer: \(error); \(Self.splitBrainWarning)")
+            }
             (state.fencer, state.startError) = (nil, "\(error)")
         }
     }
@@ -177,9 +183,9 @@ final class FencerGuard: Sendable {
     private func warnIfUnfenceable(_ state: inout State) {
         guard state.isServerUnfenceable, let gap = state.unavailabilityReason, gap != state.lastWarning else { return }
         state.lastWarning = gap
-        log.warning("\(gap). \(Self.splitBrainWarning)")
+        log.warning("\(gap); \(Self.splitBrainWarning)")
     }
 
     private static let splitBrainWarning =
-        "When this agent hangs, PostgreSQL may accept writes beside another primary"
+        "split-brain is possible if this agent hangs"
 }

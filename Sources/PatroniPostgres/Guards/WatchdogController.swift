@@ -66,7 +66,9 @@ struct WatchdogController {
             return nextUnstoppableDeviceKeepalive
         }
         for device in unstoppableDevices {
-            do throws(FileError) { try device.keepAlive() } catch { log.error("This machine will be reset: \(error)") }
+            do throws(FileError) { try device.keepAlive() } catch {
+                log.error("could not send a watchdog keepalive, so this node will be reset: \(error)")
+            }
         }
         nextUnstoppableDeviceKeepalive = now + .seconds(Int64(shortest)) / 3
         return nextUnstoppableDeviceKeepalive
@@ -136,7 +138,7 @@ struct WatchdogController {
             throw error
         }
         if !device.canBeStopped {
-            log.warning("Watchdog implementation can't be disabled. Watchdog will trigger after Patroni has ended.")
+            log.warning("Watchdog implementation can't be disabled. Watchdog will trigger after Patroni exits.")
         }
         log.info(
             "\(device.name) activated with \(device.timeoutSeconds) second timeout, timing slack \(target.slackSeconds) seconds"
@@ -149,14 +151,21 @@ struct WatchdogController {
         if device.timeoutSeconds < target.loopWait {
             throw WatchdogProblem(
                 finding:
-                    "\(device.path) waits for \(device.timeoutSeconds) s only, less than loop_wait (\(target.loopWait) s)",
-                remedy: "lower loop_wait, or use a device whose timeout can be set")
+                    """
+                    the timeout of watchdog device "\(device.path)" (\(device.timeoutSeconds) s) is shorter than \
+                    loop_wait (\(target.loopWait) s)
+                    """,
+                remedy: "decrease \"loop_wait\", or use a device with a configurable timeout")
         }
         guard device.timeoutSeconds > target.timeout else { return }
         if target.settings.mode == .required {
             throw WatchdogProblem(
-                finding: "\(device.path) waits for \(device.timeoutSeconds) s, too long for a lease of \(target.ttl) s",
-                remedy: "raise ttl, or use a device whose timeout can be set")
+                finding:
+                    """
+                    the timeout of watchdog device "\(device.path)" (\(device.timeoutSeconds) s) is too long for ttl \
+                    (\(target.ttl) s)
+                    """,
+                remedy: "increase \"ttl\", or use a device with a configurable timeout")
         }
         log.warning(
             "Watchdog timeout \(device.timeoutSeconds) seconds does not ensure safe termination within \(target.timeout) seconds"
@@ -202,7 +211,8 @@ struct WatchdogController {
 
     private mutating func disarmOrKeepFeeding(_ device: WatchdogDevice) {
         guard device.disarm() else {
-            log.warning("\(device.path) can't be stopped: it is fed as long as this agent runs")
+            log.warning(
+                "could not disable watchdog device \"\(device.path)\"; sending keepalives until the agent exits")
             unstoppableDevices.append(device)
             nextUnstoppableDeviceKeepalive = nil
             return
@@ -225,7 +235,11 @@ struct WatchdogController {
         do throws(FileError) { return try body() } catch {
             throw WatchdogProblem(
                 finding: "\(error)",
-                remedy: "see whether another program uses \(target.settings.device), or name another device")
+                remedy:
+                    """
+                    check whether another process is using "\(target.settings.device)", or change "watchdog.device"
+                    """
+            )
         }
     }
 }

@@ -107,6 +107,6 @@ actor WatchdogGuard {
         alarm?.cancel()
         controller.prepareForAgentExit()
         guard controller.isArmed else { return }
-        log.error("Leaving watchdog running: PostgreSQL could not be stopped, so this machine will be reset")
+        log.error("Leaving watchdog running: could not stop PostgreSQL, so this node will be reset")
     }
 }

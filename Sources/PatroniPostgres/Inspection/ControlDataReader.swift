@@ -30,7 +30,7 @@ package struct ControlDataReader: Sendable {
         let directory = dataDirectory
         let contents = await offPool(by: deadline) { () -> DirectoryContents in Self.classify(directory) }
         switch contents {
-        case nil: return .inaccessible("\(dataDirectory) did not answer in time")
+        case nil: return .inaccessible("timed out reading data directory \"\(dataDirectory)\"")
         case .cluster(let data): return .initialized(data)
         case .empty: return .empty
         case .inaccessible(let reason): return .inaccessible(reason)
@@ -44,7 +44,7 @@ package struct ControlDataReader: Sendable {
     /// Reads the control data. Throws if it is missing or damaged.
     package func read(by deadline: Moment) async throws(ControlDataError) -> ControlData {
         let path = dataDirectory.appending("global/pg_control")
-        var reason = "\(path) could not be read in time"
+        var reason = "timed out reading control file \"\(path)\""
         // The checksum can be wrong briefly if the server is writing the file, so the read is retried.
         for attempt in 0..<5 {
             if attempt > 0 { await time.sleep(until: min(deadline, time.now + .milliseconds(10))) }
@@ -56,8 +56,8 @@ package struct ControlDataReader: Sendable {
             case .success(let data): return data
             case .failure(.unknownVersion): return try await readWithPgControldata(by: deadline)
             case .failure(.file(let text)): throw ControlDataError(text)
-            case .failure(.wrongChecksum): reason = "the checksum of \(path) is wrong"
-            case .failure(.malformed): reason = "\(path) is too short or holds impossible values"
+            case .failure(.wrongChecksum): reason = "incorrect checksum in control file \"\(path)\""
+            case .failure(.malformed): reason = "control file \"\(path)\" is truncated or contains invalid values"
             case nil: throw ControlDataError(reason)
             }
         }
@@ -92,10 +92,11 @@ package struct ControlDataReader: Sendable {
         do throws(ProgramError) {
             result = try await binaries.run(.controlData, [dataDirectory.string], english: true, by: deadline)
         } catch { throw ControlDataError(error.description) }
-        guard result.isSuccess else { throw ControlDataError("pg_controldata: \(result.errorSummary)") }
+        guard result.isSuccess else { throw ControlDataError("pg_controldata failed: \(result.errorSummary)") }
         // pg_controldata prints the values despite a wrong checksum, but PostgreSQL refuses to start.
         if (result.output + result.errorOutput).contains("CRC checksum does not match") {
-            throw ControlDataError("pg_controldata finds a wrong checksum in \(dataDirectory)/global/pg_control")
+            throw ControlDataError(
+                "pg_controldata reports an incorrect checksum in control file \"\(dataDirectory)/global/pg_control\"")
         }
         return result.output.split(whereSeparator: \.isNewline).compactMap { line -> (String, String)? in
             let parts = line.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
@@ -108,11 +109,12 @@ package struct ControlDataReader: Sendable {
         let lines = Dictionary(
             try await pgControldataOutput(by: deadline).map { ($0.label, $0.value) }, uniquingKeysWith: { $1 })
         guard let data = ControlData(controlDataLines: lines) else {
-            throw ControlDataError("pg_controldata printed no system identifier or an unknown cluster state")
+            throw ControlDataError(
+                "could not parse the output of pg_controldata: missing system identifier or unknown cluster state")
         }
         let directory = dataDirectory
         let isCopy = await offPool(by: deadline) { () -> Bool in Self.isUnstartedBackup(directory, data) }
-        guard let isCopy else { throw ControlDataError("\(dataDirectory) did not answer in time") }
+        guard let isCopy else { throw ControlDataError("timed out reading data directory \"\(dataDirectory)\"") }
         return isCopy ? data.withStartingUpState : data
     }
 

@@ -103,7 +103,7 @@ actor ServerInspector {
             rows = try await query(StatusQuery.statement, by: deadline)
         }
         guard let snapshot = rows.first.flatMap(StatusQuery.Snapshot.init) else {
-            throw .server(ServerErrorResponse(sqlState: "02000", message: "the status query returned no row"))
+            throw .server(ServerErrorResponse(sqlState: "02000", message: "the status query returned no rows"))
         }
         var server = snapshot.server
         lastReloadTime = snapshot.lastReloadTime
@@ -139,7 +139,10 @@ actor ServerInspector {
         } catch {
             guard case .timedOut = error else { return nil }
             return
-                "it answers, but nothing that it writes has reached the disk for \(walFlushStallDuration.wholeSeconds) s"
+                """
+                PostgreSQL responds to queries, but has not flushed WAL to disk for \
+                \(walFlushStallDuration.wholeSeconds) s
+                """
         }
     }
 

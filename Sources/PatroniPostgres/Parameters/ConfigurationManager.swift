@@ -79,7 +79,10 @@ final class ConfigurationManager {
         } catch {
             if LoginRefusal(error) != nil { return await writeWithoutComparison(desired, server) }
             log.warning(
-                "new settings could not be compared with the running server's, they count from its next start: \(error)"
+                """
+                could not compare the new parameters with those of the running server, so they take effect at the \
+                next PostgreSQL start: \(error)
+                """
             )
         }
     }
@@ -94,7 +97,7 @@ final class ConfigurationManager {
             let running = try await RunningSettings.readConfiguredParameters(
                 server, try await connections.maintenanceConnection(by: deadline), by: deadline)
             writer.recordRunningParameters(running, of: server)
-        } catch { log.warning("the running server's settings could not be read: \(error)") }
+        } catch { log.warning("could not read the parameters of the running server: \(error)") }
         await reconcile(force: false)
     }
 
@@ -134,7 +137,12 @@ final class ConfigurationManager {
         }
         await writer.writeAndReload(desired, server)
         needsParameterComparison = true
-        log.info("PostgreSQL refuses this agent's login: its configuration is written and loaded without one")
+        log.info(
+            """
+            PostgreSQL rejects the agent's connection; wrote and reloaded the configuration without comparing it with \
+            the running server
+            """
+        )
     }
 }
 

@@ -121,7 +121,7 @@ package final class ConfigurationWriter {
         if await ServerConfiguration(server).hasStandbySignal(), writtenRecoverySettings == nil { return }
         let desired = DesiredConfiguration(parameters: parameters, recovery: writtenRecoverySettings)
         do throws(JobFailure) { try await write(desired, server) } catch {
-            log.error("the new settings could not be written: \(error)")
+            log.error("could not write the PostgreSQL configuration: \(error)")
             return
         }
         do throws(JobFailure) { try tracker.reload() } catch { log.error("\(error)") }
@@ -150,9 +150,9 @@ package final class ConfigurationWriter {
             guard try await ServerConfiguration(server).applyAuthenticationFiles(desiredParameters(server)) else {
                 return
             }
-        } catch { return log.error("who may connect could not be written: \(error)") }
+        } catch { return log.error("could not write pg_hba.conf or pg_ident.conf: \(error)") }
         do throws(PostmasterError) { try postmaster.reload() } catch { return log.error("\(error)") }
-        log.info("pg_hba.conf and pg_ident.conf were not as configured: written and loaded without a login")
+        log.info("rewrote and reloaded pg_hba.conf and pg_ident.conf because they differed from the configured rules")
     }
 
     /// Forces `hot_standby_feedback` on or returns it to its configured value, and reloads the server if that is a change.
@@ -179,7 +179,10 @@ package final class ConfigurationWriter {
         withoutArchive.parameters["restore_command"] = ""
         withoutArchive.recovery?.parameters["restore_command"] = ""
         log.warning(
-            "the last promotion ended PostgreSQL, as half a segment in the archive does: promoting without restore_command"
+            """
+            promoting with restore_command disabled: PostgreSQL exited during the previous promotion, possibly \
+            because of a truncated WAL segment in the archive
+            """
         )
         try await write(withoutArchive, server)
         writtenParameters = parameters
@@ -194,7 +197,7 @@ package final class ConfigurationWriter {
         do throws(JobFailure) {
             try await write(DesiredConfiguration(parameters: parameters), try await instance.server())
             try? tracker.reload()
-        } catch { log.warning("restore_command could not be written again: \(error)") }
+        } catch { log.warning("could not re-enable restore_command after the promotion: \(error)") }
     }
 
     /// Returns the names of the parameters that the installed PostgreSQL supports. The result is cached, because obtaining it

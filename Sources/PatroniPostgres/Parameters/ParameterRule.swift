@@ -75,15 +75,27 @@ extension ParameterRule {
         case .text: return .accepted(value)
         case .bool:
             return ParameterText.boolean(value) == nil
-                ? .dropped(warning: "removing \(name) = '\(value)': it is on or off") : .accepted(value)
+                ? .dropped(warning: "ignoring invalid value \"\(value)\" for parameter \"\(name)\": expected on or off")
+                : .accepted(value)
         case .boolOrKeyword(let words):
             return ParameterText.boolean(value) == nil && !words.contains(value.lowercased())
-                ? .dropped(warning: "removing \(name) = '\(value)': it is on, off or \(Self.list(words))")
+                ? .dropped(
+                    warning:
+                        """
+                        ignoring invalid value "\(value)" for parameter "\(name)": expected on, off or \
+                        \(Self.list(words))
+                        """
+                )
                 : .accepted(value)
         case .enumeration(let words):
             return words.contains(value.lowercased())
                 ? .accepted(value)
-                : .dropped(warning: "removing \(name) = '\(value)': it is one of \(Self.list(words))")
+                : .dropped(
+                    warning:
+                        """
+                        ignoring invalid value "\(value)" for parameter "\(name)": expected one of \(Self.list(words))
+                        """
+                )
         case .integer(let low, let high, let unit):
             guard let number = ParameterNumber.integer(value, unit: unit) else { return notANumber(value, unit) }
             if number >= low, number <= high { return .accepted(value) }
@@ -97,11 +109,24 @@ extension ParameterRule {
 
     private func clamped(_ value: String, to limit: String, _ unit: String?) -> CheckedParameter {
         // Like Patroni, this writes the limit without a unit, so the setting's base unit applies.
-        .clamped(limit, warning: "\(name) = '\(value)' is out of range: using \(limit)\(unit.map { " (\($0))" } ?? "")")
+        .clamped(
+            limit,
+            warning:
+                """
+                value "\(value)" for parameter "\(name)" is out of range: using \
+                \(limit)\(unit.map { " (unit: \($0))" } ?? "")
+                """
+        )
     }
 
     private func notANumber(_ value: String, _ unit: String?) -> CheckedParameter {
-        .dropped(warning: "removing \(name) = '\(value)': it is a number\(unit.map { " in \($0)" } ?? "")")
+        .dropped(
+            warning:
+                """
+                ignoring invalid value "\(value)" for parameter "\(name)": expected a \
+                number\(unit.map { " (default unit: \($0))" } ?? "")
+                """
+        )
     }
 
     private static func list(_ words: [String]) -> String { words.joined(separator: ", ") }

@@ -57,6 +57,6 @@ enum ParameterRules {
     ) -> CheckedParameter {
         if let rule = rules.first(where: { $0.applies(to: version) }) { return rule.check(value) }
         if isKnownToServer(name) { return .accepted(value) }
-        return .dropped(warning: "removing \(name) = '\(value)': this server has no such setting")
+        return .dropped(warning: "ignoring unrecognized configuration parameter \"\(name)\"")
     }
 }

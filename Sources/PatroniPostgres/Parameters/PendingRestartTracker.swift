@@ -61,11 +61,15 @@ final class PendingRestartTracker {
                 let others = found.changes.keys.filter { pending[$0] == nil }.sorted()
                 if !others.isEmpty {
                     log.info(
-                        "changed outside of this agent, and waiting for a restart: \(others.joined(separator: ", "))")
+                        """
+                        pending restart for parameters that were changed outside the agent: \
+                        \(others.joined(separator: ", "))
+                        """
+                    )
                 }
                 pending = found
                 changes.yield()
-            } catch { log.warning("PostgreSQL does not tell what waits for a restart: \(error)") }
+            } catch { log.warning("could not query PostgreSQL for parameters pending restart: \(error)") }
         }
     }
 
@@ -103,10 +107,10 @@ final class PendingRestartTracker {
             }
             guard found != pending else { return }
             let names = found.changes.keys.sorted().joined(separator: ", ")
-            log.info("\(names.isEmpty ? "no setting waits for a restart any more" : "waiting for a restart: \(names)")")
+            log.info("\(names.isEmpty ? "no parameters are pending restart" : "parameters pending restart: \(names)")")
             pending = found
             changes.yield()
-        } catch { log.debug("whether PostgreSQL was reloaded is not known: \(error)") }
+        } catch { log.debug("could not determine whether PostgreSQL has reloaded its configuration: \(error)") }
     }
 
     /// Returns false if the agent has reloaded or restarted the server since a query began.

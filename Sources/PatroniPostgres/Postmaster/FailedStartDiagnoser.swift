@@ -38,8 +38,10 @@ struct FailedStartDiagnoser: Sendable {
         guard let file else {
             if let reason = await LogFile(path: standardErrorPath).errorMessage(by: deadline) { return reason }
             return
-                "PostgreSQL ended while starting\(ending); it wrote the reason to this agent's output: see the journal of "
-                + "its service, or its container's log"
+                """
+                PostgreSQL exited during startup\(ending); see the agent's output (systemd journal or container log) \
+                for the reason
+                """
         }
         // The logging collector can still be writing after the postmaster has exited.
         let time = SystemClock()
@@ -47,7 +49,7 @@ struct FailedStartDiagnoser: Sendable {
             if let reason = await file.errorMessage(by: deadline) { return reason }
             await time.sleep(until: time.now + .milliseconds(50))
         }
-        return "PostgreSQL ended while starting\(ending); the server's log tells why: \(file.path)"
+        return "PostgreSQL exited during startup\(ending); see the server log \"\(file.path)\" for the reason"
     }
 
     /// Returns PostgreSQL's error message about its settings and files, or nil if they are valid.

@@ -60,7 +60,7 @@ extension Postmaster {
         let result = await offPool { () -> Result<Void, PostmasterError> in
             func refusal() -> PostmasterError? {
                 permission.reasonToAbort(at: time.now, asPrimary: true).map {
-                    PostmasterError("PostgreSQL was not told to promote: \($0)")
+                    PostmasterError("not promoting PostgreSQL: \($0)")
                 }
             }
             if let refusal = refusal() { return .failure(refusal) }
@@ -102,6 +102,6 @@ extension Postmaster {
     }
 
     private static func signalError(_ process: ProcessHandle, _ error: PatroniPlatform.Errno) -> PostmasterError {
-        PostmasterError("could not signal the postmaster (pid \(process.pid)): \(error)")
+        PostmasterError("could not signal the postmaster (PID \(process.pid)): \(error)")
     }
 }

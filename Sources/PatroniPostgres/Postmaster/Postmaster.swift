@@ -79,12 +79,13 @@ package struct Postmaster: Sendable {
         let permission = JobToken.current
         let process = try await offPool { () throws(PostmasterError) -> ProcessHandle in
             guard let executable = SystemInfo.findExecutable(words[0]) else {
-                throw PostmasterError("there is no program \(words[0]); is postgresql.bin_dir right?")
+                throw PostmasterError(
+                    "could not find executable \"\(words[0])\". HINT: Check the setting \"postgresql.bin_dir\".")
             }
             let (directory, name) = (launch.dataDirectory, binaries.serverBinaryName)
             switch PostmasterFile.read(directory)?.pidStatus(in: directory, programName: name) {
-            case .postmaster(let pid): throw PostmasterError("PostgreSQL is running already (pid \(pid))")
-            case .inconclusive(let reason): throw PostmasterError("PostgreSQL was not started: \(reason)")
+            case .postmaster(let pid): throw PostmasterError("PostgreSQL is already running (PID \(pid))")
+            case .inconclusive(let reason): throw PostmasterError("not starting PostgreSQL: \(reason)")
             case .noProcess, .reusedByUnrelatedProcess, nil: break
             }
             let environment = launch.environmentWithoutAgentVariables.merging(
@@ -93,7 +94,7 @@ package struct Postmaster: Sendable {
                 $1
             }
             if let refusal = permission.reasonToAbort(at: time.now, asPrimary: asPrimary) {
-                throw PostmasterError("PostgreSQL was not started: \(refusal)")
+                throw PostmasterError("not starting PostgreSQL: \(refusal)")
             }
             do throws(SpawnError) {
                 let arguments = Array(words.dropFirst())

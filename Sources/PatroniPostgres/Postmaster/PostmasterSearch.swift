@@ -20,7 +20,8 @@ extension Postmaster {
     package static func find(
         dataDirectory: FilePath, binaries: PostgresBinaries, by deadline: Moment, time: any TimeSource = SystemClock()
     ) async -> PostmasterSearch {
-        let timeoutMessage = "\(dataDirectory) did not answer in time, so whether PostgreSQL runs is not known"
+        let timeoutMessage =
+            "could not determine whether PostgreSQL is running: timed out reading data directory \"\(dataDirectory)\""
         // Give up if the deadline has already passed. Otherwise the outcome would depend on a race between a fast
         // search and the timeout.
         guard time.now < deadline else { return .inconclusive(timeoutMessage) }
@@ -75,7 +76,9 @@ package enum PIDStatus: Sendable, Hashable {
             // signal it.
             if workingDirectory == nil, dataDirectoryArgument(words) == nil, Glibc.kill(pid, 0) == 0 { hidden = pid }
         }
-        return hidden.map { .inconclusive("a PostgreSQL server (pid \($0)) hides in which directory it works") }
+        return hidden.map {
+            .inconclusive("could not determine the data directory of a running PostgreSQL server (PID \($0))")
+        }
             ?? .noProcess
     }
 
@@ -109,7 +112,7 @@ extension PostmasterFile {
         guard let entry = ProcessTable.entry(number) else {
             // The `hidepid` mount option of /proc can hide processes. Signal 0 still detects those of this user.
             return kill(number, 0) == 0
-                ? .inconclusive("/proc hides process \(number), which may be PostgreSQL") : .noProcess
+                ? .inconclusive("process \(number) might be PostgreSQL, but is not visible in /proc") : .noProcess
         }
         guard entry.isAlive else { return .noProcess }
         // A single-user backend cannot be distinguished from an unrelated process, and accepts no connections.
@@ -139,7 +142,8 @@ extension PostmasterFile {
         guard hasServerChildren else { return .reusedByUnrelatedProcess(isElsewhere: false) }
         switch PIDStatus.dataDirectoryArgument(ProcessTable.commandLine(of: pid)) {
         case dataDirectory.string: return .postmaster(pid)
-        case nil: return .inconclusive("a PostgreSQL server (pid \(pid)) hides in which directory it works")
+        case nil:
+            return .inconclusive("could not determine the data directory of a running PostgreSQL server (PID \(pid))")
         case .some: return .reusedByUnrelatedProcess(isElsewhere: false)
         }
     }

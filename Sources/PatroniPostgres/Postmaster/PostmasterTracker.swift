@@ -56,7 +56,7 @@ package final class PostmasterTracker {
         case .inconclusive(let reason): (postmaster, postmasterLookupError) = (nil, reason)
         }
         guard let postmaster else { return nil }
-        log.info("found PostgreSQL running, pid \(postmaster.pid)")
+        log.info("found a running PostgreSQL server (PID \(postmaster.pid))")
         watchForExit(of: postmaster)
         return postmaster
     }

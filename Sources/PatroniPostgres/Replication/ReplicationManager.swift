@@ -49,12 +49,12 @@ struct ReplicationManager {
         } catch {
             // If the server rejects the connection, its settings cannot be verified and are rewritten instead.
             if LoginRefusal(error) != nil { return .needsReload }
-            log.warning("the recovery settings could not be read: \(error)")
+            log.warning("could not read the recovery settings: \(error)")
             return .upToDate
         }
         let change = RecoveryConfiguration.requiredChange(
             to: desired, from: running, server, isFirstCheck: writer.wasServerFoundRunning)
-        for reason in change.reasons { log.info("recovery settings: \(reason)") }
+        for reason in change.reasons { log.info("recovery settings must be updated: \(reason)") }
         switch change {
         case .none:
             writer.recordRunningRecoverySettings(desired)
@@ -86,7 +86,7 @@ struct ReplicationManager {
             }
             log.info("Resuming paused WAL replay for PostgreSQL 14+")
             _ = try await connection.query("SELECT pg_catalog.pg_wal_replay_resume()", by: deadline)
-        } catch { log.warning("the replay could not be resumed: \(error)") }
+        } catch { log.warning("could not resume WAL replay: \(error)") }
     }
 
     // MARK: the WAL receiver
@@ -104,7 +104,7 @@ struct ReplicationManager {
             try? postmaster.wakeStartupProcess()
             await time.sleep(until: time.now + .milliseconds(10))
         }
-        throw JobFailure("it goes on")
+        throw JobFailure("timed out waiting for the WAL receiver to exit")
     }
 
     func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamingFailure? {
@@ -137,7 +137,7 @@ struct ReplicationManager {
             return false
         }
         writer.prefer(host: host)
-        log.warning("\(host) answers, and not the hosts before it: streaming from there")
+        log.warning("switching replication to host \"\(host)\": the hosts listed before it are not responding")
         changes.yield()
         return true
     }

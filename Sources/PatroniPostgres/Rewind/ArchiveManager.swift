@@ -68,7 +68,7 @@ final class ArchiveManager {
         else { throw JobFailure("Cannot extract latest checkpoint's WAL file name") }
         let values = OfflineSettingsReader(files: server.files, binaries: instance.binaries)
         guard let command = await values.archiveCommand(by: deadline) else {
-            throw JobFailure("there is no archive_command any more")
+            throw JobFailure("archive_command is no longer set")
         }
         let archiving = OfflineWALArchiver(files: server.files, binaries: instance.binaries, logger: log)
         if let problem = await archiving.archive(file: segment, command: command, by: deadline) {

@@ -23,15 +23,16 @@ struct OfflineWALArchiver: Sendable {
         switch archive {
         case .off: return
         case .command(let command): await archiveReadyFiles(command: command, by: deadline)
-        case .libraryOrUnconfigured: await warnAboutPendingFiles("only a running server can use archive_library")
-        case .unknown: await warnAboutPendingFiles("`postgres -C` did not tell the archive_command")
+        case .libraryOrUnconfigured:
+            await warnAboutPendingFiles("archive_library is used or archive_command is not set")
+        case .unknown: await warnAboutPendingFiles("could not read archive_command with \"postgres -C\"")
         }
     }
 
     private func warnAboutPendingFiles(_ reason: String) async {
         let pending = await pendingFiles()
         if pending.isEmpty { return }
-        logger.warning("\(pending.count) files wait for the archive and stay where they are: \(reason)")
+        logger.warning("could not archive \(pending.count) pending WAL file(s) while PostgreSQL is stopped: \(reason)")
     }
 
     /// Runs the archive command for every WAL file marked `.ready`, and then marks the file `.done`. The local files
@@ -52,9 +53,10 @@ struct OfflineWALArchiver: Sendable {
                 if case .timedOut = error {
                     logger.warning(
                         """
-                        archive_command has not ended in time for \(file) and was stopped: going on without the archive, \
-                        which lacks \(pending.count - index) files of this server
-                        """)
+                        archive_command timed out for \(file) and was terminated; continuing with \
+                        \(pending.count - index) WAL file(s) not archived
+                        """
+                    )
                     return
                 }
                 logger.info("Failed to archive WAL segment \(file): \(error)")

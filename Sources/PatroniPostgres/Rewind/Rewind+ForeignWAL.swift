@@ -38,8 +38,8 @@ extension Rewind {
                 try HistoryFile.removeWAL(after: timeline, in: wal)
             }
             logger.warning(
-                "removed \(removed) WAL files that were received after timeline \(timeline) and that the leader never wrote"
+                "removed \(removed) WAL file(s) of timelines after \(timeline) that are not in the leader's history"
             )
-        } catch { logger.error("WAL that the leader never wrote could not be removed: \(error)") }
+        } catch { logger.error("could not remove WAL files that are not in the leader's history: \(error)") }
     }
 }

@@ -44,7 +44,7 @@ extension Rewind {
         do throws(ControlDataError) { control = try await controlDataReader.read(by: deadline) } catch {
             return .unknown("\(error)")
         }
-        guard let own = control.newestTimeline else { return .unknown("the control data name no timeline") }
+        guard let own = control.newestTimeline else { return .unknown("the control file contains no timeline") }
         let ownHistory = await offPool { [wal = server.files.walDirectory] in HistoryFile.read(own, in: wal)?.history }
         let identity: SystemIdentity
         var history: TimelineHistory?
@@ -58,9 +58,9 @@ extension Rewind {
                         identity.timeline, on: connection, by: deadline))
             }
             await connection.close()
-        } catch { return .unknown("the leader's history could not be read: \(error)") }
+        } catch { return .unknown("could not read the leader's timeline history: \(error)") }
         guard identity.systemIdentifier == control.systemIdentifier else {
-            return .unknown("\(leader) is another database")
+            return .unknown("\(leader) belongs to a different database cluster (system identifier mismatch)")
         }
         let reached = [control.checkpoint, control.minimumRecoveryEnd].compactMap { $0 }.max() ?? .zero
         let timelines = [own] + (ownHistory?.rows.map(\.timeline).filter { $0 < own }.reversed() ?? [])
@@ -79,7 +79,7 @@ extension Rewind {
             let common = DivergenceCheck.lastCommonRange(
                 unbounded, leaderTimeline: identity.timeline, history: history, ownHistory: ownHistory,
                 leaderEnd: LSN(.max))
-        else { return .unknown("the histories have nothing in common") }
+        else { return .unknown("the local timeline history and the leader's have no common ancestor") }
         if common.end != LSN(.max) { return at(common.timeline, common.end) }
         // The history files show no divergence. Compare the WAL contents as well, because two independent promotions
         // might have chosen the same timeline ID.

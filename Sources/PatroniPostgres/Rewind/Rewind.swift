@@ -69,7 +69,7 @@ package struct Rewind: Sendable {
                     // The leader's history file might have been removed. That is tolerated if the local server has also
                     // reached the leader's timeline, because comparing timeline IDs is then sufficient.
                     guard case .server = error, identity.timeline <= local.timeline else { throw error }
-                    logger.warning("the leader has no history of timeline \(identity.timeline): \(error)")
+                    logger.warning("could not read the leader's history of timeline \(identity.timeline): \(error)")
                 }
             }
             await connection.close()
@@ -111,8 +111,8 @@ package struct Rewind: Sendable {
             let ours = try await controlDataReader.read(by: deadline).systemIdentifier
             if ours == identity.systemIdentifier { return nil }
             problem =
-                "\(leader) is another database: its system identifier is \(identity.systemIdentifier), ours is \(ours)"
-        } catch { problem = "whether \(leader) has the same database can't be told: \(error)" }
+                "system identifier mismatch: \(leader) has \(identity.systemIdentifier), this server has \(ours)"
+        } catch { problem = "could not compare the local system identifier with that of \(leader): \(error)" }
         logger.error("\(problem)")
         return problem
     }
@@ -131,7 +131,7 @@ package struct Rewind: Sendable {
                     by: deadline)
             await connection.close()
             if case .unknown(let reason) = found {
-                logger.info("the WAL could not be compared with the leader's: \(reason)")
+                logger.info("could not compare the local WAL with the leader's: \(reason)")
             }
             return found
         } catch { return .unknown("\(error)") }
@@ -150,10 +150,11 @@ package struct Rewind: Sendable {
                 ? nil : "Leader is still in_recovery and therefore can't be used for rewind"
         } catch {
             if allowsLoginFailure, case .cannotConnect(.authenticationFailed, let message) = error {
-                logger.warning("timelines are compared by their numbers only, as the leader refuses: \(message)")
+                logger.warning(
+                    "comparing timelines by ID only, because authentication to the leader failed: \(message)")
                 return nil
             }
-            return "the leader is not accessible: \(error)"
+            return "could not query the leader: \(error)"
         }
     }
 
@@ -169,7 +170,7 @@ package struct Rewind: Sendable {
     func recoverInSingleUserMode(by deadline: Moment = .distantFuture) async -> String? {
         let data = server.files.dataDirectory
         if server.version >= 150_000, await offPool({ FileReading.exists(data.appending("backup_label")) }) {
-            return "there is a backup_label: only an ordinary recovery can use it"
+            return "cannot run crash recovery in single-user mode: the data directory contains a backup_label file"
         }
         await archivePendingWAL(by: deadline)
         await offlineArchiver.clearArchiveStatus()
@@ -185,7 +186,7 @@ package struct Rewind: Sendable {
         options["wal_keep_size"] = "1048576"
         var arguments = ["--single", "-D", data.string]
         for (name, value) in options.sorted(by: { $0.key < $1.key }) { arguments += ["-c", "\(name)=\(value)"] }
-        logger.info("running crash recovery in single user mode")
+        logger.info("running crash recovery in single-user mode")
         let environment = await offPool {
             Postmaster.environmentToIgnoreStalePID(in: data, programName: binaries.serverBinaryName)
         }
@@ -194,7 +195,7 @@ package struct Rewind: Sendable {
                 .postgres, arguments + ["template1"], environment: environment, by: deadline)
             if result.isSuccess { return nil }
             logger.error("Crash recovery finished with \(result.termination): \(result.errorOutput)")
-            return "crash recovery in single user mode: \(result.errorSummary)"
+            return "crash recovery in single-user mode failed: \(result.errorSummary)"
         } catch { return error.description }
     }
 
@@ -288,7 +289,7 @@ package struct Rewind: Sendable {
         // If an operator or the OOM killer killed pg_rewind, allow a retry, because the data might still be usable. The
         // server must not start until pg_rewind has completed.
         if wasKilled {
-            logger.warning("pg_rewind was killed")
+            logger.warning("pg_rewind was terminated by a signal")
         } else if await rewindSourceProblem(with: leader, by: queryDeadline) == nil {
             logger.error("Failed to rewind from healthy primary: \(leader)")
             return .failed(failure, isFinal: true)
@@ -325,8 +326,8 @@ package struct Rewind: Sendable {
             let rows = try await connection.query(Self.hasCheckpointSincePromotionQuery, by: queryDeadline)
             await connection.close()
             guard rows.first?[0] == "t" else { return .postponed("leader has not run a checkpoint yet") }
-        } catch { return .postponed("the leader is not accessible: \(error)") }
-        return .failed("pg_rewind can't tell our timeline from the leader's: it has the same number", isFinal: true)
+        } catch { return .postponed("could not query the leader: \(error)") }
+        return .failed("pg_rewind cannot rewind a diverged timeline with the same ID as the leader's", isFinal: true)
     }
 
     /// Writes a WAL record on the source server, so that the rewound server can finish recovery. A rewound server must
@@ -378,7 +379,8 @@ package struct Rewind: Sendable {
             return result.isSuccess
         } catch {
             guard case .timedOut = error else { throw error }
-            logger.warning("restore_command has not ended in time for \(segment), which pg_rewind needs: stopped it")
+            logger.warning(
+                "restore_command timed out and was terminated while fetching WAL segment \(segment) for pg_rewind")
             return false
         }
     }

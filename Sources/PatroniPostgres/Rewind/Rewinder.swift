@@ -40,23 +40,25 @@ final class Rewinder {
 
     func divergence(from leader: Member) async -> Divergence {
         guard let endpoint = leader.endpoint else {
-            return .comparisonFailed("\(leader.name) has not said where it is")
+            return .comparisonFailed("member \"\(leader.name)\" has not published its connection address")
         }
         return await divergence(from: ServerAddress(endpoint), called: leader.name.text)
     }
 
     func divergence(from remote: StandbyClusterSource) async -> Divergence {
-        guard let address = ServerAddress(remote) else { return .comparisonFailed("standby_cluster names no server") }
+        guard let address = ServerAddress(remote) else {
+            return .comparisonFailed("standby_cluster does not specify a host")
+        }
         return await divergence(from: address, called: "the remote primary")
     }
 
     private func divergence(from leader: ServerAddress, called name: String) async -> Divergence {
         guard let server = try? await instance.server() else {
-            return .comparisonFailed("the version of the data directory is not known")
+            return .comparisonFailed("could not determine the PostgreSQL version of the data directory")
         }
         let rewind = Rewind(server: server, binaries: instance.binaries, logger: log, time: time)
         guard let (position, isStopped) = await findEndOfWAL(rewind) else {
-            return .comparisonFailed("PostgreSQL has crashed, and where its WAL ends can't be found out")
+            return .comparisonFailed("could not determine the end of the local WAL after a PostgreSQL crash")
         }
         switch await rewind.checkDivergence(
             position, isStopped: isStopped, against: leader, by: time.now + .seconds(10))
@@ -70,12 +72,13 @@ final class Rewinder {
             if !isStopped { await eraseTornRecord(server, leader: leader) }
             return .none
         case .diverged(let reason):
-            log.warning("this server has diverged from \(name): \(reason)")
+            log.warning("the local timeline has diverged from \(name): \(reason)")
             return .diverged
         case .conflictingTimeline(let reason):
-            log.error("this server has another timeline of the same number as \(name): \(reason)")
+            log.error("the local timeline has diverged from that of \(name), although both have the same ID: \(reason)")
             return .needsReinit(reason)
-        case .dependsOnCheckpointEnd: return .comparisonFailed("the end of our last checkpoint is not known")
+        case .dependsOnCheckpointEnd:
+            return .comparisonFailed("could not determine the end LSN of the last local checkpoint")
         case .unknown(let reason): return .comparisonFailed(reason)
         }
     }
@@ -128,12 +131,14 @@ final class Rewinder {
     // MARK: rewinding
 
     func rewind(from leader: Member) async -> RewindOutcome {
-        guard let endpoint = leader.endpoint else { return .postponed("\(leader.name) has not said where it is") }
+        guard let endpoint = leader.endpoint else {
+            return .postponed("member \"\(leader.name)\" has not published its connection address")
+        }
         return await rewind(from: ServerAddress(endpoint), needsCheckpoint: false)
     }
 
     func rewind(from remote: StandbyClusterSource) async -> RewindOutcome {
-        guard let address = ServerAddress(remote) else { return .postponed("standby_cluster names no server") }
+        guard let address = ServerAddress(remote) else { return .postponed("standby_cluster does not specify a host") }
         return await rewind(from: address, needsCheckpoint: true)
     }
 
@@ -141,7 +146,7 @@ final class Rewinder {
     /// completed a checkpoint since its promotion. Only members publish that in the DCS.
     private func rewind(from source: ServerAddress, needsCheckpoint: Bool) async -> RewindOutcome {
         guard let server = try? await instance.server() else {
-            return .postponed("the version of the data directory is not known")
+            return .postponed("could not determine the PostgreSQL version of the data directory")
         }
         let rewind = Rewind(server: server, binaries: instance.binaries, logger: log, time: time)
         var outcome: RewindOutcome
@@ -149,7 +154,7 @@ final class Rewinder {
             outcome = .postponed("Can not use remote_member for rewind: \(problem)")
         } else if waitsForDiskSpace, let path = await offPool({ FullVolume.directoryOnFullVolume(among: server.files) })
         {
-            outcome = .postponed("the volume of \"\(path)\" is full")
+            outcome = .postponed("the volume that contains \"\(path)\" is full")
         } else {
             await preparer.removeEmptyLockFiles()
             outcome = await rewind.run(from: source) {

@@ -117,13 +117,20 @@ struct TimelineHistoryArchiver: Sendable {
             }
             switch await submitToArchiver(timeline) {
             case .archived:
-                logger.info("archived \(fileName(timeline)), which a restore to the latest timeline looks for")
+                logger.info(
+                    """
+                    archived timeline history file \(fileName(timeline)), which is required for recovery to the \
+                    latest timeline
+                    """
+                )
             case .refused:
                 logger.warning(
                     """
-                    the archive takes no \(fileName(timeline)). If it has none, a restore to the latest timeline ends before \
-                    timeline \(timeline): copy the file there from \(files.walDirectory)
-                    """)
+                    could not archive timeline history file \(fileName(timeline)); without it, recovery from the \
+                    archive stops before timeline \(timeline). HINT: If the file is not in the archive, copy it there \
+                    from "\(files.walDirectory)".
+                    """
+                )
                 if !isLast { return false }
             case .stopped: return true
             }
@@ -145,7 +152,7 @@ struct TimelineHistoryArchiver: Sendable {
                     HistoryArchiveStatus.ready.path(timeline, in: files.archiveStatusDirectory))
             }
         } catch {
-            logger.warning("\(fileName(timeline)) could not be given to the archiver: \(error)")
+            logger.warning("could not mark \(fileName(timeline)) as ready for archiving: \(error)")
             return .refused
         }
         await archiver.wake()

@@ -58,9 +58,9 @@ struct WALComparator {
         do throws(SQLError) {
             guard let size = try await leader.query(Self.segmentSizeQuery, by: deadline).first?.int("size"), size > 0
             else {
-                return .unknown("the leader does not tell the size of its WAL files")
+                return .unknown("could not read the leader's WAL segment size")
             }
-            var result = WALComparison.unknown("the WAL of timeline \(part.timeline) is gone")
+            var result = WALComparison.unknown("the WAL of timeline \(part.timeline) is no longer available")
             for range in WALRange.samples(from: part.begin, to: part.end, segmentSize: UInt64(size)) {
                 guard
                     let own = await readLocal(range, [part.timeline] + laterLocalTimelines, UInt64(size), by: deadline),

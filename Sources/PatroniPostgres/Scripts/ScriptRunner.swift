@@ -43,7 +43,7 @@ actor ScriptRunner: RoleCallbacks {
     private func startCallback(_ action: String, _ role: MemberRole) {
         guard let command = settings.callbacks[action], !command.isEmpty else { return }
         guard let words = ParsedCommand(command) else {
-            return logger.error("callback \(action): can't make out the words of: \(command)")
+            return logger.error("could not run callback \(action): could not parse command \"\(command)\"")
         }
         let isReload = action == "on_reload"
         let previous = isReload ? reloadCallbackTask : callbackTask
@@ -56,7 +56,7 @@ actor ScriptRunner: RoleCallbacks {
                 _ = try await binaries.run(words.executable, arguments, output: .inherited, by: .distantFuture)
             } catch {
                 if case .cancelled = error { return }
-                logger.error("callback failed: \(error)")
+                logger.error("could not run callback \(action): \(error)")
             }
         }
         if isReload { reloadCallbackTask = task } else { callbackTask = task }
@@ -73,12 +73,12 @@ actor ScriptRunner: RoleCallbacks {
     /// Runs the `pre_promote` script. Returns an error message if it fails, which cancels the promotion (HA-309).
     func runPrePromote() async -> String? {
         guard let command = settings.prePromoteCommand, !command.isEmpty else { return nil }
-        guard let words = ParsedCommand(command) else { return "malformed: \(command)" }
+        guard let words = ParsedCommand(command) else { return "could not parse command \"\(command)\"" }
         do throws(ProgramError) {
             let result = try await binaries.run(
                 words.executable, words.arguments, output: .inherited, by: .distantFuture)
-            return result.isSuccess ? nil : "pre_promote ended with \(result.termination)"
-        } catch { return "pre_promote: \(error)" }
+            return result.isSuccess ? nil : "pre_promote failed with \(result.termination)"
+        } catch { return "could not run pre_promote: \(error)" }
     }
 
     /// Runs the `before_stop` script and ignores its result (HA-310). A hung script must not keep a primary running, so

@@ -52,7 +52,8 @@ package final class LocalInstance {
             version = await offPool { DataDirectoryVersion.read(directory) }.map { $0 * 10000 }
         }
         guard let version else {
-            throw JobFailure("\(directory)/PG_VERSION can't be read: is the volume mounted?")
+            throw JobFailure(
+                "could not read file \"\(directory)/PG_VERSION\". HINT: Check that the data volume is mounted.")
         }
         return server(version: version)
     }
@@ -78,12 +79,15 @@ package final class LocalInstance {
         let result: ProgramResult
         do throws(ProgramError) {
             result = try await binaries.run(.postgres, ["--version"], english: true, by: time.now + .seconds(10))
-        } catch { throw JobFailure("\(error); is postgresql.bin_dir right?") }
+        } catch { throw JobFailure("\(error). HINT: Check the setting \"postgresql.bin_dir\".") }
         guard let word = result.output.split(separator: " ").first(where: { $0.first?.isNumber == true }),
             let major = Int(word.prefix { $0.isNumber })
         else {
             throw JobFailure(
-                "\(binaries.path(.postgres)) does not tell its version: \(result.errorSummary); is postgresql.bin_dir right?"
+                """
+                could not determine the version of "\(binaries.path(.postgres))": \(result.errorSummary). HINT: Check \
+                the setting "postgresql.bin_dir".
+                """
             )
         }
         if let obstacle = OldestSupportedVersion.unsupportedReason(major) { throw JobFailure(obstacle) }

@@ -47,7 +47,12 @@ struct PostmasterController {
         await postmaster.removeLeftoverPromoteFile()
         let address = await postmaster.listenSettings(differingFrom: instance.settings.listenSettings, by: deadline)
         if let address {
-            log.warning("PostgreSQL listens on port \(address.port) until it is restarted: its settings have changed")
+            log.warning(
+                """
+                the listen settings have changed, but PostgreSQL keeps listening on port \(address.port) until it is \
+                restarted
+                """
+            )
         }
         await connections.reconfigure(runningAddress: address)
     }
@@ -59,12 +64,12 @@ struct PostmasterController {
     func stop(_ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {
         await adoptRunningServer(by: time.now + .seconds(2))
         guard let postmaster = tracker.postmaster else {
-            if let error = tracker.postmasterLookupError { throw JobFailure("PostgreSQL was not stopped: \(error)") }
+            if let error = tracker.postmasterLookupError { throw JobFailure("could not stop PostgreSQL: \(error)") }
             return
         }
         if mode != .immediate { await scripts.runBeforeStop(stopDeadline: deadline) }
         if let refusal = JobToken.current.reasonToAbort(at: time.now) {
-            throw JobFailure("PostgreSQL was not stopped: \(refusal)")
+            throw JobFailure("not stopping PostgreSQL: \(refusal)")
         }
         await connections.closeAll()
         try await shutdown.shutDown(postmaster, mode, by: deadline)

@@ -74,15 +74,15 @@ final class PromotionManager {
             return
         }
         if hasExitedDuringPromotion {
-            throw JobFailure("PostgreSQL ended during the promotion; the server's log tells why")
+            throw JobFailure("PostgreSQL exited during the promotion; see the server log for the reason")
         }
         // The job is cancelled if the agent exits in maintenance mode. In that case, leave PostgreSQL running to
         // complete the promotion by itself.
-        if JobToken.current.isCancelled { throw JobFailure("called off during the promotion") }
+        if JobToken.current.isCancelled { throw JobFailure("cancelled while waiting for the promotion to complete") }
         // The server must be stopped, because the promotion could complete after another member has become the leader.
         try await shutdown.shutDown(
             postmaster, .immediate, by: time.now + ShutdownSupervisor.latePrimaryShutdownTimeout)
-        throw JobFailure("PostgreSQL was not promoted in time, and was stopped")
+        throw JobFailure("the promotion timed out, and PostgreSQL was stopped")
     }
 
     /// Returns whether a promotion request might still be pending. First removes the promotion marker file if the
@@ -145,8 +145,12 @@ final class PromotionManager {
                 try SkippedTimelines.writePlaceholders(
                     for: claim.skippedTimelines, parentTimeline: claim.currentTimeline, in: wal)
             }
-        } catch { throw JobFailure("the numbers of other timelines could not be left out: \(error)") }
-        log.info("Promoting to timeline \(claim.newTimeline): up to \(last) they were given to other promotions")
+        } catch {
+            throw JobFailure(
+                "could not write history files to skip timeline IDs reserved by other promotions: \(error)")
+        }
+        log.info(
+            "promoting to timeline \(claim.newTimeline): timeline IDs up to \(last) are reserved by other promotions")
     }
 
     private func createMarker() async throws(JobFailure) {

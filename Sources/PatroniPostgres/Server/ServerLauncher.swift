@@ -42,7 +42,9 @@ struct ServerLauncher {
     /// Determines the configuration for `role` and launches the server with it.
     func start(as role: StartupRole, timeout: Duration) async throws(JobFailure) {
         await waitForOperatorPgCtlStopToReturn()
-        guard await tracker.terminateOrphans() else { throw JobFailure("processes of the last server are still there") }
+        guard await tracker.terminateOrphans() else {
+            throw JobFailure("could not terminate the processes left over from the previous postmaster")
+        }
         let server = try await instance.server()
         try await completePointInTimeRecovery(server, before: role)
         let recovery: RecoverySettings? =
@@ -89,7 +91,7 @@ struct ServerLauncher {
         switch outcome {
         case .ready: await backUpConfigurationFiles(parameters, server)
         case .stillStarting:
-            if JobToken.current.isCancelled { throw JobFailure("called off while starting") }
+            if JobToken.current.isCancelled { throw JobFailure("cancelled while waiting for PostgreSQL to start") }
             log.warning("PostgreSQL is still starting after \(timeout.wholeSeconds) s")
         case .exited(let status):
             let failure = await diagnoseFailedStart(launch, server, status: status, previousLogList: previousLogList)
@@ -133,10 +135,13 @@ struct ServerLauncher {
             pending[name] = change
             let reason =
                 name == "wal_level"
-                ? "there are logical slots (\(slots.logicalSlotNames.joined(separator: ", ")))"
-                : "there are \(slots.count) slots"
+                ? "logical replication slots exist (\(slots.logicalSlotNames.joined(separator: ", ")))"
+                : "\(slots.count) replication slot(s) exist"
             log.warning(
-                "\(name) stays \(change.oldValue) as long as \(reason); \(change.newValue) waits for a restart after that"
+                """
+                keeping \(name) = \(change.oldValue) because \(reason). HINT: To apply the value \(change.newValue), \
+                drop the slots that prevent it and restart PostgreSQL.
+                """
             )
         }
         return raised.parameters
@@ -160,9 +165,12 @@ struct ServerLauncher {
         guard let target = await writer.pendingRecoveryTarget(server) else { return }
         if case .standby(let upstream) = role, upstream != .nobody {
             throw JobFailure(
-                "cannot start as a replica: the restored data directory has a recovery target (\(target)). To recover the "
-                    + "cluster to that point, stop all other members and restart this agent. To replicate instead, remove "
-                    + "the target from \"\(server.files.autoConfFile)\"")
+                """
+                cannot start as a replica: the restored data directory has a recovery target (\(target)). HINT: To \
+                recover the cluster to that point, stop all other members and restart this agent. To replicate \
+                instead, remove the target from "\(server.files.autoConfFile)".
+                """
+            )
         }
         try await preparer.correctPermissions()
         log.warning("starting point-in-time recovery of the restored data directory (\(target))")
@@ -184,13 +192,15 @@ struct ServerLauncher {
             let removed = try await changeFileUnlessJobCancelled(wal) { () throws(FileError) -> [Timeline] in
                 try SkippedTimelines.removeUnusedPlaceholders(in: wal)
             }
-            if !removed.isEmpty { log.info("forgot timelines that a promotion was to leave out: \(removed)") }
-        } catch { log.warning("history files of a promotion that did not take place may be left: \(error)") }
+            if !removed.isEmpty {
+                log.info("removed placeholder history files left by an incomplete promotion, for timelines \(removed)")
+            }
+        } catch { log.warning("could not remove placeholder history files left by an incomplete promotion: \(error)") }
     }
 
     private func backUpConfigurationFiles(_ parameters: Parameters, _ server: LocalServer) async {
         do throws(FileError) {
             try await ServerConfiguration(server).saveBackupCopies(parameters)
-        } catch { log.warning("the configuration files could not be copied into the data directory: \(error)") }
+        } catch { log.warning("could not back up the configuration files to the data directory: \(error)") }
     }
 }

@@ -48,17 +48,19 @@ struct ShutdownSupervisor {
         let isLate = permission.isLeaseExpired(at: time.now) || permission.isCancelled && !acceptsWrites
         guard permission.hasLeaseDeadline, isLate, !primary.hasExited else { return }
         let reason = permission.reasonToAbort(at: time.now, asPrimary: true) ?? ""
-        log.error("PostgreSQL became a primary too late (\(reason)): stopping it")
+        log.error("stopping PostgreSQL, which is no longer allowed to run as the primary: \(reason)")
         var timeout = Self.latePrimaryShutdownTimeout
         // If the job was cancelled while this member still holds the leader lock, there is time for a clean shutdown.
         if !permission.isLeaseExpired(at: time.now) {
             let deadline = time.now + .seconds(2)
             let stop = Task { (try? await shutDown(primary, .fast, by: deadline)) != nil }
-            if await stop.value { throw JobFailure("PostgreSQL was stopped again: \(reason)") }
+            if await stop.value {
+                throw JobFailure("PostgreSQL was stopped right after it became the primary: \(reason)")
+            }
             timeout = .seconds(10)
         }
         try await shutDown(primary, .immediate, by: time.now + timeout)
-        throw JobFailure("PostgreSQL was stopped again: \(reason)")
+        throw JobFailure("PostgreSQL was stopped right after it became the primary: \(reason)")
     }
 
     private func waitForExit(of server: Postmaster, _ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {
@@ -74,11 +76,11 @@ struct ShutdownSupervisor {
             case .wait: break
             case .terminateWALSenders(let senders):
                 log.warning(
-                    "PostgreSQL can't stop while it waits for standbys that it can't reach: ending their senders \(senders)"
+                    "terminating WAL senders \(senders): the shutdown is blocked by unreachable replicas"
                 )
                 await server.terminateSenders(senders)
             case .stopImmediately(let cause):
-                log.error("\(cause.rawValue): stopping PostgreSQL without a checkpoint")
+                log.error("stopping PostgreSQL in immediate mode, without a shutdown checkpoint: \(cause.rawValue)")
                 return try await shutDown(server, .immediate, by: deadline)
             case .kill(let cause):
                 log.error("killing PostgreSQL: \(cause.rawValue)")
@@ -86,8 +88,8 @@ struct ShutdownSupervisor {
             }
         }
         if server.hasExited { return }
-        guard mode == .immediate else { throw JobFailure("PostgreSQL has not stopped in time") }
-        log.error("PostgreSQL did not obey an immediate stop, killing it")
+        guard mode == .immediate else { throw JobFailure("timed out waiting for PostgreSQL to stop") }
+        log.error("killing PostgreSQL: the immediate shutdown timed out")
         try await kill(server)
     }
 
@@ -104,7 +106,11 @@ struct ShutdownSupervisor {
         case .failed(let reason): throw JobFailure(reason)
         case .stillRunning:
             log.error(
-                "PostgreSQL is killed but hangs in the operating system, perhaps on its disk; it will not run again")
+                """
+                PostgreSQL was killed, but its processes are blocked in the kernel, possibly on disk I/O; they cannot \
+                resume
+                """
+            )
         }
     }
 }

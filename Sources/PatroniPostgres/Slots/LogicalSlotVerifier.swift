@@ -54,6 +54,6 @@ final class LogicalSlotVerifier {
                 log.info("Logical slot \(name) is safe to be used after a failover")
             }
             unverifiedSlots = readiness.slotsNotYetSafe(among: local.keys)
-        } catch { log.debug("whether logical slots are safe after a failover is not known yet: \(error)") }
+        } catch { log.debug("could not verify that the logical slots are safe to use after a failover: \(error)") }
     }
 }

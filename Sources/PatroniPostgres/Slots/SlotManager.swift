@@ -79,7 +79,7 @@ final class SlotManager {
             if desired.mayDropSlotsHoldingBackVacuum {
                 await dropLeftoverFailoverSlots(round.staleFailoverSlots, desired, by: deadline)
             }
-        } catch { log.warning("the replication slots could not be arranged: \(error)") }
+        } catch { log.warning("could not synchronize replication slots: \(error)") }
         await writer.setHotStandbyFeedback(isEnforced: plan.needsHotStandbyFeedback)
     }
 
@@ -107,7 +107,11 @@ final class SlotManager {
         for case .drop(let slot, let reason) in round.performedActions {
             log.warning("dropped replication slot \"\(slot)\": \(reason.rawValue)")
         }
-        let stale = "needs WAL that this member does not have, and is copied again when its consumer has advanced"
+        let stale =
+            """
+            requires WAL that is missing on this member, and will be copied from the primary again after its consumer \
+            advances
+            """
         let failures = round.failures + round.slotsMissingWAL.map { "logical slot \"\($0)\" \(stale)" }
         for failure in failures where !loggedFailures.contains(failure) {
             log.warning("replication slots: \(failure)")
@@ -150,37 +154,49 @@ final class SlotManager {
                 time: time)
             for slot in dropped {
                 log.warning(
-                    "Dropped the failover slot \(slot) of this server's time as the primary: \(leader.name)'s is copied"
+                    """
+                    dropped failover slot "\(slot)", left over from when this server was the primary, so that it can \
+                    be synchronized from "\(leader.name)"
+                    """
                 )
             }
-        } catch { log.warning("failover slots could not be compared with \(leader.name)'s: \(error)") }
+        } catch { log.warning("could not compare the failover slots with those of \"\(leader.name)\": \(error)") }
     }
 
     // MARK: copying
 
     func copySlots(_ names: [String], from leader: Member, following upstream: Upstream) async throws(JobFailure) {
-        guard let endpoint = leader.endpoint else { throw JobFailure("\(leader.name) has not said where it is") }
+        guard let endpoint = leader.endpoint else {
+            throw JobFailure("member \"\(leader.name)\" has not published its connection address")
+        }
         let server = try await instance.server()
         var copy: LogicalSlotStateFiles
         do throws(SQLError) {
             copy = try await LogicalSlotStateFiles.read(
                 names, from: endpoint, server, by: time.now + .seconds(10), time: time)
-        } catch { throw JobFailure("logical slots could not be read from \(leader.name): \(error)") }
+        } catch { throw JobFailure("could not read the logical slots of \"\(leader.name)\": \(error)") }
         logicalSlotsToCopy = []
         copy.slots.removeAll { slot in
             let configured = configuredLogicalSlots[slot.name]
             let matches = configured?.database == slot.database && configured?.plugin == slot.plugin
             if !matches {
-                log.warning("the logical slot \(slot.name) of \(leader.name) is another one than the configured")
+                log.warning(
+                    """
+                    not copying logical slot "\(slot.name)" from "\(leader.name)": its database or plugin differs \
+                    from the configuration
+                    """
+                )
             }
             return !matches
         }
-        if copy.slots.isEmpty { throw JobFailure("\(leader.name) has none of the logical slots") }
+        if copy.slots.isEmpty {
+            throw JobFailure("none of the logical slots to copy is available on \"\(leader.name)\"")
+        }
         try await controller.stop(.fast, by: nil)
         let (directory, slots) = (instance.settings.dataDirectory, copy)
         do throws(FileError) {
             try await offPool { () throws(FileError) in try slots.write(dataDirectory: directory) }
-        } catch { log.error("logical slots could not be put in place: \(error)") }
+        } catch { log.error("could not write the copied logical slots to the data directory: \(error)") }
         verifier.markUnverified(names)
         do throws(JobFailure) {
             try await controller.start(.standby(upstream), timeout: instance.settings.startTimeout)
@@ -188,7 +204,7 @@ final class SlotManager {
             guard !tracker.isRunning, !JobToken.current.isCancelled else { throw error }
             // Remove the copied slots and start again, because a running replica without those slots is better than a
             // stopped replica.
-            log.error("PostgreSQL does not start with the copied logical slots, so it goes on without them: \(error)")
+            log.error("could not start PostgreSQL with the copied logical slots, retrying without them: \(error)")
             await offPool { () -> Void in slots.remove(dataDirectory: directory) }
             try await controller.start(.standby(upstream), timeout: instance.settings.startTimeout)
         }

@@ -120,7 +120,7 @@ enum SlotReconciler {
                 if try await perform(action, connection, by: deadline, open: open) {
                     result.performedActions.append(action)
                 } else {
-                    result.failures.append("\(failureMessage(action)): it is in use")
+                    result.failures.append("\(failureMessage(action)): the slot is active")
                 }
             } catch {
                 result.record(error, of: action)

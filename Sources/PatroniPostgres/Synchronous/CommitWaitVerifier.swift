@@ -17,7 +17,7 @@ struct CommitWaitVerifier {
     /// retries a failed attempt.
     private static let attemptTimeout: Duration = .milliseconds(400)
     private static let checkpointerBusyFailure = JobFailure(
-        "PostgreSQL's checkpointer is busy and has not read it, so commits don't wait")
+        "the checkpointer is busy and has not reloaded the setting, so commits are not synchronous yet")
 
     private let tracker: PostmasterTracker
     private let connections: ServerConnections
@@ -93,7 +93,11 @@ struct CommitWaitVerifier {
         }
         guard !shown.isEmpty else {
             throw JobFailure(
-                "it is still empty after a reload; check for ALTER SYSTEM and errors in the configuration files")
+                """
+                the setting is still empty after a reload. HINT: Check for an ALTER SYSTEM override and for errors in \
+                the configuration files.
+                """
+            )
         }
         await time.sleep(until: time.now + .milliseconds(200))
         guard await checkpointerIdleEvent(by: deadline) == before else { throw Self.checkpointerBusyFailure }

@@ -49,9 +49,9 @@ final class SynchronousCommitManager {
             parameters[key] = desired
             await writer.writeAndReload(parameters, server)
             guard writer.writtenParameters[key] == desired else {
-                throw JobFailure("the settings have not been written yet")
+                throw JobFailure("the PostgreSQL configuration has not been written yet")
             }
-            log.info("synchronous_standby_names = '\(desired ?? "")'")
+            log.info("set synchronous_standby_names to '\(desired ?? "")'")
             await verifier.waitForReload(names: desired, by: deadline)
         }
         if !names.requiresStandby {
@@ -72,7 +72,7 @@ final class SynchronousCommitManager {
             """
         do throws(SQLError) {
             _ = try await connections.maintenanceConnection(by: deadline).query(record, by: deadline)
-        } catch { log.debug("no record was left for the standbys: \(error)") }
+        } catch { log.debug("could not write a WAL record for the synchronous standbys to acknowledge: \(error)") }
     }
 }
 

@@ -41,7 +41,8 @@ struct WriteProbe: Sendable {
                 report.outcome = try await checkForBlockedCommits(connection, by: deadline)
             }
             if report.outcome == .written, await isDiskFull(by: deadline) {
-                report.outcome = .connectionRefused("no table can grow: No space left on device")
+                report.outcome = .connectionRefused(
+                    "no table can grow because the disk is full (No space left on device)")
                 report.refusalCause = .diskFull
             }
             await connection.close()
@@ -85,7 +86,7 @@ struct WriteProbe: Sendable {
             await second.close()
             return .unconfirmedByStandbys
         } catch {
-            return .timedOut("nothing that it writes reaches the disk")
+            return .timedOut("a test write timed out waiting for the WAL to be flushed to disk")
         }
     }
 

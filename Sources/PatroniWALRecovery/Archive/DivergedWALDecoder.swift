@@ -43,14 +43,16 @@ enum DivergedWALDecoder {
             }
             if !isDamaged {
                 decoder.reportMissingOrUnsupportedWAL(
-                    "the kept WAL is damaged or truncated at \(reader.position); it ends at \(end)")
+                    "the saved WAL is corrupt or truncated at \(reader.position) (expected end: \(end))")
             }
             isDamaged = true
             if !reader.skipGap(before: end) { break }
         }
         decoder.finish()
         if divergedWAL.isReadToEnd == nil, !endsWithShutdown {
-            emit(.missingChanges("the WAL was kept by an earlier version, which did not verify where it ends"))
+            emit(
+                .missingChanges(
+                    "the saved WAL might be incomplete: the earlier release that saved it did not verify its end LSN"))
         }
     }
 }
@@ -69,7 +71,8 @@ private final class SpoolFile: SpoolStorage {
         if let space = try? FileSystemSpace.at(directory),
             space.availableBytes < UInt64(bytes.count) + space.totalBytes / 20
         {
-            throw SpoolError("less than 5% of the volume is free, and decoding requires a temporary file")
+            throw SpoolError(
+                "not enough disk space for a temporary file to decode the WAL: less than 5% of the volume is free")
         }
         if descriptor < 0 {
             var template = Array(directory.appending("spool.XXXXXX").string.utf8CString)

@@ -45,14 +45,15 @@ package struct DivergedWALPreserver: Sendable {
         divergedWAL.isFromBaseBackup = await offPool { FileReading.exists(label) }
         let found: ScanResult
         do throws(WALReadError) { found = try await scan(fork) } catch {
-            divergedWAL.problems.append("the WAL behind \(fork.lsn) can't be read: \(error)")
+            divergedWAL.problems.append("could not read the WAL after \(fork.lsn): \(error)")
             return await write(divergedWAL, nil)
         }
         divergedWAL.endLSN = found.rows.endOfWAL
         divergedWAL.problems += found.problems
         divergedWAL.isReadToEnd = found.problems.isEmpty
         if found.rows.mightMissEarlierChanges {
-            divergedWAL.problems.append("transactions that began before \(found.startLSN) might have changed more rows")
+            divergedWAL.problems.append(
+                "row counts might be too low for transactions that began before \(found.startLSN)")
         }
         var rows = found.rows
         var tables: CatalogSnapshotFiles?
@@ -183,14 +184,14 @@ package struct DivergedWALPreserver: Sendable {
                 var files = found.map { Self.segmentsToCopy($0, until: divergedWAL.endLSN ?? .zero) } ?? []
                 let size = files.reduce(0) { $0 + $1.count }
                 if let problem = Self.spaceProblem(for: size, in: place, limit: settings.maximumTotalSize) {
-                    divergedWAL.problems.append("its WAL was not kept: \(problem)")
+                    divergedWAL.problems.append("could not save the diverged WAL: \(problem)")
                     files = []
                 }
                 for line in kept.enforceRetention(
                     sizeLimit: settings.maximumTotalSize, days: settings.retentionDays, reservingBytes: size,
                     now: time.wallTime)
                 {
-                    logger.info("lost WAL: \(line)")
+                    logger.info("lost WAL retention: \(line)")
                 }
                 if !files.isEmpty { divergedWAL.preservedStartLSN = found?.startLSN }
                 do throws(FileError) {
@@ -198,14 +199,18 @@ package struct DivergedWALPreserver: Sendable {
                         divergedWAL, tableDefinitions: tables, in: place, copying: files, from: found?.wal.path ?? "",
                         jobToken: permission)
                 } catch {
-                    divergedWAL.problems.append("its WAL was not kept: \(error)")
+                    divergedWAL.problems.append("could not save the diverged WAL: \(error)")
                     divergedWAL.preservedStartLSN = nil
                     return try kept.save(
                         divergedWAL, tableDefinitions: nil, in: place, copying: [], from: "", jobToken: permission)
                 }
             } catch {
                 divergedWAL.problems.append(
-                    "nothing of it could be written down: \(error) (postgresql.lost_wal.directory names another place)")
+                    """
+                    could not save the diverged WAL or its summary: \(error). HINT: Set \
+                    "postgresql.lost_wal.directory" to a writable directory.
+                    """
+                )
                 divergedWAL.isPersisted = false
                 return divergedWAL
             }
@@ -229,9 +234,10 @@ package struct DivergedWALPreserver: Sendable {
     /// Returns the reason why another `size` bytes cannot be stored. 5% of the volume is left free for PostgreSQL.
     private static func spaceProblem(for size: Int, in place: FilePath, limit: Int) -> String? {
         if size == 0 { return nil }
-        if size > limit { return "it has \(size) bytes, and postgresql.lost_wal.size is \(limit)" }
+        if size > limit { return "its size (\(size) bytes) exceeds postgresql.lost_wal.size (\(limit) bytes)" }
         guard let space = try? FileSystemSpace.at(place) else { return nil }
-        return space.availableBytes < UInt64(size) + space.totalBytes / 20 ? "\(place) has too little free space" : nil
+        return space.availableBytes < UInt64(size) + space.totalBytes / 20
+            ? "not enough disk space in \"\(place)\"" : nil
     }
 }
 

@@ -83,7 +83,7 @@ struct DivergedWALScanner: Sendable {
         let end = knownEndOfWAL()
         while reader.position < end {
             if shouldStop {
-                problems.append("timed out reading the WAL at \(reader.position); it ends at \(end)")
+                problems.append("timed out reading the WAL at \(reader.position) (expected end: \(end))")
                 break
             }
             if let record = reader.next() {
@@ -93,7 +93,7 @@ struct DivergedWALScanner: Sendable {
             let gap = reader.position
             let resumes = reader.skipGap(before: end)
             if problems.isEmpty {
-                problems.append("could not read the WAL at \(gap): it is damaged or missing, and ends at \(end)")
+                problems.append("the WAL is corrupt or missing at \(gap) (expected end: \(end))")
             }
             if !resumes { break }
         }

@@ -48,8 +48,8 @@ package final class LostWALKeeper {
         guard let server = try? await instance.server() else { return }
         let rewind = Rewind(server: server, binaries: instance.binaries, logger: log, time: time)
         switch await rewind.findDivergencePoint(from: leader, by: time.now + .seconds(10)) {
-        case .notDiverged: log.info("nothing is lost: all that this member has is part of the history of \(name)")
-        case .unknown(let reason): log.warning("whether transactions are lost is not known: \(reason)")
+        case .notDiverged: log.info("no transactions were lost: the local timeline has not diverged from \(name)")
+        case .unknown(let reason): log.warning("could not determine whether transactions were lost: \(reason)")
         case .diverged(let fork):
             let divergedWAL = await DivergedWALPreserver(server: server, logger: log, time: time).preserveWAL(
                 after: fork, catalogServer: rewind.sourceConnection(leader))
@@ -102,7 +102,9 @@ package final class LostWALKeeper {
         let more = loss.tables.count > 10 ? ["and \(loss.tables.count - 10) more tables"] : []
         log.warning("\(divergedWAL.summary). \((tables + more).joined(separator: "; "))")
         if let directory = divergedWAL.preservedWALDirectory {
-            log.info("their WAL is kept in \(directory); `patronictl lost` tells more")
+            log.info(
+                "saved the WAL of the lost transactions in \"\(directory)\". HINT: Run \"patronictl lost\" for details."
+            )
         }
         for problem in divergedWAL.problems { log.warning("lost transactions: \(problem)") }
     }
@@ -135,7 +137,7 @@ package final class LostWALKeeper {
             remainingBytes -= collector.setupOverheadBytes
             all.append(
                 collector.collectedChanges(
-                    problemIfInterrupted: "not all transactions are shown; use a newer patronictl"))
+                    problemIfInterrupted: "not all transactions are shown. HINT: Use a newer version of patronictl."))
         }
         return all
     }

@@ -138,7 +138,7 @@ struct LostWALRepository: Sendable {
         for (directory, divergedWAL) in storedRecords() {
             if now - divergedWAL.discardedAt > .seconds(days * 86400) {
                 if (try? FileTree.remove(directory)) != nil {
-                    messages.append("removed \(directory): it is older than \(days) days")
+                    messages.append("removed \"\(directory)\": older than the retention period of \(days) days")
                 }
                 continue
             }
@@ -152,13 +152,13 @@ struct LostWALRepository: Sendable {
             do throws(FileError) {
                 var divergedWAL = divergedWAL
                 divergedWAL.preservedWALDirectory = nil
-                divergedWAL.problems.append("its WAL was removed to make room (postgresql.lost_wal.size)")
+                divergedWAL.problems.append("the saved WAL was removed to stay within postgresql.lost_wal.size")
                 try AtomicFile.write(
                     directory.appending(Self.metadataFileName), divergedWAL.json.text(.spaceAfterSeparators) + "\n")
                 for name in try FileReading.entryNames(in: directory) where name != Self.metadataFileName {
                     try FileTree.remove(directory.appending(name))
                 }
-                messages.append("removed the WAL in \(directory): there is more than postgresql.lost_wal.size allows")
+                messages.append("removed the saved WAL in \"\(directory)\" to stay within postgresql.lost_wal.size")
             } catch { messages.append("\(error)") }
         }
         return messages

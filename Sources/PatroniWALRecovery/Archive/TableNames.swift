@@ -31,6 +31,7 @@ struct TableNames: Sendable, Hashable {
     /// Messages for the queries that failed.
     var problems: [String] = []
 
+    /// Identifies these problems in stored metadata, including that of older releases, so it must not change.
     static let lookupFailureMessagePrefix = "the names of tables"
 
     /// The files of system catalogs that were rewritten after initdb.
@@ -51,14 +52,15 @@ struct TableNames: Sendable, Hashable {
             let query = "SELECT oid::bigint AS number, datname AS name FROM pg_catalog.pg_database"
             let found = try await SQLConnection.queryOnce(server, query, by: deadline, time: time)
             for row in found { names.databaseNamesByOID[row.oid("number")] = row["name"] }
-        } catch { names.problems.append("\(Self.lookupFailureMessagePrefix) are not known: \(error)") }
+        } catch { names.problems.append("\(Self.lookupFailureMessagePrefix) could not be resolved: \(error)") }
         for (database, name) in names.databaseNamesByOID.sorted(by: { $0.key < $1.key }) {
             let lookup = ObjectsToResolve(rows, database)
             if lookup.isEmpty { continue }
             var target = server
             target["dbname"] = name
             do throws(SQLError) { try await names.fetch(target, lookup, database, by: deadline, time: time) } catch {
-                names.problems.append("\(Self.lookupFailureMessagePrefix) in \(name) are not known: \(error)")
+                names.problems.append(
+                    "\(Self.lookupFailureMessagePrefix) in database \"\(name)\" could not be resolved: \(error)")
             }
         }
         return names
@@ -114,7 +116,11 @@ struct TableNames: Sendable, Hashable {
             catalog.databases.append(definitions)
         } else {
             problems.append(
-                "\(Self.lookupFailureMessagePrefix) in \(name) are not known: the catalog has unexpected contents")
+                """
+                \(Self.lookupFailureMessagePrefix) in database "\(name)" could not be resolved: unexpected system \
+                catalog contents
+                """
+            )
         }
         await connection.close()
     }
