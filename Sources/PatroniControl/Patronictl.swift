@@ -5,7 +5,7 @@ import ArgumentParser
 /// The root command, which holds the global options for all subcommands.
 struct Patronictl: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "patronictl", abstract: "Command-line interface for interacting with Patroni.",
+        commandName: "patronictl", abstract: "Manage and monitor Patroni clusters.",
         subcommands: [
             ConfigCommand.self, DemoteClusterCommand.self, DrillCommand.self, DSNCommand.self, EditConfigCommand.self,
             FailoverCommand.self, FlushCommand.self,
@@ -18,13 +18,17 @@ struct Patronictl: ParsableCommand {
             WhyCommand.self,
         ])
 
-    @Option(name: [.customLong("config-file"), .customShort("c")], help: "Configuration file")
+    @Option(name: [.customLong("config-file"), .customShort("c")], help: "Configuration file or directory")
     var configFile: String?
 
-    @Option(name: [.customLong("dcs-url"), .customLong("dcs"), .customShort("d")], help: "The DCS connect url")
+    @Option(
+        name: [.customLong("dcs-url"), .customLong("dcs"), .customShort("d")],
+        help: "URL of the DCS, such as etcd3://host:2379")
     var storeURL: String?
 
-    @Flag(name: [.customLong("insecure"), .customShort("k")], help: "Allow connections to SSL sites without certs")
+    @Flag(
+        name: [.customLong("insecure"), .customShort("k")],
+        help: "Do not verify the TLS certificates of the members' REST APIs")
     var insecure = false
 }
 
@@ -54,9 +58,13 @@ enum MemberRoleFilter: String, CaseIterable, ExpressibleByArgument, Sendable {
     case any
 }
 
+extension ArgumentHelp {
+    static var optionalClusterName: Self { "Cluster name (default: the configured scope)" }
+}
+
 /// The `--group` option, which applies only to Citus clusters.
 struct GroupOption: ParsableArguments {
-    @Option(name: .customLong("group"), help: "Citus group")
+    @Option(name: .customLong("group"), help: "Citus group number")
     var number: Int?
 
     /// The error message for a missing `--group` option. It matches Patroni's text exactly, including the typo
@@ -65,20 +73,20 @@ struct GroupOption: ParsableArguments {
 }
 
 struct ForceOption: ParsableArguments {
-    @Flag(name: .customLong("force"), help: "Do not ask for confirmation at any point")
+    @Flag(name: .customLong("force"), help: "Do not prompt for confirmation")
     var isForced = false
 }
 
 struct WatchOptions: ParsableArguments {
-    @Flag(name: .customShort("W"), help: "Auto update the screen every 2 seconds")
+    @Flag(name: .customShort("W"), help: "Refresh the output every 2 seconds")
     var everyTwoSeconds = false
 
-    @Option(name: [.customShort("w"), .customLong("watch")], help: "Auto update the screen every X seconds")
+    @Option(name: [.customShort("w"), .customLong("watch")], help: "Refresh the output at this interval, in seconds")
     var interval: Double?
 
     mutating func validate() throws {
         if let interval, !(interval >= 0 && interval < 1e6) {
-            throw ValidationError("--watch needs a number of seconds from 0 to 1000000")
+            throw ValidationError("invalid value for --watch: expected a number of seconds from 0 to less than 1000000")
         }
     }
 

@@ -52,9 +52,28 @@ protocol HelperCommand: ParsableCommand {
 }
 
 extension ParsableCommand {
+    /// Returns the help text that the arguments request, or nil if they request none. ArgumentParser never reaches a
+    /// subcommand if a required option of its parent is missing, so it would print the parent's help or an error.
+    static func requestedHelp(in arguments: [String]) -> String? {
+        let words = arguments.prefix { $0 != "--" }
+        let subcommands = configuration.subcommands
+        let isHelpCommand = words.first == "help" && !subcommands.isEmpty
+        guard isHelpCommand || words.contains("--help") || words.contains("-h") else { return nil }
+        for word in words {
+            if let subcommand = subcommands.first(where: { $0.configuration.commandName == word }) {
+                return helpMessage(for: subcommand)
+            }
+        }
+        return helpMessage()
+    }
+
     /// Parses and runs a command line and returns the exit status. Invalid arguments return 2, as in Patroni, and a
     /// missing subcommand returns 255 (TOOL-033).
     static func parseAndExecute(_ arguments: [String]) async -> Int32 {
+        if let help = requestedHelp(in: arguments) {
+            Output.write(help + "\n", to: STDOUT_FILENO)
+            return 0
+        }
         do {
             var parsed = try parseAsRoot(arguments)
             if let command = parsed as? any HelperCommand { return await command.execute() }
@@ -62,7 +81,7 @@ extension ParsableCommand {
                 Output.write(helpMessage() + "\n", to: STDOUT_FILENO)
                 return 255
             }
-            // `--help` was given.
+            // A built-in command of ArgumentParser.
             try parsed.run()
             return 0
         } catch {

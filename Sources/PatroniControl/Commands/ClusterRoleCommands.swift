@@ -9,18 +9,19 @@ import PatroniSupport
 
 struct DemoteClusterCommand: ControlCommand {
     static let configuration = CommandConfiguration(
-        commandName: "demote-cluster", abstract: "Demote cluster to a standby cluster")
+        commandName: "demote-cluster", abstract: "Demote the cluster to a standby cluster")
 
     @ParentCommand var patronictl: Patronictl
-    @Argument var clusterName: String?
+    @Argument(help: .optionalClusterName) var clusterName: String?
     @OptionGroup var force: ForceOption
-    @Option(name: .customLong("host"), help: "Address of the remote node")
+    @Option(name: .customLong("host"), help: "Host of the remote primary to replicate from")
     var host: String?
-    @Option(name: .customLong("port"), help: "Port of the remote node")
+    @Option(name: .customLong("port"), help: "Port of the remote primary")
     var port: Int?
-    @Option(name: .customLong("restore-command"), help: "Command to restore WAL records from the remote primary")
+    @Option(
+        name: .customLong("restore-command"), help: "Command that restores WAL files from the remote primary's archive")
     var restoreCommand: String?
-    @Option(name: .customLong("primary-slot-name"), help: "Name of the slot on the remote node to use for replication")
+    @Option(name: .customLong("primary-slot-name"), help: "Replication slot to use on the remote primary")
     var primarySlotName: String?
 
     func execute(_ session: ControlSession) async throws(ControlError) {
@@ -44,10 +45,10 @@ struct DemoteClusterCommand: ControlCommand {
 
 struct PromoteClusterCommand: ControlCommand {
     static let configuration = CommandConfiguration(
-        commandName: "promote-cluster", abstract: "Promote cluster, make it run standalone")
+        commandName: "promote-cluster", abstract: "Promote a standby cluster to a primary cluster")
 
     @ParentCommand var patronictl: Patronictl
-    @Argument var clusterName: String?
+    @Argument(help: .optionalClusterName) var clusterName: String?
     @OptionGroup var force: ForceOption
 
     func execute(_ session: ControlSession) async throws(ControlError) {
@@ -91,7 +92,7 @@ private struct StandbyClusterConversion {
     private func sendRequest(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) {
         let failed = "Failed to \(promoteOrDemoteWordStem)e \(scope) cluster: "
         guard let member = view.cluster.leaderMember else {
-            throw .failed(failed + "the leader has not said where its REST API is")
+            throw .failed(failed + "the leader's REST API address is not in the DCS")
         }
         let answer: HTTPClientResponse
         do throws(HTTPFailure) {
@@ -120,7 +121,10 @@ private struct StandbyClusterConversion {
                 return view
             }
             var parts = [
-                "\(LocalTime.timestamp(session.now)) cluster is unlocked: \(view.cluster.isLeaderLockFree ? "True" : "False")",
+                """
+                \(LocalTime.timestamp(session.now)) cluster is unlocked: \
+                \(view.cluster.isLeaderLockFree ? "True" : "False")
+                """,
                 "leader role: \(leader?.role?.rawValue ?? "None")",
                 "leader state: \(leader?.state?.rawValue ?? "None")",
             ]

@@ -9,21 +9,21 @@ import PatroniSupport
 
 struct ConfigCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "config", abstract: "Look into the configuration", subcommands: [ExplainCommand.self])
+        commandName: "config", abstract: "Inspect the configuration", subcommands: [ExplainCommand.self])
 }
 
 struct ExplainCommand: ControlCommand {
     static let configuration = CommandConfiguration(
         commandName: "explain",
-        abstract: "Tell a setting's value, where it comes from, what it shadows and what a change needs")
+        abstract: "Show a setting's value, its source, the values that it overrides, and how to apply a change")
 
     @ParentCommand var patronictl: Patronictl
-    @Argument(help: "A parameter of PostgreSQL (work_mem) or a setting (ttl, postgresql.use_pg_rewind)")
+    @Argument(help: "A PostgreSQL parameter (work_mem) or a Patroni setting (ttl, postgresql.use_pg_rewind)")
     var key: String
-    @Argument var clusterName: String?
+    @Argument(help: .optionalClusterName) var clusterName: String?
     @Option(
         name: [.customLong("member"), .customShort("m")],
-        help: "Ask this member; default: the leader, and then whether the others have the same")
+        help: "Query only this member (default: show the leader's value and any members that differ)")
     var member: String?
     @OptionGroup var group: GroupOption
     @Option(name: [.customLong("format"), .customShort("f")], help: "Output format")
@@ -41,9 +41,9 @@ struct ExplainCommand: ControlCommand {
         for member in members {
             if let answer = try await query(member, session) { answers.append((member.name, answer)) }
         }
-        guard let (first, explanation) = answers.first else { throw .failed("no member could be asked") }
+        guard let (first, explanation) = answers.first else { throw .failed("could not query any member") }
         let others = answers.dropFirst().filter { $0.1.value != explanation.value }.map { name, other in
-            "\(name) has another: \(other.value ?? "none"), from \(other.effectiveValueOrigin)\n"
+            "\(name) has a different value: \(other.value ?? "not set") (source: \(other.effectiveValueOrigin))\n"
         }
         session.show(explanation.text(at: first) + others.joined(), Self.json(answers), format)
     }
@@ -56,14 +56,16 @@ struct ExplainCommand: ControlCommand {
             let name = key.urlEscaped(keepingSlashes: false)
             answer = try await session.send(.get, "setting?name=\(name)", to: member, within: .seconds(10))
         } catch {
-            session.terminal.printError("\(member.name) can't be asked: \(error)")
+            session.terminal.printError("could not query member \"\(member.name)\": \(error)")
             return nil
         }
         if answer.status == 404 { throw .failed(answer.text) }
         if let found = answer.json.flatMap(SettingExplanation.init(json:)) { return found }
         let why =
-            answer.status == 401 ? "it wants a login (ctl.authentication)" : "it runs Patroni, or an older version"
-        session.terminal.printError("\(member.name) can't be asked: \(why)")
+            answer.status == 401
+            ? "authentication failed. HINT: Set the REST API credentials in \"ctl.authentication\"."
+            : "it runs Patroni or an older version of patroni-swift"
+        session.terminal.printError("could not query member \"\(member.name)\": \(why)")
         return nil
     }
 
@@ -78,7 +80,7 @@ struct ExplainCommand: ControlCommand {
 }
 
 extension SettingExplanation {
-    var effectiveValueOrigin: String { layers.first { $0.precedence == .effective }?.origin ?? "no layer" }
+    var effectiveValueOrigin: String { layers.first { $0.precedence == .effective }?.origin ?? "none" }
 
     /// Formats the setting's value on `member`, followed by the sources that set it, in order of precedence.
     func text(at member: MemberName) -> String {
@@ -86,12 +88,15 @@ extension SettingExplanation {
         let lines = layers.map { layer in
             let words =
                 switch layer.precedence {
-                case .effective: "counts"
-                case .overridden: "shadowed"
-                case .ignored: "ignored here"
+                case .effective: "in effect"
+                case .overridden: "overridden"
+                case .ignored: "ignored"
                 }
             return
-                "  \(layer.value.withoutControlCharacters.padded(min(40, width)))  \(layer.origin.withoutControlCharacters) (\(words))"
+                """
+                  \(layer.value.withoutControlCharacters.padded(min(40, width)))  \
+                \(layer.origin.withoutControlCharacters) (\(words))
+                """
         }
         return (["\(name) = \(value ?? "not set") on \(member)"] + lines + [changeRequirement] + notes).map {
             $0 + "\n"

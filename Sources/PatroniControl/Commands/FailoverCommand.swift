@@ -9,12 +9,12 @@ import PatroniPorts
 import PatroniSupport
 
 struct FailoverCommand: ControlCommand {
-    static let configuration = CommandConfiguration(commandName: "failover", abstract: "Failover to a replica")
+    static let configuration = CommandConfiguration(commandName: "failover", abstract: "Fail over to a replica")
 
     @ParentCommand var patronictl: Patronictl
-    @Argument var clusterName: String?
+    @Argument(help: .optionalClusterName) var clusterName: String?
     @OptionGroup var group: GroupOption
-    @Option(name: .customLong("candidate"), help: "The name of the candidate")
+    @Option(name: .customLong("candidate"), help: "Member to promote")
     var candidate: String?
     @OptionGroup var force: ForceOption
 
@@ -29,18 +29,18 @@ struct FailoverCommand: ControlCommand {
 }
 
 struct SwitchoverCommand: ControlCommand {
-    static let configuration = CommandConfiguration(commandName: "switchover", abstract: "Switchover to a replica")
+    static let configuration = CommandConfiguration(commandName: "switchover", abstract: "Switch over to a replica")
 
     @ParentCommand var patronictl: Patronictl
-    @Argument var clusterName: String?
+    @Argument(help: .optionalClusterName) var clusterName: String?
     @OptionGroup var group: GroupOption
-    @Option(name: [.customLong("leader"), .customLong("primary")], help: "The name of the current leader")
+    @Option(name: [.customLong("leader"), .customLong("primary")], help: "Name of the current leader")
     var leader: String?
-    @Option(name: .customLong("candidate"), help: "The name of the candidate")
+    @Option(name: .customLong("candidate"), help: "Member to promote")
     var candidate: String?
     @Option(
         name: .customLong("scheduled"),
-        help: "Timestamp of a scheduled switchover in unambiguous format (e.g. ISO 8601)")
+        help: "Schedule the switchover for this time, in an unambiguous format such as ISO 8601")
     var scheduled: String?
     @OptionGroup var force: ForceOption
 
@@ -180,7 +180,7 @@ private struct LeaderChange {
                 // text.
                 let names = view.cluster.sync.standbys.map(\.text).sorted().joined(separator: ", ")
                 if answer.text == "candidate name does not match with sync_standby", !names.isEmpty {
-                    session.terminal.printLine("Only a synchronous standby can be the candidate: \(names)")
+                    session.terminal.printLine("HINT: The candidate must be a synchronous standby: \(names)")
                 }
                 return
             }
@@ -223,7 +223,7 @@ extension ControlSession {
     func requireSuccessfulDCSWrite(_ outcome: WriteOutcome) throws(ControlError) {
         switch outcome {
         case .written: return
-        case .conflict: throw .failed("Another client changed the same key at the same time: nothing was written")
+        case .conflict: throw .failed("could not write to the DCS: another client changed the same key concurrently")
         case .unknown(let failure): throw .failed(failure.explanation)
         }
     }

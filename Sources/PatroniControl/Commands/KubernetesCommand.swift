@@ -9,7 +9,7 @@ import PatroniPlatform
 
 struct KubernetesCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "kubernetes", abstract: "Operations in Kubernetes", subcommands: [MigrateLabelsCommand.self])
+        commandName: "kubernetes", abstract: "Manage a cluster on Kubernetes", subcommands: [MigrateLabelsCommand.self])
 }
 
 /// The label that the Services should select on.
@@ -23,15 +23,16 @@ enum LabelMigrationStepArgument: String, CaseIterable, ExpressibleByArgument, Se
 struct MigrateLabelsCommand: ControlCommand {
     static let configuration = CommandConfiguration(
         commandName: "migrate-labels",
-        abstract: "Turn Services over while the values of the role label change, without a gap")
+        abstract: "Update Service selectors so that the role label values can change without downtime")
 
     @ParentCommand var patronictl: Patronictl
-    @Argument(help: "to-temporary before the values change, to-role afterwards")
+    @Argument(help: "Migration step: to-temporary before you change the label values, to-role afterwards")
     var step: LabelMigrationStepArgument
-    @Argument var clusterName: String?
-    @Option(name: .customLong("temporary-label"), help: "The temporary label; default: kubernetes.tmp_role_label")
+    @Argument(help: .optionalClusterName) var clusterName: String?
+    @Option(
+        name: .customLong("temporary-label"), help: "Name of the temporary label (default: kubernetes.tmp_role_label)")
     var temporaryLabel: String?
-    @Flag(name: .customLong("dry-run"), help: "Only say what would be done")
+    @Flag(name: .customLong("dry-run"), help: "Show the changes without applying them")
     var dryRun = false
     @OptionGroup var force: ForceOption
 
@@ -41,7 +42,7 @@ struct MigrateLabelsCommand: ControlCommand {
             scope: scope, group: session.configuration.citus?.group)
         do throws(DCSError) {
             guard let api = try KubernetesAdminClient(configuration, time: session.time, logger: session.logger) else {
-                throw DCSError(.denied, "the configuration has no section kubernetes")
+                throw DCSError(.denied, "the configuration has no \"kubernetes\" section")
             }
             let result = await Result.of { () async throws(DCSError) in try await migrate(api, session) }
             await api.close()
@@ -51,18 +52,30 @@ struct MigrateLabelsCommand: ControlCommand {
 
     private func migrate(_ api: KubernetesAdminClient, _ session: ControlSession) async throws(DCSError) {
         guard let migration = api.labelMigration(temporaryLabel: temporaryLabel) else {
-            throw DCSError(.denied, "no temporary label: set kubernetes.tmp_role_label or give --temporary-label")
+            throw DCSError(
+                .denied,
+                "no temporary label specified. HINT: Set \"kubernetes.tmp_role_label\", or use --temporary-label.")
         }
         let obstacles = migration.reasonsStepIsUnsafe(step.step, pods: try await api.pods())
         for line in obstacles { session.terminal.printLine("Not ready: \(line)") }
         if !obstacles.isEmpty, !force.isForced, !dryRun {
-            throw DCSError(.denied, "Nothing was changed: clients would find no server (--force changes anyway)")
+            throw DCSError(
+                .denied,
+                """
+                no Service was changed, because clients would be unable to connect. HINT: Fix the problems shown \
+                above, or use --force.
+                """
+            )
         }
         let selectorChanges = migration.selectorChanges(step.step, try await api.services())
-        if selectorChanges.isEmpty { session.terminal.printLine("No Service is to be changed") }
+        if selectorChanges.isEmpty { session.terminal.printLine("No Service needs to be changed") }
         for selectorChange in selectorChanges {
             let change =
-                "Service \(selectorChange.service): selects by \(selectorChange.addedLabel)=\(selectorChange.addedLabelValue) instead of \(selectorChange.removedLabel)"
+                """
+                Service \(selectorChange.service): selector \
+                \(selectorChange.addedLabel)=\(selectorChange.addedLabelValue) replaces \
+                \(selectorChange.removedLabel)
+                """
             if dryRun {
                 session.terminal.printLine("Would change \(change)")
             } else {

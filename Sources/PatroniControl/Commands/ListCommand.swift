@@ -9,14 +9,14 @@ import PatroniSupport
 
 struct ListCommand: ControlCommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "List the Patroni members for a given Patroni")
+        commandName: "list", abstract: "List the members of a cluster")
 
     @ParentCommand var patronictl: Patronictl
-    @Argument var clusterNames: [String] = []
+    @Argument(help: "Cluster names (default: the configured scope)") var clusterNames: [String] = []
     @OptionGroup var group: GroupOption
-    @Flag(name: [.customLong("extended"), .customShort("e")], help: "Show some extra information")
+    @Flag(name: [.customLong("extended"), .customShort("e")], help: "Show additional columns")
     var extended = false
-    @Flag(name: [.customShort("t"), .customLong("timestamp")], help: "Print timestamp")
+    @Flag(name: [.customShort("t"), .customLong("timestamp")], help: "Print a timestamp before the table")
     var printsTime = false
     @Option(name: [.customLong("format"), .customShort("f")], help: "Output format")
     var format = OutputFormat.pretty
@@ -33,10 +33,10 @@ struct ListCommand: ControlCommand {
 
 struct TopologyCommand: ControlCommand {
     static let configuration = CommandConfiguration(
-        commandName: "topology", abstract: "Prints ASCII topology for given cluster")
+        commandName: "topology", abstract: "Show the replication topology of a cluster")
 
     @ParentCommand var patronictl: Patronictl
-    @Argument var clusterNames: [String] = []
+    @Argument(help: "Cluster names (default: the configured scope)") var clusterNames: [String] = []
     @OptionGroup var group: GroupOption
     @OptionGroup var watch: WatchOptions
 

@@ -28,11 +28,11 @@ extension ControlSession {
 
 struct ReloadCommand: ControlCommand {
     static let configuration = CommandConfiguration(
-        commandName: "reload", abstract: "Reload cluster member configuration")
+        commandName: "reload", abstract: "Reload the configuration of cluster members")
 
     @ParentCommand var patronictl: Patronictl
-    @Argument var clusterName: String
-    @Argument var memberNames: [String] = []
+    @Argument(help: "Cluster name") var clusterName: String
+    @Argument(help: "Member names") var memberNames: [String] = []
     @OptionGroup var group: GroupOption
     @Option(name: [.customLong("role"), .customShort("r")], help: "Reload only members with this role")
     var role = MemberRoleFilter.any
@@ -60,14 +60,15 @@ struct ReloadCommand: ControlCommand {
 }
 
 struct FlushCommand: ControlCommand {
-    static let configuration = CommandConfiguration(commandName: "flush", abstract: "Discard scheduled events")
+    static let configuration = CommandConfiguration(
+        commandName: "flush", abstract: "Cancel a scheduled restart or switchover")
 
     @ParentCommand var patronictl: Patronictl
-    @Argument var clusterName: String
+    @Argument(help: "Cluster name") var clusterName: String
     @OptionGroup var group: GroupOption
-    @Argument(help: "Members, and at the end what to flush: restart or switchover")
+    @Argument(help: "Optional member names, followed by the event to cancel: restart or switchover")
     var words: [String]
-    @Option(name: [.customLong("role"), .customShort("r")], help: "Flush only members with this role")
+    @Option(name: [.customLong("role"), .customShort("r")], help: "Cancel restarts only on members with this role")
     var role = MemberRoleFilter.any
     @OptionGroup var force: ForceOption
 
@@ -123,7 +124,10 @@ struct FlushCommand: ControlCommand {
         }
         session.logger.warning("Failing over to DCS")
         session.terminal.printLine(
-            "\(LocalTime.timestamp(session.now, digits: 5)) Could not find any accessible member of cluster \(view.scope)"
+            """
+            \(LocalTime.timestamp(session.now, digits: 5)) Could not find any accessible member of cluster \
+            \(view.scope)
+            """
         )
         let outcome = await (try session.dcsClient(scope: view.scope, group: view.groupSelection.group)).writeFailover(
             nil, ifVersion: request.version, by: session.deadline())

@@ -8,12 +8,13 @@ import PatroniPlatform
 import PatroniSupport
 
 struct PauseCommand: ControlCommand {
-    static let configuration = CommandConfiguration(commandName: "pause", abstract: "Disable auto failover")
+    static let configuration = CommandConfiguration(
+        commandName: "pause", abstract: "Enter maintenance mode, which disables automatic failover")
 
     @ParentCommand var patronictl: Patronictl
-    @Argument var clusterName: String?
+    @Argument(help: .optionalClusterName) var clusterName: String?
     @OptionGroup var group: GroupOption
-    @Flag(name: .customLong("wait"), help: "Wait until pause is applied on all nodes")
+    @Flag(name: .customLong("wait"), help: "Wait until all members are in maintenance mode")
     var wait = false
 
     func execute(_ session: ControlSession) async throws(ControlError) {
@@ -23,12 +24,13 @@ struct PauseCommand: ControlCommand {
 }
 
 struct ResumeCommand: ControlCommand {
-    static let configuration = CommandConfiguration(commandName: "resume", abstract: "Resume auto failover")
+    static let configuration = CommandConfiguration(
+        commandName: "resume", abstract: "Leave maintenance mode and resume automatic failover")
 
     @ParentCommand var patronictl: Patronictl
-    @Argument var clusterName: String?
+    @Argument(help: .optionalClusterName) var clusterName: String?
     @OptionGroup var group: GroupOption
-    @Flag(name: .customLong("wait"), help: "Wait until pause is cleared on all nodes")
+    @Flag(name: .customLong("wait"), help: "Wait until all members have left maintenance mode")
     var wait = false
     @OptionGroup var force: ForceOption
 
@@ -67,7 +69,7 @@ private struct MaintenanceModeChange {
             if answer.status != 200 {
                 session.terminal.printLine(
                     "Failed: \(commandName) cluster management status code=\(answer.status), (\(answer.text))")
-                throw .failed("The cluster is \(isPause ? "not" : "still") paused")
+                throw .failed("could not \(commandName) the cluster")
             } else if waitsUntilAppliedByAllMembers {
                 try await waitUntilAppliedByAllMembers(view, session)
             } else {
@@ -85,7 +87,8 @@ private struct MaintenanceModeChange {
         session.terminal.printError(
             """
             WARNING: resuming might cause split-brain: \(problem).
-            A primary that cannot reach the DCS stays in maintenance mode and continues to accept writes after another member is promoted.
+            A primary that cannot reach the DCS stays in maintenance mode and continues to accept writes after \
+            another member is promoted.
             HINT: Make sure that PostgreSQL is stopped on the former primary, or restore its connection to the DCS.
             """)
         guard session.terminal.isInteractive, !isForced else { return }

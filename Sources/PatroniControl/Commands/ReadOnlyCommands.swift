@@ -9,10 +9,10 @@ import PatroniSupport
 
 struct HistoryCommand: ControlCommand {
     static let configuration = CommandConfiguration(
-        commandName: "history", abstract: "Show the history of failovers/switchovers")
+        commandName: "history", abstract: "Show the history of failovers and switchovers")
 
     @ParentCommand var patronictl: Patronictl
-    @Argument var clusterName: String?
+    @Argument(help: .optionalClusterName) var clusterName: String?
     @OptionGroup var group: GroupOption
     @Option(name: [.customLong("format"), .customShort("f")], help: "Output format")
     var format = OutputFormat.pretty
@@ -37,14 +37,14 @@ struct HistoryCommand: ControlCommand {
 
 struct DSNCommand: ControlCommand {
     static let configuration = CommandConfiguration(
-        commandName: "dsn", abstract: "Generate a dsn for the provided member, defaults to a dsn of the leader")
+        commandName: "dsn", abstract: "Print the connection string (DSN) of a member, by default the leader")
 
     @ParentCommand var patronictl: Patronictl
-    @Option(name: [.customLong("role"), .customShort("r")], help: "Give a dsn of any member with this role")
+    @Option(name: [.customLong("role"), .customShort("r")], help: "Print the DSN of any member with this role")
     var role: MemberRoleFilter?
-    @Option(name: [.customLong("member"), .customShort("m")], help: "Generate a dsn for this member")
+    @Option(name: [.customLong("member"), .customShort("m")], help: "Print the DSN of this member")
     var member: String?
-    @Argument var clusterName: String?
+    @Argument(help: .optionalClusterName) var clusterName: String?
     @OptionGroup var group: GroupOption
 
     func execute(_ session: ControlSession) async throws(ControlError) {
@@ -55,17 +55,18 @@ struct DSNCommand: ControlCommand {
             throw .failed("Can not find a suitable member")
         }
         guard let endpoint = found.endpoint else {
-            throw .failed("Member \(found.name) has published no address of its PostgreSQL")
+            throw .failed("member \"\(found.name)\" has no PostgreSQL address in the DCS")
         }
         session.terminal.printLine("host=\(endpoint.host) port=\(endpoint.port)")
     }
 }
 
 struct ShowConfigCommand: ControlCommand {
-    static let configuration = CommandConfiguration(commandName: "show-config", abstract: "Show cluster configuration")
+    static let configuration = CommandConfiguration(
+        commandName: "show-config", abstract: "Show the dynamic configuration")
 
     @ParentCommand var patronictl: Patronictl
-    @Argument var clusterName: String?
+    @Argument(help: .optionalClusterName) var clusterName: String?
     @OptionGroup var group: GroupOption
 
     func execute(_ session: ControlSession) async throws(ControlError) {
@@ -78,11 +79,12 @@ struct ShowConfigCommand: ControlCommand {
 
 struct VersionCommand: ControlCommand {
     static let configuration = CommandConfiguration(
-        commandName: "version", abstract: "Output version of patronictl command or a running Patroni instance")
+        commandName: "version",
+        abstract: "Show the version of patronictl and, if a cluster is specified, of its members")
 
     @ParentCommand var patronictl: Patronictl
-    @Argument var clusterName: String?
-    @Argument var memberNames: [String] = []
+    @Argument(help: "Cluster name") var clusterName: String?
+    @Argument(help: "Member names") var memberNames: [String] = []
     @OptionGroup var group: GroupOption
 
     /// The version line of patronictl. Nothing may be appended to it, because Percona's operator parses everything
@@ -104,7 +106,7 @@ struct VersionCommand: ControlCommand {
         do throws(HTTPFailure) {
             let answer = try await session.send(.get, "patroni", to: member, within: .seconds(10))
             guard let page = answer.json, page.object != nil else {
-                return "failed to get version: the answer (status \(answer.status)) is no JSON object"
+                return "failed to get version: the response (HTTP status \(answer.status)) is not a JSON object"
             }
             let server = page["server_version"]?.int.map { " PostgreSQL \(Self.formatPostgresVersion($0))" } ?? ""
             let program = ProgramVersion(page["program"]).map { " (\($0))" } ?? ""

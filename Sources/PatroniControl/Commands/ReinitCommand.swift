@@ -10,14 +10,15 @@ import PatroniPorts
 import PatroniSupport
 
 struct ReinitCommand: ControlCommand {
-    static let configuration = CommandConfiguration(commandName: "reinit", abstract: "Reinitialize cluster member")
+    static let configuration = CommandConfiguration(
+        commandName: "reinit", abstract: "Reinitialize replicas from a new base backup")
 
     @ParentCommand var patronictl: Patronictl
-    @Argument var clusterName: String
+    @Argument(help: "Cluster name") var clusterName: String
     @OptionGroup var group: GroupOption
-    @Argument var memberNames: [String] = []
+    @Argument(help: "Member names") var memberNames: [String] = []
     @OptionGroup var force: ForceOption
-    @Flag(name: .customLong("from-leader"), help: "Get basebackup from leader")
+    @Flag(name: .customLong("from-leader"), help: "Take the base backup from the leader")
     var fromLeader = false
     @Flag(name: .customLong("wait"), help: "Wait until reinitialization completes")
     var wait = false
@@ -30,7 +31,7 @@ struct ReinitCommand: ControlCommand {
         if !force.isForced, let leader = view.cluster.leaderMember,
             let cost = await session.baseBackupEstimate(from: leader)
         {
-            session.terminal.printLine("A new copy carries \(cost).")
+            session.terminal.printLine("Estimated base backup: \(cost).")
         }
         try await selection.confirm(members, session)
         var waiting: [ReinitProgress] = []
@@ -85,7 +86,10 @@ struct ReinitCommand: ControlCommand {
         }
         if failed.isEmpty { return }
         throw .failed(
-            "no copy was made on \(failed.joined(separator: ", ")); the members go on trying, patronictl list shows how it goes"
+            """
+            could not reinitialize \(failed.joined(separator: ", "))
+            HINT: The agent retries automatically. Run "patronictl list" to check its progress.
+            """
         )
     }
 }
@@ -106,7 +110,8 @@ private struct ReinitProgress {
     /// state alone might never show a failure, because the member retries a failed clone immediately.
     mutating func poll(_ session: ControlSession) async throws(ControlError) -> Progress {
         if let failure = await session.lastFailedJob(of: member), failure != previousFailure {
-            return .failed("\(failure["task"]?.string ?? "a task"): \(failure["why"]?.string ?? "no reason")")
+            return .failed(
+                "\(failure["task"]?.string ?? "unknown task"): \(failure["why"]?.string ?? "no reason reported")")
         }
         let answer = try await session.sendOrFail(.get, "patroni", to: member)
         let state = answer.json?["state"]?.string ?? "unknown"

@@ -5,10 +5,10 @@ import PatroniClusterModel
 import PatroniPorts
 
 struct RemoveCommand: ControlCommand {
-    static let configuration = CommandConfiguration(commandName: "remove", abstract: "Remove cluster from DCS")
+    static let configuration = CommandConfiguration(commandName: "remove", abstract: "Remove a cluster from the DCS")
 
     @ParentCommand var patronictl: Patronictl
-    @Argument var clusterName: String
+    @Argument(help: "Cluster name") var clusterName: String
     @OptionGroup var group: GroupOption
     @Option(name: [.customLong("format"), .customShort("f")], help: "Output format")
     var format = OutputFormat.pretty

@@ -8,27 +8,30 @@ import PatroniPlatform
 import PatroniSupport
 
 struct RestartCommand: ControlCommand {
-    static let configuration = CommandConfiguration(commandName: "restart", abstract: "Restart cluster member")
+    static let configuration = CommandConfiguration(
+        commandName: "restart", abstract: "Restart PostgreSQL on cluster members")
 
     @ParentCommand var patronictl: Patronictl
-    @Argument var clusterName: String
-    @Argument var memberNames: [String] = []
+    @Argument(help: "Cluster name") var clusterName: String
+    @Argument(help: "Member names") var memberNames: [String] = []
     @OptionGroup var group: GroupOption
     @Option(name: [.customLong("role"), .customShort("r")], help: "Restart only members with this role")
     var role = MemberRoleFilter.any
-    @Flag(name: .customLong("any"), help: "Restart a single member only")
+    @Flag(name: .customLong("any"), help: "Restart only one of the selected members, chosen at random")
     var onlyOne = false
     @Option(
-        name: .customLong("scheduled"), help: "Timestamp of a scheduled restart in unambiguous format (e.g. ISO 8601)")
+        name: .customLong("scheduled"),
+        help: "Schedule the restart for this time, in an unambiguous format such as ISO 8601")
     var scheduled: String?
     @Option(
-        name: .customLong("pg-version"), help: "Restart if the PostgreSQL version is less than provided (e.g. 9.5.2)")
+        name: .customLong("pg-version"),
+        help: "Restart only if the PostgreSQL version is lower than this one, such as 17.2")
     var version: String?
-    @Flag(name: .customLong("pending"), help: "Restart if pending")
+    @Flag(name: .customLong("pending"), help: "Restart only members with a pending restart")
     var pending = false
     @Option(
         name: .customLong("timeout"),
-        help: "Return error and fail over if necessary when restarting takes longer than this.")
+        help: "If the restart takes longer than this, return an error and fail over if necessary")
     var timeout: String?
     @OptionGroup var force: ForceOption
 

@@ -11,11 +11,12 @@ import PatroniSupport
 
 struct WhyCommand: ControlCommand {
     static let configuration = CommandConfiguration(
-        commandName: "why", abstract: "Tell why the leader changed last, or what last happened at a member")
+        commandName: "why",
+        abstract: "Explain the cluster's status and last leader change, or a member's last state change")
 
     @ParentCommand var patronictl: Patronictl
-    @Argument var clusterName: String?
-    @Argument var memberName: String?
+    @Argument(help: .optionalClusterName) var clusterName: String?
+    @Argument(help: "Show the last state change of this member") var memberName: String?
     @OptionGroup var group: GroupOption
     @Option(name: [.customLong("format"), .customShort("f")], help: "Output format")
     var format = OutputFormat.pretty
@@ -45,7 +46,7 @@ struct WhyCommand: ControlCommand {
         if memberName == nil { report.statusHeadline = Assessment(facts).headline(at: session.now) }
         report.isDCSUnreachable = facts.dcsError != nil
         session.show(report.text(zone: LocalTimeZone.offset), report.json, format)
-        if report.responses.allSatisfy({ $0.responseBody == nil }) { throw .failed("no member could be asked") }
+        if report.responses.allSatisfy({ $0.responseBody == nil }) { throw .failed("could not query any member") }
     }
 }
 
@@ -84,8 +85,9 @@ struct WhyReport: Sendable {
         var errorMessage: String? {
             switch kind {
             case .jsonBody: nil
-            case .endpointNotSupported: "\(member) keeps no flight record: it runs another program, or an older version"
-            case .unreachable(let why): "\(member) can't be asked: \(why)"
+            case .endpointNotSupported:
+                "member \"\(member)\" has no flight record: it runs Patroni or an older version of patroni-swift"
+            case .unreachable(let why): "could not query member \"\(member)\": \(why)"
             }
         }
     }
@@ -119,7 +121,7 @@ struct WhyReport: Sendable {
         if leader == nil, !isDCSUnreachable { parts.append(noLeaderExplanation) }
         for answer in responses {
             if let trouble = answer.responseBody?["trouble"]?.string {
-                parts.append("\(answer.member) says: \(trouble)\n")
+                parts.append("\(answer.member) reports: \(trouble)\n")
             }
         }
         if isAboutOneMember {
@@ -129,12 +131,12 @@ struct WhyReport: Sendable {
                     answer.lastLeaderChange == answer.lastTransition ? nil : answer.lastLeaderChange,
                 ]
                 let texts = stories.compactMap { $0?.text(zone: zone) }
-                parts += texts.isEmpty ? ["Nothing has changed at \(answer.member) that it knows of.\n"] : texts
+                parts += texts.isEmpty ? ["\(answer.member) has not recorded any state change.\n"] : texts
             }
         } else {
             let change = lastLeaderChangeReport
-            let whose = leader.map { "how \($0) became the leader" } ?? "a change of leader"
-            parts.append(change?.text(zone: zone) ?? "No member that could be asked has seen \(whose).\n")
+            let event = leader.map { "how \($0) became the leader" } ?? "a leader change"
+            parts.append(change?.text(zone: zone) ?? "No reachable member has a record of \(event).\n")
             let others = responses.compactMap { answer -> String? in
                 guard answer.member != change?.member, let story = answer.lastTransition else { return nil }
                 let last = story.lines.last.map { ": \($0.text)" } ?? ""
@@ -157,7 +159,7 @@ struct WhyReport: Sendable {
             guard let lost = answer.responseBody?["lost"], let text = lost["text"]?.string, let change,
                 let at = lost["at"]?.wallTime, at >= change.began
             else { return nil }
-            return "\(text)\(lost["transactions"] == 0 ? "" : " (patronictl lost)")\n"
+            return "\(text)\(lost["transactions"] == 0 ? "" : " (see patronictl lost)")\n"
         }
     }
 
@@ -166,7 +168,7 @@ struct WhyReport: Sendable {
     private var sealedFailoverNote: String? {
         let page = responses.first { $0.member == leader }?.responseBody
         return page?["sealed_failover"]?["obstacle"]?.string.map {
-            "Sealed failover, which doesn't wait for the lease, is not possible: \($0).\n"
+            "Sealed failover (fast failover before the leader lock expires) is not possible: \($0).\n"
         }
     }
 
@@ -176,9 +178,9 @@ struct WhyReport: Sendable {
         let views = responses.compactMap { answer -> String? in
             guard let members = answer.responseBody?["nobody_leads"]?["members"]?.array else { return nil }
             let lines = members.compactMap { $0["text"]?.string.map { "    \($0)\n" } }
-            return "  as \(answer.member) sees it:\n" + lines.joined()
+            return "  as reported by \(answer.member):\n" + lines.joined()
         }
-        return "No member leads \(scope).\n" + views.joined()
+        return "Cluster \(scope) has no leader.\n" + views.joined()
     }
 
     // MARK: JSON output

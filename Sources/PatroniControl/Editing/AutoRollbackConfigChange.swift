@@ -65,8 +65,12 @@ struct AutoRollbackConfigChange: Sendable {
             return
         }
         throw .failed(
-            "Nothing was changed: no member that can undo it answers. --confirm needs one that runs a present version of this"
-                + " program: Patroni and older versions would leave the change in force")
+            """
+            could not change the configuration: no reachable member supports automatic rollback (--confirm)
+            HINT: At least one member must run a current version of patroni-swift. Patroni and older versions do \
+            not roll back changes.
+            """
+        )
     }
 
     /// Returns the edited dynamic configuration `values` with a rollback record added. The agents use the record to
@@ -76,7 +80,11 @@ struct AutoRollbackConfigChange: Sendable {
     {
         if let waiting = UnconfirmedConfigurationChange(in: old) {
             throw .failed(
-                "Nothing was changed: \(waiting.summary). Keep it (--confirmed) or undo it (--undo) before the next one"
+                """
+                could not change the configuration: \(waiting.summary)
+                HINT: First run "patronictl edit-config" with --confirmed to keep that change, or with --undo to \
+                roll it back.
+                """
             )
         }
         return UnconfirmedConfigurationChange(
@@ -95,15 +103,18 @@ struct AutoRollbackConfigChange: Sendable {
         let time = LocalTime.timestamp(change.confirmationDeadline + delay - rollbackMember.clockAheadOfThisHost)
         let who =
             rollbackMemberIsLeader
-            ? "" : " by \(rollbackMember.name) (the leader runs Patroni or an older version, or doesn't answer)"
-        return "It is undone at \(time)\(who), unless you keep it: \(command)"
+            ? "" : " by \(rollbackMember.name) (the leader is unreachable, or runs Patroni or an older version)"
+        return "The change will be rolled back at \(time)\(who). To keep it, run: \(command)"
     }
 }
 
 extension UnconfirmedConfigurationChange {
-    /// A description such as `a change of ttl waits to be confirmed until 2026-11-21 05:00:00`.
+    /// A description such as `the change to ttl will be rolled back unless it is confirmed by 2026-11-21 05:00:00`.
     var summary: String {
-        "a change of \(settingChanges.names) waits to be confirmed until \(LocalTime.timestamp(confirmationDeadline))"
+        """
+        the change to \(settingChanges.names) will be rolled back unless it is confirmed by \
+        \(LocalTime.timestamp(confirmationDeadline))
+        """
     }
 }
 
@@ -119,7 +130,12 @@ extension ControlSession {
             guard let stored = try await readCluster(scope: place.scope, group: place.group).cluster.configuration,
                 let change = UnconfirmedConfigurationChange(in: stored.values)
             else {
-                throw .failed("No change waits to be confirmed: it was kept or undone already, or its time is over")
+                throw .failed(
+                    """
+                    no configuration change is awaiting confirmation (an earlier change might already have been \
+                    confirmed or rolled back)
+                    """
+                )
             }
             let undoing = change.rollback(appliedTo: stored.values)
             let values =
@@ -135,9 +151,9 @@ extension ControlSession {
             } else {
                 terminal.printLine(
                     undoing.revertedChanges.isEmpty
-                        ? "Nothing was left to undo" : "Undone: \(undoing.revertedChanges.names)")
+                        ? "Nothing to roll back" : "Rolled back: \(undoing.revertedChanges.names)")
                 if !undoing.supersededChanges.isEmpty {
-                    terminal.printLine("Changed again since, so left as it is: \(undoing.supersededChanges.names)")
+                    terminal.printLine("Not rolled back because of a later change: \(undoing.supersededChanges.names)")
                 }
             }
             return

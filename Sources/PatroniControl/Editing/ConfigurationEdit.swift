@@ -31,7 +31,7 @@ enum ConfigurationEdit {
     /// Merges a YAML text into the values.
     static func merge(_ bytes: [UInt8], source: String, into values: JSONObject) throws(ControlError) -> JSONObject {
         guard let patch = try parseYAML(bytes, source: source).object else {
-            throw .failed("\(source): expected names with values")
+            throw .failed("invalid configuration in \"\(source)\": expected a YAML mapping")
         }
         return values.patched(with: patch)
     }

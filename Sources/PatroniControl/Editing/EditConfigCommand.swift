@@ -10,44 +10,54 @@ import PatroniSupport
 import SystemPackage
 
 struct EditConfigCommand: ControlCommand {
-    static let configuration = CommandConfiguration(commandName: "edit-config", abstract: "Edit cluster configuration")
+    static let configuration = CommandConfiguration(
+        commandName: "edit-config", abstract: "Edit the dynamic configuration")
 
     @ParentCommand var patronictl: Patronictl
-    @Argument var clusterName: String?
+    @Argument(help: .optionalClusterName) var clusterName: String?
     @OptionGroup var group: GroupOption
-    @Flag(name: [.customLong("quiet"), .customShort("q")], help: "Do not show changes")
+    @Flag(name: [.customLong("quiet"), .customShort("q")], help: "Do not show the diff")
     var quiet = false
     @Option(
         name: [.customShort("s"), .customLong("set")], parsing: .unconditionalSingleValue,
-        help: "Set specific configuration value. Can be specified multiple times")
+        help: "Change a setting, as NAME=VALUE. Can be specified multiple times")
     var pairs: [String] = []
     @Option(
         name: [.customShort("p"), .customLong("pg")], parsing: .unconditionalSingleValue,
-        help: "Set specific PostgreSQL parameter value. Shorthand for -s postgresql.parameters.")
+        help: "Set a PostgreSQL parameter, as NAME=VALUE. Short for -s postgresql.parameters.NAME=VALUE")
     var postgresPairs: [String] = []
     @Option(
-        name: .customLong("apply"), parsing: .unconditional, help: "Apply configuration from file. Use - for stdin.")
+        name: .customLong("apply"), parsing: .unconditional,
+        help: "Merge this YAML file into the dynamic configuration. Use - for standard input")
     var apply: String?
     @Option(
         name: .customLong("replace"), parsing: .unconditional,
-        help: "Apply configuration from file, replacing existing configuration. Use - for stdin.")
+        help: "Replace the dynamic configuration with this YAML file. Use - for standard input")
     var replace: String?
     @OptionGroup var force: ForceOption
     @Option(
         name: .customLong("confirm"),
         help:
-            "Undo the change by itself unless it is confirmed within this time, such as 5m: for changes that may lock you out"
+            """
+            Roll back the change automatically unless it is confirmed within this time, such as 5m. Use this for \
+            changes that might lock you out
+            """
     )
     var confirm: ConfirmationTimeout?
-    @Flag(name: .customLong("confirmed"), help: "Keep the change that waits to be confirmed")
+    @Flag(name: .customLong("confirmed"), help: "Confirm a change that was made with --confirm")
     var confirmed = false
-    @Flag(name: .customLong("undo"), help: "Undo the change that waits to be confirmed at once")
+    @Flag(name: .customLong("undo"), help: "Immediately roll back a change that was made with --confirm")
     var undo = false
 
     mutating func validate() throws {
         let settles = confirmed || undo
         if confirmed && undo || settles && (confirm != nil || !usesEditor) {
-            throw ValidationError("--confirmed and --undo stand alone: they change nothing else")
+            throw ValidationError(
+                """
+                --confirmed and --undo cannot be combined with each other or with --set, --pg, --apply, --replace \
+                or --confirm
+                """
+            )
         }
     }
 
@@ -179,8 +189,8 @@ struct EditConfigCommand: ControlCommand {
                 if let values = try ConfigurationEdit.parseYAML(Array(text.utf8), source: "the edited text").object {
                     return (values, text)
                 }
-                session.terminal.printError("The edited configuration does not hold names with values")
-            } catch { session.terminal.printError(error.message ?? "The edited text can't be read") }
+                session.terminal.printError("Error: invalid configuration: expected a YAML mapping")
+            } catch { session.terminal.printError(error.message ?? "Error: could not parse the edited configuration") }
             if (try? await session.terminal.confirm("Edit again?")) != true {
                 throw Self.saveDraftAndMakeAbortError(text, scope: scope)
             }
@@ -193,8 +203,14 @@ struct EditConfigCommand: ControlCommand {
         let file = try? ScratchFile(
             name: draftFilePrefix(scope: scope), suffix: ".yaml", contents: text,
             ProcessEnvironment.readForChildProcesses())
-        let place = file.map { ". The text is kept in \($0.path): patronictl edit-config --replace \($0.path)" }
-        return .failed("Nothing was changed" + (place ?? ""))
+        let hint = file.map {
+            """
+
+            HINT: Your edits are saved in "\($0.path)". Correct that file, then run "patronictl edit-config \
+            --replace \($0.path)".
+            """
+        }
+        return .failed("the configuration was not changed" + (hint ?? ""))
     }
 
     private static func draftFilePrefix(scope: String) -> String {
@@ -216,7 +232,11 @@ struct EditConfigCommand: ControlCommand {
             ? editor.split(separator: " ").map(String.init) : [editor]
         guard let program = words.first.flatMap({ InteractiveProgram.find($0, environment) }) else {
             throw .failed(
-                "There is no program \(editor): set the EDITOR environment variable to an editor's name or path")
+                """
+                could not find editor "\(editor)"
+                HINT: Set the EDITOR environment variable to the name or path of an editor.
+                """
+            )
         }
         let file = try ScratchFile(
             name: Self.draftFilePrefix(scope: scope), suffix: ".yaml", contents: before, environment)

@@ -18,7 +18,7 @@ enum InteractiveProgram {
     ) async throws(ControlError) -> Int32 {
         do throws(PatroniPlatform.Errno) {
             return try await ProgramRun.runInForeground(path, arguments, environment: environment, input: input)
-        } catch { throw .failed("\(path) can't be run: \(error)") }
+        } catch { throw .failed("could not run \"\(path)\": \(error)") }
     }
 }
 
@@ -31,13 +31,13 @@ struct ScratchFile {
         var template = Array("\(directory)/\(name)XXXXXX\(suffix)".utf8CString)
         let descriptor = mkstemps(&template, Int32(suffix.utf8.count))
         guard descriptor >= 0 else {
-            throw .failed("cannot create a temporary file in \(directory): \(String(cString: strerror(errno)))")
+            throw .failed("could not create a temporary file in \"\(directory)\": \(String(cString: strerror(errno)))")
         }
         path = FilePath(platformString: template)
         let bytes = Array(contents.utf8)
         let count = write(descriptor, bytes, bytes.count)
         close(descriptor)
-        guard count == bytes.count else { throw .failed("cannot write \(path)") }
+        guard count == bytes.count else { throw .failed("could not write file \"\(path)\"") }
     }
 
     func remove() { unlink(path.string) }

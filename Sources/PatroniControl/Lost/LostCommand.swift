@@ -11,7 +11,7 @@ import PatroniWALRecovery
 
 struct LostCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "lost", abstract: "Name the transactions that failovers have lost",
+        commandName: "lost", abstract: "Show the transactions that were lost in failovers",
         subcommands: [LostListCommand.self, LostShowCommand.self], defaultSubcommand: LostListCommand.self)
 
     /// The exit status if the result is incomplete, which means that some lost transactions might be missing from the
@@ -21,10 +21,10 @@ struct LostCommand: ParsableCommand {
 
 struct LostListCommand: ControlCommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "Tell which member lost how many transactions, and rows of which tables")
+        commandName: "list", abstract: "List the number of lost transactions and the affected tables for each member")
 
     @ParentCommand var patronictl: Patronictl
-    @Argument var clusterName: String?
+    @Argument(help: .optionalClusterName) var clusterName: String?
     @OptionGroup var group: GroupOption
     @Option(name: [.customLong("format"), .customShort("f")], help: "Output format")
     var format = OutputFormat.pretty
@@ -34,20 +34,23 @@ struct LostListCommand: ControlCommand {
             scope: try session.resolveScope(clusterName), group: session.resolveCitusGroup(group))
         let (report, _) = await session.fetchLostTransactionReport(view, of: view.members(.any))
         session.terminal.write(report.text(format, zone: LocalTimeZone.offset))
-        if report.responseCount == 0 { throw .failed("no member could be asked") }
+        if report.responseCount == 0 { throw .failed("could not query any member") }
         if !report.incompletenessReasons.isEmpty { throw .exitWithoutMessage(LostCommand.incompleteExitCode) }
     }
 }
 
 struct LostShowCommand: ControlCommand {
     static let configuration = CommandConfiguration(
-        commandName: "show", abstract: "Print the lost transactions as a psql script; exit with 3 if it is incomplete")
+        commandName: "show",
+        abstract: "Print the lost transactions as a psql script. Exits with status 3 if the script is incomplete")
 
     @ParentCommand var patronictl: Patronictl
-    @Argument var clusterName: String?
-    @Option(name: [.customLong("member"), .customShort("m")], help: "Only what this member had")
+    @Argument(help: .optionalClusterName) var clusterName: String?
+    @Option(
+        name: [.customLong("member"), .customShort("m")],
+        help: "Show only the transactions that were lost on this member")
     var member: String?
-    @Option(name: .customLong("timeline"), help: "Only the transactions that were lost when this timeline ended")
+    @Option(name: .customLong("timeline"), help: "Show only the transactions lost at the end of this timeline")
     var timeline: UInt32?
     @OptionGroup var group: GroupOption
     @Option(name: [.customLong("format"), .customShort("f")], help: "Output format")
@@ -64,12 +67,17 @@ struct LostShowCommand: ControlCommand {
             view, of: members, member: member, timeline: timeline.map { Timeline($0) })
         if report.responseCount == 0 {
             for complaint in report.errors { session.terminal.printError(complaint.escapedForDisplay) }
-            throw .failed("no member could be asked")
+            throw .failed("could not query any member")
         }
         if let timeline, report.divergedWAL.isEmpty,
             !report.history.contains(where: { $0.timeline.rawValue == timeline })
         {
-            throw .failed("timeline \(timeline) has not ended; \"patronictl lost\" shows the timelines with losses")
+            throw .failed(
+                """
+                no failover from timeline \(timeline) was found
+                HINT: Run "patronictl lost" to list the timelines with lost transactions.
+                """
+            )
         }
         let (isScript, isYAML) = (format == .pretty || format == .tsv, format == .yaml || format == .yml)
         var json = ""
@@ -94,7 +102,9 @@ struct LostShowCommand: ControlCommand {
             let text = member.map { "\($0) has no record of a lost transaction" } ?? "nothing was lost"
             session.terminal.write(ReplayScript.comment(text))
         }
-        if session.terminal.hasFailedToWrite { throw .failed("could not write all of the output") }
+        if session.terminal.hasFailedToWrite {
+            throw .failed("could not write to standard output, so the output is incomplete")
+        }
         for gap in export.incompletenessReasons { session.terminal.printError("INCOMPLETE: \(gap.escapedForDisplay)") }
         if !export.incompletenessReasons.isEmpty { throw .exitWithoutMessage(LostCommand.incompleteExitCode) }
     }
@@ -129,15 +139,17 @@ extension ControlSession {
                 guard let tails, tails.count == page?["lost"]?.array?.count else {
                     // Patroni and older versions treat the path as a health check and respond with their status.
                     let isHealthCheck = answer.isSuccess || answer.status == 503
-                    let why = isHealthCheck ? "it runs another program, or an older version" : "status \(answer.status)"
-                    report.add(.error("\(member.name) can't tell: \(why)"))
+                    let why =
+                        isHealthCheck
+                        ? "it runs Patroni or an older version of patroni-swift" : "HTTP status \(answer.status)"
+                    report.add(.error("could not get lost transactions from member \"\(member.name)\": \(why)"))
                     continue
                 }
                 report.add(.divergedWAL(tails))
                 sources.append(
                     MemberWithDivergedWAL(
                         member: member, divergedWAL: tails, supportsStreaming: page?["streams"] == true))
-            } catch { report.add(.error("\(member.name) can't be asked: \(error)")) }
+            } catch { report.add(.error("could not query member \"\(member.name)\": \(error)")) }
         }
         return (report, sources)
     }

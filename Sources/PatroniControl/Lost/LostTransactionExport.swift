@@ -45,7 +45,7 @@ struct LostTransactionExport {
         var state = WALExportState(memberWithOverlappingWAL: exportedWAL.first { $0.tail.overlaps(tail) }?.tail.member)
         var failure: String?
         if tail.preservedWALDirectory == nil {
-            failure = tail.problems.last ?? "its WAL was not kept"
+            failure = tail.problems.last ?? "the diverged WAL was not preserved"
         } else {
             do throws(HTTPFailure) {
                 if streams {
@@ -53,7 +53,7 @@ struct LostTransactionExport {
                 } else {
                     failure = try await fetchWithoutStreaming(tail, of: member, &state)
                 }
-            } catch { failure = "could not get the transactions: \(error)" }
+            } catch { failure = "could not fetch the lost transactions: \(error)" }
         }
         if let failure { write(render(.missingChanges(failure), &state)) }
         let isWhole = state.incompletenessReasons.isEmpty
@@ -83,7 +83,7 @@ struct LostTransactionExport {
         switch event {
         case .begin(var transaction):
             if let other = state.memberWithOverlappingWAL {
-                transaction.reasonsNotToExecute.append("it might also be shown for \(other)")
+                transaction.reasonsNotToExecute.append("it might duplicate a transaction that is shown for \(other)")
             }
             state.transactionCount += 1
             if !transaction.isDecodedExactly { state.unreplayableTransactionCount += 1 }
@@ -125,7 +125,7 @@ struct LostTransactionExport {
         }
         if response.status != 200 { return String(decoding: message.prefix(300), as: UTF8.self) }
         return state.hasReceivedEndMarker
-            ? nil : "the transfer was interrupted, or the decoder failed (see the member's log)"
+            ? nil : "the transfer was interrupted, or WAL decoding failed (see the member's log)"
     }
 
     private mutating func fetchWithoutStreaming(
@@ -139,7 +139,7 @@ struct LostTransactionExport {
                 [.begin(transaction)] + transaction.statements.map(LostTransactionStreamEvent.statement) + [.commit]
             write(events.map { render($0, &state) }.joined())
         }
-        return "the member runs an earlier version, whose output is not verified"
+        return "the member runs an older version of patroni-swift, which does not verify the decoded transactions"
             + (changes?.incompletenessReason.map { "; \($0)" } ?? "")
     }
 }

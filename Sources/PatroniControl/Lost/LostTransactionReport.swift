@@ -38,11 +38,11 @@ struct LostTransactionReport {
     /// Marks the report as incomplete if a failover is in progress, because the timeline history does not contain that
     /// failover yet.
     mutating func checkForOngoingFailover(leader: Member?) {
-        guard let leader else { return errors.append("The cluster has no leader, so a failover can follow.") }
+        guard let leader else { return errors.append("The cluster has no leader, so a failover might be in progress.") }
         let isPromoted = leader.role == .primary || leader.role == .standbyLeader
         let recorded = TimelineHistory(rows: history).current
         guard !isPromoted || leader.timeline.map({ $0 > recorded }) == true else { return }
-        errors.append("The promotion of \(leader.name) is not complete, or is not in the history yet.")
+        errors.append("The promotion of \(leader.name) is still in progress, or is not yet in the timeline history.")
     }
 
     func text(_ format: OutputFormat, zone: (WallTime) -> Int) -> String {
@@ -86,7 +86,7 @@ struct LostTransactionReport {
         guard let loss = tail.lossSummary else { return [] }
         if loss.isEmpty { return [textIfEmpty] }
         var lines = loss.tables.map { "\($0)" }
-        if loss.catalogChangeCount > 0 { lines.append("changes of the catalogue: \(loss.catalogChangeCount)") }
+        if loss.catalogChangeCount > 0 { lines.append("system catalog changes: \(loss.catalogChangeCount)") }
         if loss.preparedTransactionCount > 0 { lines.append("prepared transactions: \(loss.preparedTransactionCount)") }
         return lines
     }
@@ -95,7 +95,8 @@ struct LostTransactionReport {
         let problems = divergedWAL.flatMap { tail in tail.problems.map { "\(tail.member), \(tail.forkLSN): \($0)" } }
         guard divergedWAL.isEmpty, incompletenessReasons.isEmpty else { return problems + incompletenessReasons }
         return [
-            history.isEmpty ? "Nothing was lost: the leader has never changed." : "No member has a record of a loss."
+            history.isEmpty
+                ? "Nothing was lost: the leader has never changed." : "No member has a record of lost transactions."
         ]
     }
 
@@ -106,8 +107,9 @@ struct LostTransactionReport {
             return tail.isReadToEnd == nil && tail.lossSummary?.isEmpty == true
                 && tail.discardedAt >= retentionPeriodStart
         }.map { tail in
-            let reason = tail.problems.first ?? "an earlier version wrote this record and did not verify it"
-            return "The WAL of \(tail.member) from \(tail.forkLSN) on was not read to its end: \(reason)."
+            let reason =
+                tail.problems.first ?? "an older version of patroni-swift wrote this record without verifying it"
+            return "The WAL of \(tail.member) after LSN \(tail.forkLSN) was not read completely: \(reason)."
         }
         return unread + trimmedHistoryWarnings + history.indices.compactMap(missingLossRecordWarning) + errors
     }
@@ -118,7 +120,12 @@ struct LostTransactionReport {
         guard timelineFilter == nil, memberFilter == nil, let first = history.first, first.timeline > Timeline(1),
             let time = first.time.flatMap({ JSON.string($0).wallTime }), time >= retentionPeriodStart
         else { return [] }
-        return ["The history in the DCS begins with timeline \(first.timeline), so earlier failovers were not checked."]
+        return [
+            """
+            The timeline history in the DCS starts at timeline \(first.timeline), so earlier failovers were not \
+            checked.
+            """
+        ]
     }
 
     /// Returns a warning if the former primary has no diverged WAL record for the timeline in history row `index`.
@@ -142,7 +149,10 @@ struct LostTransactionReport {
                 && primary.map { $0 == tail.member } ?? !(tail.isFromBaseBackup && row.timeline == Timeline(1))
         }
         if isExplained { return nil }
-        return "Timeline \(row.timeline) ended at \(row.switchpoint), and no member tells what was lost there: "
-            + "the old primary has not come back, or its record is gone."
+        return
+            """
+            Data loss at the end of timeline \(row.timeline) (LSN \(row.switchpoint)) is unknown: the former \
+            primary has not rejoined the cluster, or its record of lost transactions is missing.
+            """
     }
 }

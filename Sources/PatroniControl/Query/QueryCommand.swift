@@ -11,16 +11,16 @@ import SystemPackage
 
 struct QueryCommand: ControlCommand {
     static let configuration = CommandConfiguration(
-        commandName: "query", abstract: "Query a Patroni PostgreSQL member")
+        commandName: "query", abstract: "Run SQL on a cluster member")
 
     @ParentCommand var patronictl: Patronictl
-    @Argument var clusterName: String?
+    @Argument(help: .optionalClusterName) var clusterName: String?
     @OptionGroup var group: GroupOption
     @Option(name: .customLong("format"), help: "Output format (pretty, tsv, json, yaml)")
     var format = "tsv"
     @Option(name: [.customLong("file"), .customShort("f")], help: "Execute the SQL commands from this file")
     var file: String?
-    @Flag(name: .customLong("password"), help: "Force password prompt")
+    @Flag(name: .customLong("password"), help: "Prompt for a password")
     var password = false
     @Option(name: [.customLong("username"), .customShort("U")], help: "Database user name")
     var username: String?
@@ -29,9 +29,9 @@ struct QueryCommand: ControlCommand {
     var role: MemberRoleFilter?
     @Option(name: [.customLong("member"), .customShort("m")], help: "Query a specific member")
     var member: String?
-    @Option(name: .customLong("delimiter"), help: "The column delimiter")
+    @Option(name: .customLong("delimiter"), help: "Column delimiter for tsv output")
     var delimiter = "\t"
-    @Option(name: [.customLong("command"), .customShort("c")], help: "The SQL commands to execute")
+    @Option(name: [.customLong("command"), .customShort("c")], help: "SQL commands to execute")
     var command: String?
     @Option(name: [.customLong("dbname"), .customShort("d")], help: "Database name to connect to")
     var dbname: String?
@@ -130,7 +130,7 @@ struct QueryCommand: ControlCommand {
             for line in lines { session.terminal.printLine(line.joined(separator: delimiter)) }
         case let format?: session.terminal.write(table.machineReadableText(format, omittingEmpty: false))
         // Patroni also prints nothing for an unknown format (CTL-120).
-        case nil: session.logger.warning("--format \(format): there is no such format, nothing is shown")
+        case nil: session.logger.warning("invalid value \"\(format)\" for --format: expected pretty, tsv, json or yaml")
         }
     }
 }

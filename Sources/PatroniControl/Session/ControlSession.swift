@@ -38,7 +38,12 @@ final class ControlSession: Sendable {
     /// Returns the given cluster name, or the configured scope if none is given (CTL-013).
     func resolveScope(_ named: String?) throws(ControlError) -> String {
         if let name = named ?? configuration.scope { return name }
-        throw .failed("No cluster name was given and the configuration has no scope")
+        throw .failed(
+            """
+            no cluster name specified
+            HINT: Specify the cluster name as an argument, or set "scope" in the configuration file.
+            """
+        )
     }
 
     /// Returns the `--group` value or else the configured group, for commands that act on a single group (CTL-016).

@@ -41,38 +41,61 @@ struct MajorUpgradePrecheck {
 
     private mutating func checkCluster(_ view: ClusterView) {
         if let obstacle = view.cluster.outdatedAgentsMessage { clusterReport.addFinding(.blocking, obstacle) }
-        if leader == nil { clusterReport.addFinding(.blocking, "no member leads: patronictl why tells more") }
+        if leader == nil {
+            clusterReport.addFinding(.blocking, "the cluster has no leader. HINT: Run \"patronictl why\".")
+        }
         if view.settings.isPaused {
-            clusterReport.addFinding(.blocking, "the cluster is in maintenance mode: patronictl resume")
+            clusterReport.addFinding(.blocking, "the cluster is in maintenance mode. HINT: Run \"patronictl resume\".")
         }
         if view.isCitus {
-            clusterReport.addFinding(.blocking, "the groups of a Citus cluster are upgraded by hand, all at once")
+            clusterReport.addFinding(
+                .blocking, "Citus clusters are not supported. HINT: Upgrade all groups manually, at the same time.")
         }
         if let remote = view.settings.standbyCluster {
-            let place = remote.hosts.map { " of \($0)" } ?? ""
+            let place = remote.hosts.map { " that replicates from \($0)" } ?? ""
             clusterReport.addFinding(
                 .blocking,
-                "this is a standby cluster\(place): upgrade that one first, then remove this one and let it copy anew")
+                """
+                cannot upgrade a standby cluster\(place). HINT: Upgrade the primary cluster first, then re-create \
+                the standby cluster from a new base backup.
+                """
+            )
         }
         if view.settings.isSynchronous, view.settings.isSynchronousModeStrict, view.cluster.members.count > 1 {
             commitsWillWaitForReplica = true
             clusterReport.addFinding(
-                .notice, "synchronous_mode_strict: commits wait until the first replica has been copied")
+                .notice,
+                """
+                synchronous_mode_strict is enabled, so commits will block after the upgrade until the first \
+                replica has been reinitialized
+                """
+            )
         }
     }
 
     private mutating func checkReplicas(reinitializesManually: Bool) {
         if Set(memberReports.compactMap(\.report.oldVersion)).count > 1 {
             clusterReport.addFinding(
-                .blocking, "the members are running different major versions. Wait for the last upgrade to finish")
+                .blocking,
+                """
+                the members are running different major versions of PostgreSQL. HINT: Wait for the previous \
+                upgrade to finish.
+                """
+            )
         }
         let space = memberReports.compactMap(\.report.hasSpaceForBothClusters)
         guard !space.isEmpty, !space.contains(true) else { return }
-        let fact = "no replica has space for the old and the new cluster, so none would follow the upgraded primary"
+        let fact =
+            """
+            no replica has enough disk space for both the old and the new data directory, so the upgraded primary \
+            would have no replica
+            """
         if reinitializesManually {
-            clusterReport.addFinding(.notice, "\(fact). Run patronictl reinit on one replica after the upgrade")
+            clusterReport.addFinding(
+                .notice, "\(fact). HINT: After the upgrade, run \"patronictl reinit\" for one replica.")
         } else {
-            clusterReport.addFinding(.blocking, "\(fact). Free space on one replica, or use --manual-reinit")
+            clusterReport.addFinding(
+                .blocking, "\(fact). HINT: Free up disk space on one replica, or use --manual-reinit.")
         }
     }
 
@@ -85,8 +108,11 @@ struct MajorUpgradePrecheck {
             if others.isEmpty { continue }
             clusterReport.addFinding(
                 .notice,
-                "\(others.joined(separator: ", ")) stream\(others.count == 1 ? "s" : "") from \(name) and is no member. "
-                    + "A standby cluster has to be upgraded after this one, and copied anew")
+                """
+                \(name) has replication clients that are not cluster members: \(others.joined(separator: ", ")). \
+                HINT: After the upgrade, re-create any standby cluster from a new base backup.
+                """
+            )
         }
     }
 
@@ -99,11 +125,16 @@ struct MajorUpgradePrecheck {
                 .post, "upgrade", to: member, body: request.json,
                 within: UpgradeRequest.rehearsalTimeout + .seconds(60))
             if answer.status == 501 || answer.status == 404 {
-                return obstacle("the agent does not support upgrades. Install this release on the member")
+                return obstacle(
+                    """
+                    the agent does not support major upgrades. HINT: Install this release of patroni-swift on the \
+                    member.
+                    """
+                )
             }
             guard answer.isSuccess, let report = answer.json.flatMap(UpgradeReport.init(json:))
             else {
-                return obstacle("the agent returned status \(answer.status): \(answer.text.prefix(200))")
+                return obstacle("the agent returned HTTP status \(answer.status): \(answer.text.prefix(200))")
             }
             return report
         } catch { return obstacle("the agent is not responding: \(error)") }
@@ -119,12 +150,12 @@ struct MajorUpgradePrecheck {
             }
         }
         if !isUpgradePossible {
-            return lines + ["", "The upgrade cannot begin: see the lines marked NO. Nothing has changed."]
+            return lines + ["", "Not ready to upgrade: see the lines marked NO. Nothing was changed."]
         }
         var downtime = estimatedDowntime.map { "\($0.wholeSeconds) s" } ?? "unknown"
         if commitsWillWaitForReplica { downtime += ", plus the time of a full base backup" }
         return lines + [
-            "", "The upgrade to PostgreSQL \(targetMajorVersion) can begin. Estimated write downtime: \(downtime).",
+            "", "Ready to upgrade to PostgreSQL \(targetMajorVersion). Estimated write downtime: \(downtime).",
         ]
     }
 }

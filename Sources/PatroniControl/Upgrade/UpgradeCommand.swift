@@ -10,8 +10,9 @@ struct UpgradeCommand: ControlCommand {
     static let configuration = CommandConfiguration(
         commandName: "upgrade", abstract: "Upgrade the cluster to a new major version of PostgreSQL",
         discussion: """
-            Rehearses the upgrade on all members first, and begins only if the rehearsal succeeds. The members follow a plan in the \
-            DCS and continue if this command or an agent is interrupted. A failure before the commit point restarts the old version.
+            The upgrade starts only after a successful rehearsal (dry run) on all members. Its state is stored in \
+            the DCS, so it continues if this command or an agent is interrupted. If the upgrade fails before the \
+            switch to the new version (the commit point), the old version is restarted.
             """)
 
     @ParentCommand var patronictl: Patronictl
@@ -19,22 +20,31 @@ struct UpgradeCommand: ControlCommand {
         help: ArgumentHelp(
             "The new major version, such as 17. Optional with --continue and --abort", valueName: "version"))
     var versionText: String?
-    @Argument var clusterName: String?
+    @Argument(help: .optionalClusterName) var clusterName: String?
     @OptionGroup var group: GroupOption
     @OptionGroup var force: ForceOption
-    @Flag(name: .customLong("check"), help: "Only rehearse the upgrade. Exits with status 1 if it cannot begin")
+    @Flag(
+        name: .customLong("check"),
+        help: "Only rehearse the upgrade (dry run). Exits with status 1 if the cluster is not ready")
     var check = false
-    @Flag(name: .customLong("continue"), help: "Watch the upgrade that is under way, or try one that has failed again")
+    @Flag(name: .customLong("continue"), help: "Monitor the upgrade in progress, or retry a failed upgrade")
     var goesOn = false
-    @Flag(name: .customLong("abort"), help: "Go back to the old version, while it is still possible")
+    @Flag(
+        name: .customLong("abort"),
+        help: "Cancel the upgrade and keep the old version. Possible only before the commit point")
     var abort = false
     @Option(
         name: .customLong("bin-dir"),
-        help: "Folder of the new version's programs on all members; default: where packages have them")
+        help: "Directory of the new PostgreSQL binaries on all members (default: the standard package locations)")
     var binDir: String?
     @Flag(
         name: .customLong("manual-reinit"),
-        help: "Begin even if no replica has space for both versions. You then run reinit on one replica")
+        help:
+            """
+            Upgrade even if no replica has disk space for both versions. You must then run "patronictl reinit" \
+            for one replica
+            """
+    )
     var manualReinit = false
 
     private var version: Int? { versionText.flatMap { Int($0) } }
@@ -42,13 +52,15 @@ struct UpgradeCommand: ControlCommand {
     mutating func validate() throws {
         if goesOn || abort, version == nil, clusterName == nil { (clusterName, versionText) = (versionText, nil) }
         if [check, goesOn, abort].count(where: \.self) > 1 {
-            throw ValidationError("--check, --continue and --abort exclude each other")
+            throw ValidationError("--check, --continue and --abort are mutually exclusive options")
         }
-        if versionText == nil, !goesOn, !abort { throw ValidationError("name the new major version, such as 17") }
+        if versionText == nil, !goesOn, !abort {
+            throw ValidationError("missing target version: specify the new major version, such as 17")
+        }
         if versionText != nil, !(10...999).contains(version ?? 0) {
-            throw ValidationError("the version is a whole number such as 17")
+            throw ValidationError("invalid version \"\(versionText ?? "")\": expected a major version, such as 17")
         }
-        if let binDir, FilePath(binDir).isRelative { throw ValidationError("--bin-dir needs a whole path") }
+        if let binDir, FilePath(binDir).isRelative { throw ValidationError("--bin-dir must be an absolute path") }
     }
 
     func execute(_ session: ControlSession) async throws(ControlError) {
@@ -59,17 +71,22 @@ struct UpgradeCommand: ControlCommand {
         let last = try await monitor.readUpgradePlan()
         if abort { return try await cancel(last, monitor, session) }
         if goesOn {
-            guard let last else { throw .failed("there has been no upgrade") }
+            guard let last else { throw .failed("there is no upgrade to continue") }
             if last.isInProgress { return try await monitor.printProgressUntilFinished(last) }
             if last.step == .done {
                 session.terminal.printLine("Upgrade to PostgreSQL \(last.targetVersion): done")
                 return monitor.printAdvice(last)
             }
         } else if let last, last.isInProgress, !check {
-            throw .failed("the upgrade to PostgreSQL \(last.targetVersion) is under way: --continue watches it")
+            throw .failed(
+                """
+                an upgrade to PostgreSQL \(last.targetVersion) is already in progress
+                HINT: Run "patronictl upgrade --continue" to monitor it.
+                """
+            )
         }
         guard let version = version ?? last?.targetVersion else {
-            throw .failed("name the new major version, such as 17")
+            throw .failed("missing target version: specify the new major version, such as 17")
         }
         let request = UpgradeRequest(version: version, binDirectory: binDir ?? (goesOn ? last?.binDirectory : nil))
         session.terminal.printLine(
@@ -80,7 +97,10 @@ struct UpgradeCommand: ControlCommand {
         if check { return }
         if !force.isForced {
             try await session.terminal.requireConfirmation(
-                "Are you sure you want to bring \(view.scope) to PostgreSQL \(version)? There is no way back afterwards",
+                """
+                A completed upgrade cannot be undone. Are you sure you want to upgrade cluster \(view.scope) to \
+                PostgreSQL \(version)?
+                """,
                 else: "Aborted upgrade")
         }
         let plan = MajorUpgrade(request)
@@ -91,14 +111,17 @@ struct UpgradeCommand: ControlCommand {
     private func cancel(
         _ plan: MajorUpgrade?, _ monitor: UpgradeMonitor, _ session: ControlSession
     ) async throws(ControlError) {
-        guard let plan, plan.isInProgress else { throw .failed("no upgrade is under way") }
+        guard let plan, plan.isInProgress else { throw .failed("no upgrade is in progress") }
         if plan.hasReplacedOldDatabase {
             throw .failed(
-                "PostgreSQL \(plan.targetVersion) has taken over, and may have taken writes: there is no way back any more"
+                """
+                cannot abort the upgrade: the cluster has already switched to PostgreSQL \(plan.targetVersion) \
+                and might have accepted writes
+                """
             )
         }
         try await monitor.writeUpgradePlan(plan.advanced(to: .cancelled), replacing: plan)
         session.terminal.printLine(
-            "The upgrade is cancelled. If the primary has stopped, it restarts with the old version")
+            "The upgrade was cancelled. If the primary was stopped, it will restart with the old version.")
     }
 }

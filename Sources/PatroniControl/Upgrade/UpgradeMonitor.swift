@@ -22,7 +22,10 @@ struct UpgradeMonitor {
     /// The status to show if the cluster has no leader after the upgrade's commit point. It replaces the description of
     /// the current upgrade step.
     static let noLeaderMessage =
-        "the upgraded cluster has no leader. Restore the upgraded primary, or follow \"Failures\" in major-upgrade.md"
+        """
+        the upgraded cluster has no leader. HINT: Bring the upgraded primary back online, or see "Failures" in \
+        major-upgrade.md.
+        """
 
     func readUpgradePlan() async throws(ControlError) -> MajorUpgrade? {
         do throws(DCSError) { return try await dcs.readLatestCluster(by: session.deadline()).upgrade } catch {
@@ -33,21 +36,28 @@ struct UpgradeMonitor {
     func writeUpgradePlan(_ plan: MajorUpgrade, replacing last: MajorUpgrade?) async throws(ControlError) {
         switch await dcs.writeUpgrade(plan, over: last, by: session.deadline()) {
         case .written: return
-        case .conflict: throw .failed("the upgrade has just advanced. Check its state with --continue")
-        case .unknown(let failure): throw .failed("could not write the plan to the DCS: \(failure.explanation)")
+        case .conflict:
+            throw .failed(
+                """
+                could not write the upgrade plan to the DCS: it was changed concurrently
+                HINT: Run "patronictl upgrade --continue" to see the current state.
+                """
+            )
+        case .unknown(let failure): throw .failed("could not write the upgrade plan to the DCS: \(failure.explanation)")
         }
     }
 
     /// Prints each step until the upgrade ends or stalls. Interrupting the command does not affect the upgrade.
     func printProgressUntilFinished(_ first: MajorUpgrade) async throws(ControlError) {
-        session.terminal.printLine("The members continue without this command. Use --continue to watch again.")
+        session.terminal.printLine(
+            "The upgrade continues if you interrupt this command. Use --continue to resume monitoring.")
         var downtime = WriteDowntimeTracker(first)
         var printed: (text: String, at: Moment)?
         var leaderSeen = session.time.now
         while true {
             // The DCS might be unreachable for a while.
             if let cluster = try? await dcs.readLatestCluster(by: session.deadline()) {
-                guard let plan = cluster.upgrade else { throw .failed("the plan has been removed from the DCS") }
+                guard let plan = cluster.upgrade else { throw .failed("the upgrade plan was removed from the DCS") }
                 if plan.statusMessage != printed?.text {
                     session.terminal.printLine("\(LocalTime.timeOfDay(session.now))  \(plan.statusMessage)")
                     printed = (plan.statusMessage, session.time.now)
@@ -65,7 +75,12 @@ struct UpgradeMonitor {
                 let waited = session.time.now - (printed?.at ?? session.time.now)
                 if plan.step == .activateNewDatabase, plan.problem != nil, waited > Self.stallTimeout {
                     throw .failed(
-                        "the upgrade is stalled. Correct the cause, and it continues (--continue watches again)")
+                        """
+                        the upgrade is stalled
+                        HINT: Fix the problem shown above. The upgrade then resumes automatically. Run \
+                        "patronictl upgrade --continue" to monitor it.
+                        """
+                    )
                 }
                 if !plan.isInProgress, !downtime.isOngoing || waited > Self.writeResumptionTimeout {
                     return try reportFinalResult(plan, writesHaveResumed: !downtime.isOngoing)
@@ -77,10 +92,17 @@ struct UpgradeMonitor {
 
     private func reportFinalResult(_ plan: MajorUpgrade, writesHaveResumed: Bool) throws(ControlError) {
         printAdvice(plan)
-        if !writesHaveResumed { throw .failed("writes have not resumed. Run patronictl why") }
-        if plan.step != .done { throw .failed("the cluster keeps its old version") }
+        if !writesHaveResumed {
+            throw .failed("writes have not resumed\nHINT: Run \"patronictl why\" to find the cause.")
+        }
+        if plan.step != .done {
+            throw .failed("the upgrade did not complete, and the cluster remains on the old version")
+        }
         session.terminal.printLine(
-            "The primary is running PostgreSQL \(plan.targetVersion). Check with patronictl list that every replica is streaming."
+            """
+            The primary is running PostgreSQL \(plan.targetVersion). Run "patronictl list" to check that every \
+            replica is streaming.
+            """
         )
     }
 
@@ -118,6 +140,6 @@ struct WriteDowntimeTracker {
     mutating func finishAndDescribe(at now: Moment) -> String? {
         guard let startedAt else { return nil }
         defer { (self.startedAt, beganBeforeMonitoring) = (nil, false) }
-        return "Writes were away for \(beganBeforeMonitoring ? "at least " : "")\((now - startedAt).secondsRoundedUp) s"
+        return "Write downtime: \(beganBeforeMonitoring ? "at least " : "")\((now - startedAt).secondsRoundedUp) s"
     }
 }

@@ -12,7 +12,7 @@ struct EC2InstanceIdentity: Equatable {
     struct LookupError: Error, CustomStringConvertible {
         var reason: String
         var description: String {
-            "no tags written: the metadata service of EC2 doesn't say which instance this is: \(reason)"
+            "could not write EC2 tags: could not get the instance ID from the instance metadata service: \(reason)"
         }
     }
 
@@ -41,7 +41,7 @@ struct EC2InstanceIdentity: Equatable {
             let document = response.json
             guard response.isSuccess, let id = document?["instanceId"]?.string, let region = document?["region"]?.string
             else {
-                throw .connectionBroken("status \(response.status)")
+                throw .connectionBroken("HTTP status \(response.status)")
             }
             return Self(id: id, region: region)
         } catch { throw LookupError(reason: "\(error)") }

@@ -25,7 +25,7 @@ struct EC2TagWriter: Sendable {
                 tags: [
                     "Name": .string("spilo_\(cluster)"), "Role": .string(role), "Instance": .string(instance.id),
                 ])
-        } catch { logger.warning("not all tags of \(instance.id) and its volumes are written: \(error)") }
+        } catch { logger.warning("could not write all tags of EC2 instance \(instance.id) and its volumes: \(error)") }
     }
 
     private func createTags(on resources: [String], tags: JSONObject) async throws(Failure) {
@@ -41,7 +41,7 @@ struct EC2TagWriter: Sendable {
         var description: String {
             switch self {
             case .couldNotRunCLI(.notStarted(_, let reason)):
-                "\(reason): install Amazon's command line (Debian's package awscli)"
+                "\(reason). HINT: Install the AWS CLI (Debian package \"awscli\")."
             case .couldNotRunCLI(let error): error.description
             case .cliReturnedError(let problem): problem
             }
@@ -65,7 +65,7 @@ struct EC2TagWriter: Sendable {
             // These statuses indicate invalid arguments or missing credentials, so a retry would fail in the same way.
             let isFinal = [.exited(252), .exited(253)].contains(result.termination) || time.now + pause >= end
             if isFinal { throw .cliReturnedError(result.errorSummary) }
-            logger.info("trying again in \(pause): \(result.errorSummary)")
+            logger.info("AWS CLI command failed, retrying in \(pause): \(result.errorSummary)")
             await time.sleep(until: time.now + pause)
             pause = min(pause * 2, .seconds(30))
         }

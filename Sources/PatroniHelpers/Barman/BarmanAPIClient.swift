@@ -30,10 +30,10 @@ struct BarmanAPIClient: Sendable {
     func perform(_ operation: JSONObject, on server: String, pollingEvery pause: Duration) async -> Outcome {
         do throws(NoValidResponse) {
             let identifier = try await startOperation(operation, on: server)
-            logger.info("operation \(identifier) of \(server) has begun")
+            logger.info("started operation \(identifier) for Barman server \"\(server)\"")
             return try await waitForOutcome(of: identifier, on: server, pollingEvery: pause)
         } catch {
-            logger.error("pg-backup-api gives no useful answer: \(error)")
+            logger.error("could not get a valid response from pg-backup-api: \(error)")
             return .noValidResponse
         }
     }
@@ -77,12 +77,12 @@ struct BarmanAPIClient: Sendable {
             do throws(HTTPFailure) {
                 let response = try await http.send(request, by: time.now + .seconds(60))
                 if let value = response.json.flatMap(read) { return value }
-                lastError = "\(request.url) answered \(Self.summary(response))"
+                lastError = "\(request.url) returned HTTP status \(Self.summary(response))"
             } catch {
                 lastError = "\(error)"
                 guard request.method == .get || error.wasNotSent else { break }
             }
-            logger.warning("attempt \(attempt) of \(maximumAttempts): \(lastError)")
+            logger.warning("attempt \(attempt) of \(maximumAttempts) failed: \(lastError)")
         }
         throw NoValidResponse(description: lastError)
     }

@@ -13,30 +13,30 @@ import SystemPackage
 struct BarmanCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "patroni_barman",
-        abstract: "Asks Barman for a backup or another configuration, through pg-backup-api.",
+        abstract: "Restore a Barman backup or switch the Barman configuration, using pg-backup-api.",
         subcommands: [BarmanRecover.self, BarmanConfigSwitch.self])
 
-    @Option(name: .customLong("api-url"), help: "Where pg-backup-api answers, e.g. http://barman:7480")
+    @Option(name: .customLong("api-url"), help: "URL of pg-backup-api, such as http://barman:7480")
     var apiURL: String
 
-    @Option(name: .customLong("cert-file"), help: "Client certificate, when the API wants one")
+    @Option(name: .customLong("cert-file"), help: "TLS client certificate file, if the API requires one")
     var certFile: String?
 
-    @Option(name: .customLong("key-file"), help: "The certificate's key")
+    @Option(name: .customLong("key-file"), help: "Private key file of the client certificate")
     var keyFile: String?
 
-    @Option(name: .customLong("retry-wait"), help: "Seconds before a question is asked again")
+    @Option(name: .customLong("retry-wait"), help: "Seconds to wait before retrying a failed request")
     var retryWait = 2
 
-    @Option(name: .customLong("max-retries"), help: "How often a question is asked that has no useful answer")
+    @Option(name: .customLong("max-retries"), help: "Maximum number of attempts for each request")
     var maxRetries = 5
 
-    @Option(name: .customLong("log-file"), help: "Write messages there instead of to standard error")
+    @Option(name: .customLong("log-file"), help: "Log to this file instead of standard error")
     var logFile: String?
 
     func validate() throws {
         if (certFile == nil) != (keyFile == nil) {
-            throw ValidationError("--cert-file and --key-file belong together")
+            throw ValidationError("--cert-file and --key-file must be specified together")
         }
     }
 
@@ -67,7 +67,7 @@ struct BarmanCommand: ParsableCommand {
             logger.error("pg-backup-api at \(apiURL) is not working: \(response)")
             status = 254
         case .unreachable(let reason):
-            logger.error("pg-backup-api can't be reached: \(reason)")
+            logger.error("could not connect to pg-backup-api: \(reason)")
             status = 1
         }
         await http.shutdown()

@@ -7,10 +7,10 @@ import PatroniSupport
 /// The `config-switch` subcommand. Its options and exit statuses are the same as Patroni's (TOOL-040 to TOOL-043).
 struct BarmanConfigSwitch: HelperCommand {
     static let configuration = CommandConfiguration(
-        commandName: "config-switch", abstract: "Applies one of Barman's configuration models; for on_role_change.",
+        commandName: "config-switch", abstract: "Apply a Barman configuration model, as an on_role_change callback.",
         discussion: """
-            Exit status: 0 applied, 1 not meant for this role, 2 Barman could not apply it, 3 Barman's API gives no useful \
-            answer, 4 no model was named.
+            Exit status: 0 if the model was applied, 1 if the role does not match --switch-when, 2 if Barman could \
+            not apply the model, 3 if pg-backup-api returned no valid response, 4 if the model name is empty.
             """)
 
     enum Action: String, ExpressibleByArgument, CaseIterable { case roleChange = "on_role_change" }
@@ -34,48 +34,56 @@ struct BarmanConfigSwitch: HelperCommand {
 
     @ParentCommand var barman: BarmanCommand
 
-    @Argument(help: "What happened; the agent says so") var action: Action
-    @Argument(help: "This member's new role; the agent says so") var role: Role
-    @Argument(help: "The cluster; the agent says so") var cluster: String
+    @Argument(help: "Callback name (passed by the agent)") var action: Action
+    @Argument(help: "New role of this member (passed by the agent)") var role: Role
+    @Argument(help: "Cluster name (passed by the agent)") var cluster: String
 
-    @Option(name: .customLong("barman-server"), help: "Barman's name of the server")
+    @Option(name: .customLong("barman-server"), help: "Server name in the Barman configuration")
     var barmanServer: String
 
-    @Option(name: .customLong("barman-model"), help: "The model to apply")
+    @Option(name: .customLong("barman-model"), help: "Barman configuration model to apply")
     var barmanModel: String?
 
-    @Flag(name: .customLong("reset"), help: "Apply none: the server's own configuration counts again")
+    @Flag(name: .customLong("reset"), help: "Deactivate the active model and restore the server's own configuration")
     var reset = false
 
     /// The role changes that trigger the Barman configuration switch. The default is `promoted`. Patroni documents a
     /// default but requires the option (TOOL-082).
-    @Option(name: .customLong("switch-when"), help: "Which new roles are meant")
+    @Option(name: .customLong("switch-when"), help: "Role changes that trigger the switch")
     var switchWhen = SwitchCondition.promoted
 
     @Argument(parsing: .allUnrecognized, help: .hidden) var others: [String] = []
 
     func validate() throws {
-        if (barmanModel != nil) == reset { throw ValidationError("give either --barman-model or --reset") }
+        if (barmanModel != nil) == reset {
+            throw ValidationError("exactly one of --barman-model and --reset must be specified")
+        }
     }
 
     func execute() async -> Int32 {
         await barman.withAPI { api in
             guard switchWhen.matches(role) else {
-                api.logger.info("nothing to do for the role \(role.rawValue): --switch-when is \(switchWhen.rawValue)")
+                api.logger.info(
+                    """
+                    skipping the configuration switch: role "\(role.rawValue)" does not match \
+                    --switch-when=\(switchWhen.rawValue)
+                    """
+                )
                 return 1
             }
             if barmanModel == "" {
-                api.logger.error("--barman-model is empty")
+                api.logger.error("--barman-model must not be empty")
                 return 4
             }
             var operation: JSONObject = ["type": "config_switch"]
             if let barmanModel { operation["model_name"] = .string(barmanModel) } else { operation["reset"] = true }
             switch await api.perform(operation, on: barmanServer, pollingEvery: .seconds(5)) {
             case .done:
-                api.logger.info("Barman's configuration of \(barmanServer): \(barmanModel ?? "its own again")")
+                let change = barmanModel.map { "applied model \"\($0)\" to" } ?? "reset the configuration of"
+                api.logger.info("\(change) Barman server \"\(barmanServer)\"")
                 return 0
             case .failed:
-                api.logger.error("Barman could not change its configuration; its own log says why")
+                api.logger.error("could not switch the Barman configuration. HINT: Check the log on the Barman host.")
                 return 2
             case .noValidResponse: return 3
             }

@@ -7,24 +7,33 @@ import PatroniSupport
 /// The `recover` subcommand. Its options and exit statuses are the same as Patroni's (TOOL-037 to TOOL-039).
 struct BarmanRecover: HelperCommand {
     static let configuration = CommandConfiguration(
-        commandName: "recover", abstract: "Restores a backup into this machine's data directory.",
-        discussion: "Exit status: 0 restored, 1 Barman could not restore it, 2 Barman's API gives no useful answer.")
+        commandName: "recover", abstract: "Restore a Barman backup into the data directory on this host.",
+        discussion:
+            """
+            Exit status: 0 if the backup was restored, 1 if Barman could not restore it, 2 if pg-backup-api \
+            returned no valid response.
+            """
+    )
 
     @ParentCommand var barman: BarmanCommand
 
-    @Option(name: .customLong("barman-server"), help: "Barman's name of the server whose backup it is")
+    @Option(name: .customLong("barman-server"), help: "Server name in the Barman configuration")
     var barmanServer: String
 
-    @Option(name: .customLong("backup-id"), help: "Which backup; whatever barman recover understands")
+    @Option(name: .customLong("backup-id"), help: "Backup to restore: any ID that \"barman recover\" accepts")
     var backupID = "latest"
 
-    @Option(name: .customLong("ssh-command"), help: "How Barman's machine reaches this one, e.g. \"ssh postgres@here\"")
+    @Option(
+        name: .customLong("ssh-command"),
+        help: "SSH command that the Barman host uses to connect to this host, such as \"ssh postgres@pg1\"")
     var sshCommand: String
 
-    @Option(name: [.customLong("data-directory"), .customLong("datadir")], help: "Where it goes; the agent says so")
+    @Option(
+        name: [.customLong("data-directory"), .customLong("datadir")],
+        help: "Data directory to restore into (passed by the agent)")
     var dataDirectory: String
 
-    @Option(name: .customLong("loop-wait"), help: "Seconds between two looks at how far it is")
+    @Option(name: .customLong("loop-wait"), help: "Seconds between checks of the restore status")
     var loopWait = 10
 
     /// Accepts and ignores the additional options that the agent passes to every replica creation or bootstrap method
@@ -39,10 +48,10 @@ struct BarmanRecover: HelperCommand {
             ]
             switch await api.perform(operation, on: barmanServer, pollingEvery: .seconds(max(0, loopWait))) {
             case .done:
-                api.logger.info("the backup \(backupID) of \(barmanServer) has been restored")
+                api.logger.info("restored backup \"\(backupID)\" of Barman server \"\(barmanServer)\"")
                 return 0
             case .failed:
-                api.logger.error("Barman could not restore the backup; its own log says why")
+                api.logger.error("could not restore the backup. HINT: Check the log on the Barman host.")
                 return 1
             case .noValidResponse: return 2
             }

@@ -16,9 +16,14 @@ struct WALEBackup: Equatable {
 
         var description: String {
             switch self {
-            case .noBackup: "WAL-E has no backup"
-            case .multipleBackups(let count): "WAL-E tells of \(count) backups where one was asked for"
-            case .unreadable: "WAL-E's list of backups can't be read: size or first WAL file is missing"
+            case .noBackup: "no WAL-E backup found"
+            case .multipleBackups(let count):
+                "unexpected output from \"wal-e backup-list\": expected one backup, found \(count)"
+            case .unreadable:
+                """
+                could not parse the output of "wal-e backup-list": the backup size or the first WAL segment is \
+                missing or invalid
+                """
             }
         }
     }

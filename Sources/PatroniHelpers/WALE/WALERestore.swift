@@ -24,7 +24,7 @@ struct WALERestore {
 
     func run() async -> Int32 {
         guard FileReading.exists(FilePath(options.envdir)) else {
-            logger.error("there is no folder \(options.envdir) with WAL-E's variables")
+            logger.error("WAL-E environment directory \"\(options.envdir)\" does not exist")
             return Self.giveUpExitStatus
         }
         let list: String
@@ -32,7 +32,7 @@ struct WALERestore {
             let result = try await ProgramRun(["envdir"] + envdirArguments + ["backup-list", "--detail", "LATEST"])
                 .result(by: .distantFuture)
             guard result.isSuccess else {
-                logger.error("WAL-E can't tell its latest backup: \(result.errorSummary)")
+                logger.error("could not list WAL-E backups: \(result.errorSummary)")
                 return Self.retryExitStatus
             }
             list = result.output
@@ -46,13 +46,13 @@ struct WALERestore {
             return error == .unreadable ? Self.retryExitStatus : Self.giveUpExitStatus
         }
         guard let wal = await walBytesWritten(since: backup.startLSN) else { return Self.giveUpExitStatus }
-        let figures = "the backup has \(backup.expandedSizeInBytes) bytes, \(wal) have been written since"
+        let figures = "backup size is \(backup.expandedSizeInBytes) bytes, WAL to replay is \(wal) bytes"
         guard
             backup.isWorthRestoring(
                 walBytesToReplay: wal, thresholdMegabytes: options.thresholdMegabytes,
                 thresholdPercentage: options.thresholdPercentage)
         else {
-            logger.info("copying the leader is quicker: \(figures)")
+            logger.info("skipping the WAL-E restore because the WAL to replay reaches a threshold: \(figures)")
             return Self.giveUpExitStatus
         }
         logger.info("restoring from WAL-E: \(figures)")
@@ -71,10 +71,12 @@ struct WALERestore {
                 let rows = try await connection.query(Self.lsnQuery, by: time.now + .seconds(30))
                 await connection.close()
                 if let position = rows.first?.lsn("position") { return position.number - start.number }
-                logger.warning("the leader does not know its own position in the WAL")
-            } catch { logger.warning("the leader does not tell its position: \(error)") }
+                logger.warning("could not get the leader's current LSN: the query returned no value")
+            } catch { logger.warning("could not get the leader's current LSN: \(error)") }
         }
-        if options.worksWithoutLeader.isOn { logger.info("restoring all the same: --no_leader") }
+        if options.worksWithoutLeader.isOn {
+            logger.info("continuing without the leader's LSN because --no_leader is set")
+        }
         return options.worksWithoutLeader.isOn ? 0 : nil
     }
 
@@ -99,7 +101,7 @@ struct WALERestore {
             return Self.retryExitStatus
         }
         guard status == 0 else {
-            logger.error("WAL-E could not fetch the backup: exit status \(status)")
+            logger.error("could not fetch the backup: WAL-E exited with status \(status)")
             return status
         }
         do throws(FileError) { try replaceDanglingWALSymlink() } catch {

@@ -11,31 +11,37 @@ import PatroniSupport
 struct WALERestoreCommand: HelperCommand {
     static let configuration = CommandConfiguration(
         commandName: "patroni_wale_restore",
-        abstract: "Creates a replica from the latest WAL-E backup, unless the leader has written too much since.",
+        abstract: "Create a replica from the latest WAL-E backup, unless there is too much WAL to replay.",
         discussion: """
-            Exit status: 0 restored, 1 WAL-E does not answer: try again later, 2 another way is better, else WAL-E's own.
+            Exit status: 0 if the backup was restored, 1 if WAL-E failed and can be retried, 2 if another replica \
+            creation method should be used. If "wal-e backup-fetch" fails, its exit status is returned.
             """)
 
-    @Option(name: .customLong("scope"), help: "The cluster; the agent says so") var scope: String
-    @Option(name: .customLong("role"), help: "The agent says so; not needed") var role: String?
-    @Option(name: .customLong("datadir"), help: "Where the replica goes; the agent says so") var datadir: String
-    @Option(name: .customLong("connstring"), help: "How to reach the leader; empty: there is none") var connstring:
+    @Option(name: .customLong("scope"), help: "Cluster name (passed by the agent)") var scope: String
+    @Option(name: .customLong("role"), help: "Ignored (passed by the agent)") var role: String?
+    @Option(name: .customLong("datadir"), help: "Data directory to restore into (passed by the agent)") var datadir:
         String
-    @Option(name: .customLong("retries"), help: "How often WAL-E and the leader are asked again") var retries = 1
-    @Option(name: .customLong("envdir"), help: "The folder with WAL-E's variables, for envdir") var envdir: String
+    @Option(name: .customLong("connstring"), help: "Connection string of the leader, or empty if there is no leader")
+    var connstring: String
+    @Option(name: .customLong("retries"), help: "Number of retries if WAL-E or the query on the leader fails")
+    var retries = 1
+    @Option(name: .customLong("envdir"), help: "Directory with the WAL-E environment variables, in envdir format")
+    var envdir: String
 
     @Option(
-        name: .customLong("threshold_megabytes"), help: "Copy the leader when it has written as much since the backup")
+        name: .customLong("threshold_megabytes"),
+        help: "Skip the restore if the WAL written since the backup reaches this size, in MB")
     var thresholdMegabytes = 10240
 
     @Option(
         name: .customLong("threshold_backup_size_percentage"),
-        help: "The same, in percent of the backup's size")
+        help: "Skip the restore if the WAL written since the backup reaches this percentage of the backup size")
     var thresholdPercentage = 30
 
-    @Option(name: .customLong("use_iam"), help: "1: log in to S3 as the EC2 instance") var usesInstanceProfile =
+    @Option(name: .customLong("use_iam"), help: "If 1, authenticate to S3 with the EC2 instance profile")
+    var usesInstanceProfile =
         BooleanOption()
-    @Option(name: .customLong("no_leader"), help: "1: restore although the leader can't be reached")
+    @Option(name: .customLong("no_leader"), help: "If 1, restore even if the leader is unreachable")
     var worksWithoutLeader = BooleanOption()
 
     /// A Boolean option. It accepts 1 and 0, as in Patroni, and values such as `true` and `on` that come from YAML.
@@ -50,7 +56,7 @@ struct WALERestoreCommand: HelperCommand {
     }
 
     func validate() throws {
-        if retries < 0 { throw ValidationError("--retries can't be less than 0") }
+        if retries < 0 { throw ValidationError("--retries must not be negative") }
     }
 
     func execute() async -> Int32 {
