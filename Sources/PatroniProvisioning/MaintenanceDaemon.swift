@@ -73,11 +73,13 @@ struct MaintenanceDaemon {
             if node.role != .witness || CertificateAuthority(host: host).hasPrivateKey {
                 try OwnedFile.write(marker, "", for: .owner)
                 try await certificates.renew()
-                log.info("renewed this machine's certificates")
+                log.info("renewed this node's certificates")
             } else if certificates.earliestExpiry <= host.time.wallTime {
                 throw NodeError(
-                    "the certificate of this witness is missing or has expired; if the clock is correct, remove the "
-                        + "witness from the cluster and join it again")
+                    """
+                    the certificate of this witness is missing or has expired. HINT: If the system clock is correct, \
+                    remove the witness from the cluster and join it again.
+                    """)
             }
         }
         guard FileReading.exists(marker) else { return }
@@ -100,10 +102,10 @@ struct MaintenanceDaemon {
     }
 
     private mutating func maintainEtcd(_ admin: EtcdAdmin) async {
-        var report = EtcdReport(at: host.time.wallTime, summary: "etcd: no member answers \(node.name).")
+        var report = EtcdReport(at: host.time.wallTime, summary: "etcd: no member is reachable from \(node.name).")
         let etcdStatus: EtcdClusterStatus
         do throws(NodeError) { etcdStatus = try await admin.clusterStatus() } catch {
-            report.problems = ["\(error). Look at patroni-etcd on each machine."]
+            report.problems = ["\(error). HINT: Check patroni-etcd.service on each node."]
             publish(report)
             return publishMetrics(nil)
         }

@@ -16,12 +16,12 @@ struct MaintenanceMetrics: Sendable {
 
     var prometheusText: String {
         var text = gauge(
-            "maintenance_last_run_timestamp_seconds", "When patroni-care last updated these metrics.",
+            "maintenance_last_run_timestamp_seconds", "Time when patroni-care last updated these metrics.",
             [("", updatedAt.secondsSince1970)])
         text += gauge(
             "maintenance_failing_jobs", "Number of failing patroni-care jobs.", [("", Int64(failingJobCount))])
         text += gauge(
-            "certificate_expiry_timestamp_seconds", "When the first of a node's certificates expires.",
+            "certificate_expiry_timestamp_seconds", "Earliest expiry time of a node's certificates.",
             certificateExpiryByNode.sorted { $0.key < $1.key }.map {
                 (",node=\"\($0.key)\"", $0.value.secondsSince1970)
             })

@@ -8,7 +8,7 @@ import SystemPackage
 struct EtcdCommand: NodeCommand {
     static let configuration = CommandConfiguration(
         commandName: "patroni etcd",
-        abstract: "Save or restore a snapshot of the etcd cluster that patroni init has set up.",
+        abstract: "Save or restore a snapshot of the etcd cluster created by \"patroni init\".",
         subcommands: [EtcdSnapshotCommand.self, EtcdRestoreCommand.self, EtcdStartCheckCommand.self])
 
     func execute() async throws(NodeError) {
@@ -17,10 +17,15 @@ struct EtcdCommand: NodeCommand {
 
     fileprivate static func requireEtcdMember(on host: Host) throws(NodeError) -> NodeRecord {
         let node = try NodeRecord.require(host.layout)
-        guard node.runsEtcd else { throw NodeError("cluster \"\(node.scope)\" uses an external DCS") }
+        guard node.runsEtcd else {
+            throw NodeError("cannot manage etcd snapshots: cluster \"\(node.scope)\" uses an external DCS")
+        }
         guard node.stage == .fullMember else {
             throw NodeError(
-                "this node is not a full member\nHINT: Complete \"patroni init\", \"join\" or \"leave\" first.")
+                """
+                a setup or leave operation on this node is unfinished
+                HINT: Run the interrupted "patroni init", "patroni join" or "patroni leave" command again.
+                """)
         }
         return node
     }
@@ -52,7 +57,7 @@ struct EtcdRestoreCommand: NodeCommand {
         help: "The snapshot file.", completion: .file(),
         transform: {
             guard let path = FileReading.realPath(FilePath($0)) else {
-                throw ValidationError("the file does not exist")
+                throw ValidationError("the snapshot file does not exist")
             }
             return path
         })
@@ -60,7 +65,7 @@ struct EtcdRestoreCommand: NodeCommand {
 
     @Option(
         name: .customLong("attempt"),
-        help: "To restore the same file again, specify a new number, the same on every node.")
+        help: "Attempt number. To restore the same file again, use a new number, the same on every node.")
     var attempt = 1
 
     @Flag(
@@ -70,7 +75,7 @@ struct EtcdRestoreCommand: NodeCommand {
 
     @Flag(
         name: .customLong("force"),
-        help: "Continue even if no primary is running and some agents do not respond. This can lose commits.")
+        help: "Continue even if no primary is running and some agents are not responding. This can cause data loss.")
     var force = false
 
     @Flag(name: [.customLong("yes"), .customShort("y")], help: "Do not prompt for confirmation.")
@@ -88,9 +93,11 @@ struct EtcdRestoreCommand: NodeCommand {
                     try await restore.rehearse(in: scratch, force: force)
                 }
                 host.printLine(
-                    "This stops etcd on \(node.name) and replaces its data with the snapshot. All changes since the "
-                        + "snapshot are reverted, including those to the dynamic configuration.\n"
-                        + "The etcd voters are \(restore.voterAddresses.joinedAsList("and")).")
+                    """
+                    This command stops etcd on \(node.name) and replaces its data with the snapshot. All DCS changes \
+                    since the snapshot are lost, including changes to the dynamic configuration.
+                    Voting etcd members: \(restore.voterAddresses.joined(separator: ", "))
+                    """)
                 try await host.confirm(unless: yes)
                 try await stopEtcdAndReplaceData(using: restore, on: host)
             }
@@ -100,19 +107,26 @@ struct EtcdRestoreCommand: NodeCommand {
                 "Restore \(restore.id) is complete on \(node.name). "
                     + (await restore.waitForQuorum()
                         ? "The restored etcd cluster has quorum."
-                        : "This member does not have quorum yet. If most nodes are already restored, check "
-                            + "\"journalctl -u patroni-etcd\"."))
+                        : """
+                        The restored etcd cluster does not have quorum yet. If a majority of the nodes is already \
+                        restored, check "journalctl -u patroni-etcd".
+                        """))
             if others.isEmpty { return }
             host.printLine(
-                "Unless you have done so, run the same command with the same file on \(others.joinedAsList("and")). It must print "
-                    + "the same restore ID. Do not restart any agent until \"patronictl list\" shows a leader.")
+                """
+                If you have not already done so, run the same command with the same file on \
+                \(others.joinedAsList("and")). It must print the same restore ID. Do not restart any agent until \
+                "patronictl list" shows a leader.
+                """)
         }
     }
 
     private func stopEtcdAndReplaceData(using restore: EtcdRestore, on host: Host) async throws(NodeError) {
         try await host.services.stop(Services.etcd)
         do throws(NodeError) {
-            if let kept = try await restore.replaceData() { host.printLine("The previous data is kept in \(kept).") }
+            if let kept = try await restore.replaceData() {
+                host.printLine("The previous etcd data was moved to \"\(kept)\".")
+            }
         } catch {
             // Try to start etcd again after the failed restore. This is safe because the systemd unit refuses to start
             // etcd unless the previous data is still in place.
@@ -124,7 +138,7 @@ struct EtcdRestoreCommand: NodeCommand {
 
 struct EtcdStartCheckCommand: NodeCommand {
     static let configuration = CommandConfiguration(
-        commandName: "check-start", abstract: "Check that etcd can be started; patroni-etcd.service runs this.",
+        commandName: "check-start", abstract: "Check that etcd can be started safely. Used by patroni-etcd.service.",
         shouldDisplay: false)
 
     func execute() async throws(NodeError) {
@@ -134,7 +148,8 @@ struct EtcdStartCheckCommand: NodeCommand {
 
     static func requireSafeToStart(_ layout: NodeLayout, installedVersion: String?) throws(NodeError) {
         if try RestoreJournal.read(layout).isReplacingData {
-            throw NodeError("a snapshot restore was interrupted\nHINT: Run \"patroni etcd restore\" again.")
+            throw NodeError(
+                "cannot start etcd: a snapshot restore was interrupted\nHINT: Run \"patroni etcd restore\" again.")
         }
         // Refuse to start if the etcd data has been lost. With an empty data directory, etcd would bootstrap a second
         // cluster, or join a restored cluster under its old member ID.
@@ -142,8 +157,11 @@ struct EtcdStartCheckCommand: NodeCommand {
             OwnedFile.isEmptyOrMissing(layout.etcdDataDirectory.appending("member/wal"))
         {
             throw NodeError(
-                "cannot start etcd: its data in \"\(layout.etcdDataDirectory)\" has been lost\nHINT: If etcd has quorum, remove "
-                    + "this node and join it again. Otherwise run \"patroni etcd restore\" on every node.")
+                """
+                cannot start etcd: its data in "\(layout.etcdDataDirectory)" is missing
+                HINT: If the other etcd members have quorum, remove this node from the cluster and join it again. \
+                Otherwise, run "patroni etcd restore" on every node.
+                """)
         }
         // Downgrades are not checked here, because etcd itself determines whether its data allows one.
         guard let installedVersion, let path = EtcdUpgradePath.readSaved(in: layout),
@@ -151,7 +169,10 @@ struct EtcdStartCheckCommand: NodeCommand {
             let obstacle = path.blocker(toStarting: installedVersion)
         else { return }
         throw NodeError(
-            "cannot start etcd \(installedVersion) on the data of etcd \(path.localVersion)\nHINT: \(obstacle) If the versions in "
-                + "\"\(EtcdUpgradePath.versionsFile(layout))\" are out of date, delete that file.")
+            """
+            cannot start etcd \(installedVersion) with data written by etcd \(path.localVersion)
+            HINT: \(obstacle) If the versions in "\(EtcdUpgradePath.versionsFile(layout))" are out of date, delete \
+            that file.
+            """)
     }
 }

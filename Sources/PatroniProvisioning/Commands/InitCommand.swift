@@ -10,67 +10,91 @@ import SystemPackage
 
 struct InitCommand: NodeCommand {
     static let configuration = CommandConfiguration(
-        commandName: "patroni init", abstract: "Begin a cluster on this machine.",
+        commandName: "patroni init", abstract: "Create a new cluster with this node as the primary.",
         discussion: """
-            Makes certificates, passwords, a member of etcd, a database and /etc/patroni/patroni.yml, starts the \
-            services, and prints the command for further machines. It says what it will do and asks first. When it is \
-            interrupted, repeat it.
+            Creates certificates, passwords, an etcd member, a PostgreSQL data directory and /etc/patroni/patroni.yml, \
+            starts the services, and prints the command that adds more nodes. Shows the plan and prompts for \
+            confirmation first. If the command is interrupted, run it again to resume.
             """)
 
-    @Argument(help: "The cluster's name.")
+    @Argument(help: "Name of the new cluster.")
     var cluster: String
 
     @OptionGroup var options: NodeOptions
 
     @Flag(
         name: .customLong("adopt"),
-        help: "Make the PostgreSQL server that runs here the first member; it is restarted once.")
+        help: "Use the PostgreSQL server running on this node as the first member. The server is restarted once.")
     var adopt = false
 
     @Flag(
         name: .customLong("accept-data-loss"),
-        help: "With --adopt, continue although unlogged tables and sequences are reset.")
+        help: "With --adopt, continue even though unlogged tables and sequences will be reset.")
     var acceptDataLoss = false
 
     @Flag(
         name: .customLong("synchronous"),
-        help: "Commits wait for a standby once there is one: a failover loses none, and takes seconds.")
+        help: """
+            Use synchronous replication. Commits wait for a standby if one is available. A failover takes seconds and \
+            loses no acknowledged commit.
+            """)
     var synchronous = false
 
+    @Flag(
+        name: .customLong("asynchronous"),
+        help: """
+            Use asynchronous replication. Commits do not wait, but a failover takes longer and can lose the latest \
+            commits. This is the default with --yes or without a terminal. Otherwise, init prompts for the mode.
+            """)
+    var asynchronous = false
+
     @Option(
-        name: .customLong("locale"), help: "The new database's locale; every machine has to have it. (default: C.UTF-8)"
+        name: .customLong("locale"),
+        help: "Locale of the new database. It must be installed on every node. (default: C.UTF-8)"
     )
     var locale: String?
 
     @Option(
         name: .customLong("etcd"),
-        help: "Use this etcd: [https://]HOST:PORT,… Its login and certificates come from PATRONI_ETCD3_*.")
+        help: """
+            Use an existing etcd cluster at [https://]HOST:PORT[,...]. Credentials and certificates are read from the \
+            PATRONI_ETCD3_* environment variables.
+            """)
     var etcd: String?
 
     @Option(
         name: .customLong("consul"),
-        help: "Use this Consul agent: [https://]HOST:PORT. Its token and certificates come from PATRONI_CONSUL_*.")
+        help: """
+            Use an existing Consul agent at [https://]HOST:PORT. The token and certificates are read from the \
+            PATRONI_CONSUL_* environment variables.
+            """)
     var consul: String?
 
     @Option(
         name: .customLong("zookeeper"),
-        help: "Use this ZooKeeper: HOST:PORT,… Further settings come from PATRONI_ZOOKEEPER_*.")
+        help: """
+            Use an existing ZooKeeper ensemble at HOST:PORT[,...]. Other settings are read from the \
+            PATRONI_ZOOKEEPER_* environment variables.
+            """)
     var zookeeper: String?
 
-    @Flag(name: [.customLong("yes"), .customShort("y")], help: "Don't ask.")
+    @Flag(
+        name: [.customLong("yes"), .customShort("y")],
+        help: "Do not prompt for the replication mode or for confirmation.")
     var yes = false
 
     func validate() throws {
         if [etcd, consul, zookeeper].count(where: { $0 != nil }) > 1 {
-            throw ValidationError("--etcd, --consul and --zookeeper exclude each other")
+            throw ValidationError("only one of --etcd, --consul and --zookeeper can be specified")
         }
+        if synchronous, asynchronous { throw ValidationError("--synchronous cannot be used with --asynchronous") }
         if adopt, locale != nil || options.dataDir != nil || options.binDir != nil {
-            throw ValidationError("with --adopt the running server decides on --locale, --data-dir and --bin-dir")
+            throw ValidationError("--adopt cannot be used with --locale, --data-dir or --bin-dir")
         }
     }
 
     func execute() async throws(NodeError) {
-        try NodeRecord.validateName(cluster, describedAs: "the cluster's name")
+        try NodeRecord.validateName(cluster, describedAs: "cluster name")
         let dcs = try externalDCSSettings(variables: ProcessEnvironment.read())
         try await Host.withExclusiveAccess { host throws(NodeError) in
             try await host.services.requireSystemdUnitsInstalled()
@@ -114,7 +138,7 @@ struct InitCommand: NodeCommand {
         let tls = usesClusterCA ? "sslmode=verify-ca sslrootcert=\(layout.caCertificate)" : "sslmode=require"
         return """
 
-            To connect on this node, and to show the cluster's status:
+            To connect from this node and to show the cluster status:
 
                 runuser -u postgres -- psql -p \(port)
                 patronictl list
@@ -139,7 +163,7 @@ struct InitCommand: NodeCommand {
         let hosts = servers.map { String($0.trimmingPrefix("https://").trimmingPrefix("http://").prefix { $0 != "/" }) }
         guard let first = hosts.first, name != "consul" || hosts.count == 1,
             hosts.allSatisfy({ Endpoint.splitHostAndPort($0, defaultPort: 1) != nil })
-        else { throw NodeError("\(text) names no server of the store: write HOST:PORT, as --help shows") }
+        else { throw NodeError("invalid DCS address \"\(text)\": expected HOST:PORT (see \"patroni init --help\")") }
         var section: JSONObject = name == "consul" ? ["host": .string(first)] : ["hosts": JSON(strings: hosts)]
         if isTLS {
             section.apply(
@@ -153,6 +177,14 @@ struct InitCommand: NodeCommand {
         var tree: JSONObject = [name: extras[name] ?? [:]]
         tree.apply(patch: [name: .object(section), "namespace": extras["namespace"] ?? .null])
         return tree
+    }
+
+    /// Returns the replication mode of the new cluster. Prompts for it if the command is interactive and no option
+    /// specifies the mode.
+    func replicationMode(on host: Host) async throws(NodeError) -> InitialReplicationMode {
+        if synchronous { return .synchronous }
+        if asynchronous || yes || !host.isInteractive { return .asynchronous }
+        return try await InitialReplicationMode.prompt(on: host)
     }
 
     private func planSetup(on host: Host, externalDCS dcs: JSONObject?) async throws(NodeError) -> (
@@ -187,7 +219,11 @@ struct InitCommand: NodeCommand {
         if let locale,
             try await !host.tools.run(["env", "LC_ALL=\(locale)", "sh", "-c", "locale 2>&1"]).hasPrefix("LANG")
         {
-            throw NodeError("this machine has no locale \(locale): locale -a lists those that it has")
+            throw NodeError(
+                """
+                locale "\(locale)" is not installed on this node
+                HINT: Run "locale -a" to list the installed locales.
+                """)
         }
         let passwords = MemberConfigurationBuilder.Passwords(
             superuser: try await host.tools.randomSecret(), replication: try await host.tools.randomSecret(),
@@ -196,11 +232,16 @@ struct InitCommand: NodeCommand {
             .firstMemberConfiguration(scope: cluster, database, passwords, dcs: dcs, locale: locale ?? "C.UTF-8")
         adoption?.apply(to: &plan.settings)
         PostgresTLSPolicy(layout: host.layout).apply(to: &plan.settings, isAdopted: adopt)
-        plan.settings.set(.bool(synchronous), at: ["bootstrap", "dcs", "synchronous_mode"])
-        var changes = try adoption?.settings.verifyPreserved(in: plan.settings) ?? []
+        let mode = try await replicationMode(on: host)
+        plan.settings.set(.bool(mode == .synchronous), at: ["bootstrap", "dcs", "synchronous_mode"])
+        var changes = ["use \(mode.rawValue) replication"]
+        changes += try adoption?.settings.verifyPreserved(in: plan.settings) ?? []
         for cluster in await DebianClusterRegistry(host: host).clusters(owning: database.dataDirectory) {
             changes.append(
-                "unregister Debian's cluster \(cluster.version)/\(cluster.name), so that apt cannot delete the data")
+                """
+                unregister the Debian cluster \(cluster.version)/\(cluster.name), so that purging its package does not \
+                delete the data directory
+                """)
         }
         try await preflight.check(node, &plan)
         if let dcs { try await requireUnusedClusterName(inDCS: dcs, from: host) }
@@ -214,15 +255,21 @@ struct InitCommand: NodeCommand {
             let file = dcs.value(at: path[...])?.string ?? ""
             guard FilePath(file).isAbsolute, try await host.toolsAsPostgresUser.succeeds(["test", "-r", file]) else {
                 throw NodeError(
-                    "\(path.joined(separator: ".")): \(file) has to be an absolute path that postgres can read")
+                    """
+                    invalid value "\(file)" for setting "\(path.joined(separator: "."))": expected the absolute path \
+                    of a file that user "postgres" can read
+                    """)
             }
         }
         var settings = dcs
         settings["scope"] = .string(cluster)
         guard try await LocalMember(settings, time: host.time).cluster().isEmpty else {
             throw NodeError(
-                "the store knows a cluster \(cluster) already: choose another name, or join that one; patronictl "
-                    + "remove forgets one that is gone")
+                """
+                cluster "\(cluster)" already exists in the DCS
+                HINT: Choose another name, or join the existing cluster. If that cluster is no longer in use, delete \
+                it from the DCS with "patronictl remove".
+                """)
         }
     }
 }

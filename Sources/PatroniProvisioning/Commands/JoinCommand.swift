@@ -8,33 +8,39 @@ import SystemPackage
 
 struct JoinCommand: NodeCommand {
     static let configuration = CommandConfiguration(
-        commandName: "patroni join", abstract: "Make this machine a member of a cluster that patroni init has begun.",
+        commandName: "patroni join", abstract: "Add this node to a cluster created by \"patroni init\".",
         discussion: """
-            Gets certificates and passwords from the machine that made the token, joins etcd, copies the database, and \
-            ends when it streams. When it is interrupted, repeat it.
+            Fetches certificates and passwords from the node that issued the token, joins etcd, takes a base backup, \
+            and exits when the new replica is streaming. If the command is interrupted, run it again to resume.
             """)
 
-    @Argument(help: "The machine that made the token.")
+    @Argument(help: ArgumentHelp("IP address or host name of the node that issued the token.", valueName: "node"))
     var machine: String
 
-    @Option(name: .customLong("token"), help: "As patroni init or patroni token has printed it.")
+    @Option(name: .customLong("token"), help: "Join token, as printed by \"patroni init\" or \"patroni token\".")
     var token: String?
 
     @Option(
-        name: .customLong("token-file"), help: "A file with the token, which keeps it out of the list of processes.",
+        name: .customLong("token-file"),
+        help: "Read the join token from this file, so that it does not appear in the process list.",
         completion: .file(),
         transform: { try FileReading.text(FilePath($0), limit: 4096) })
     var tokenFile: String?
 
-    @Flag(name: .customLong("witness"), help: "Run etcd only: the third machine beside two database servers.")
+    @Flag(
+        name: .customLong("witness"),
+        help: "Run only etcd, without PostgreSQL. A witness provides etcd quorum for a cluster with two database nodes."
+    )
     var witness = false
 
     @OptionGroup var options: NodeOptions
 
     func validate() throws {
-        if (token == nil) == (tokenFile == nil) { throw ValidationError("give either --token or --token-file") }
+        if (token == nil) == (tokenFile == nil) {
+            throw ValidationError("specify exactly one of --token and --token-file")
+        }
         if witness, options.port != nil || options.dataDir != nil || options.binDir != nil {
-            throw ValidationError("a witness runs no PostgreSQL, so it has no --port, --data-dir or --bin-dir")
+            throw ValidationError("--witness cannot be used with --port, --data-dir or --bin-dir")
         }
     }
 
@@ -44,7 +50,9 @@ struct JoinCommand: NodeCommand {
             !name.contains("/")
         else {
             throw NodeError(
-                "\(machine) is no address: give the IP address or host name that stands before --token")
+                """
+                invalid address "\(machine)": expected the IP address or host name of the node that issued the token
+                """)
         }
         try await Host.withExclusiveAccess { host throws(NodeError) in
             try await host.services.requireSystemdUnitsInstalled()
@@ -67,21 +75,22 @@ struct JoinCommand: NodeCommand {
                 setup = SetupProcedure(host: host, node: new)
             }
             let joined = try await setup.run()
-            host.printLine("\(joined.name) is a \(witness ? "witness" : "member") of \(joined.scope).")
+            host.printLine(
+                "Node \"\(joined.name)\" has joined cluster \"\(joined.scope)\"\(witness ? " as a witness" : "").")
             let voters = joined.runsEtcd ? try? await EtcdAdmin(host, joined).clusterStatus().voters.count : nil
             if let advice = voters.flatMap(EtcdClusterStatus.voterCountWarning(voters:)) { host.printLine(advice) }
         }
     }
 
     private func planSetup(on host: Host, from bundle: JoinBundle) async throws(NodeError) -> NodeRecord {
-        try NodeRecord.validateName(bundle.scope, describedAs: "the cluster's name")
+        try NodeRecord.validateName(bundle.scope, describedAs: "cluster name")
         let address = try LocalAddresses.current.chooseAddress(
             specified: options.address, seenByJoinService: bundle.clientAddress)
         var new = NodeRecord(
             scope: bundle.scope, name: try options.memberName(), address: address,
             role: witness ? .witness : .joinedDatabaseNode, runsEtcd: !bundle.etcdMembers.isEmpty, stage: .fullMember)
         if witness, !new.runsEtcd {
-            throw NodeError("\(new.scope) uses a store that is not its own, and needs no witness")
+            throw NodeError("cannot add a witness: cluster \"\(new.scope)\" uses an external DCS")
         }
         let etcdStatus = EtcdClusterStatus(members: bundle.etcdMembers)
         if let obstacle = etcdStatus.blocker(toAdding: new.name, at: address, hasData: false) {
@@ -92,8 +101,11 @@ struct JoinCommand: NodeCommand {
             MemberName($0).slotName == MemberName(new.name).slotName
         }) {
             throw NodeError(
-                "\(new.scope) has a member \(conflictingName)\nHINT: Choose another --name. If that node has just failed or left, "
-                    + "repeat this command when its key has expired, after at most the cluster's ttl.")
+                """
+                cluster "\(new.scope)" already has a member named "\(conflictingName)"
+                HINT: Choose another name with --name. If that member has just failed or left, wait for its DCS key to \
+                expire (at most ttl seconds) and run this command again.
+                """)
         }
         let preflight = SetupPreflight(host: host)
         var plan = SetupPlan()
@@ -120,7 +132,10 @@ struct JoinCommand: NodeCommand {
                 await !SetupPreflight.isListening(port, at: peer)
             else { continue }
             host.printLine(
-                "WARNING: could not connect to \(text) (\(section)). Open that port between all database nodes.")
+                """
+                WARNING: could not connect to \(section == "restapi" ? "the REST API" : "PostgreSQL") at \(text)
+                HINT: Open that port between all database nodes.
+                """)
         }
         new.stage = .settingUp(plan)
         return new

@@ -6,24 +6,29 @@ import PatroniSupport
 
 struct LeaveCommand: NodeCommand {
     static let configuration = CommandConfiguration(
-        commandName: "patroni leave", abstract: "Take this machine out of its cluster and out of etcd.",
+        commandName: "patroni leave", abstract: "Remove this node from its cluster and from etcd.",
         discussion: """
-            A primary hands over first. It refuses where the other machines could not go on. PostgreSQL's data stay. It \
-            also undoes an init or join that has not ended.
+            If this node is the primary, a switchover is performed first. The command fails if etcd would lose quorum \
+            or no database node would remain. The PostgreSQL data directory is kept. Also use this command to cancel \
+            an unfinished "patroni init" or "patroni join".
             """)
 
     @Flag(
         name: .customLong("force"),
-        help: "Don't ask or tell the cluster: for its last machine, and for one that was removed already.")
+        help: """
+            Leave without contacting the other nodes. Use this on the last node of a cluster, or on a node that has \
+            already been removed.
+            """)
     var force = false
 
-    @Flag(name: [.customLong("yes"), .customShort("y")], help: "Don't ask the operator.")
+    @Flag(name: [.customLong("yes"), .customShort("y")], help: "Do not prompt for confirmation.")
     var yes = false
 
     func execute() async throws(NodeError) {
         try await Host.withExclusiveAccess { host throws(NodeError) in
             guard let node = try NodeRecord.read(host.layout) else {
-                return host.printLine("This machine belongs to no cluster that patroni init has made: nothing to do.")
+                return host.printLine(
+                    "Nothing to do: this node was not set up by \"patroni init\" or \"patroni join\".")
             }
             var departure = LeaveProcedure(host: host, node: node)
             // A replacement might already use this node's name and address, so a removed node must not contact the
@@ -31,9 +36,14 @@ struct LeaveCommand: NodeCommand {
             let isRemoved = await NodeMembership(host: host, node: node).isRemoved()
             if !force, !isRemoved { try await departure.requireClusterCanContinue() }
             host.printLine(
-                "\(node.name) leaves \(node.scope): its services stop, and its certificates and its copy of etcd "
-                    + "are deleted."
-                    + (force && !isRemoved ? " Other machines count on it until patroni remove is run there." : ""))
+                """
+                Node "\(node.name)" will leave cluster "\(node.scope)". Its services will be stopped, and its \
+                certificates and local etcd data will be deleted.
+                """)
+            if force, !isRemoved, node.runsEtcd {
+                host.printLine(
+                    "Any other nodes keep this node in etcd until you run \"patroni remove\" on one of them.")
+            }
             try await host.confirm(unless: yes)
             try await departure.run(withoutContactingCluster: force || isRemoved)
         }
@@ -42,10 +52,10 @@ struct LeaveCommand: NodeCommand {
 
 struct RemoveCommand: NodeCommand {
     static let configuration = CommandConfiguration(
-        commandName: "patroni remove", abstract: "Take machines that are gone for good out of the cluster's etcd.",
-        discussion: "Run it on a machine that is still there. Then a new one joins as any other.")
+        commandName: "patroni remove", abstract: "Remove permanently lost nodes from the cluster's etcd.",
+        discussion: "Run this command on a surviving node. You can then add a replacement with \"patroni join\".")
 
-    @Argument(help: "Their names or addresses.")
+    @Argument(help: ArgumentHelp("Names or IP addresses of the nodes to remove.", valueName: "nodes"))
     var machines: [String]
 
     @Flag(
@@ -72,10 +82,14 @@ struct RemoveCommand: NodeCommand {
             let node = try NodeRecord.require(host.layout)
             guard node.runsEtcd else {
                 return host.printLine(
-                    "Nothing to do: the store is not the cluster's own, and a dead member's key ends by itself.")
+                    """
+                    Nothing to do: the cluster uses an external DCS, in which the key of a failed member expires \
+                    automatically.
+                    """)
             }
             if machines.contains(node.name) || machines.contains(node.address) {
-                throw NodeError("\(node.name) is this machine: patroni leave takes it out")
+                throw NodeError(
+                    "cannot remove \"\(node.name)\": it is the local node\nHINT: Run \"patroni leave\" instead.")
             }
             try await NodeMembership(host: host, node: node).requireNotRemoved()
             let admin = try EtcdAdmin(host, node)
@@ -99,9 +113,14 @@ struct RemoveCommand: NodeCommand {
                     etcdStatus, acceptsDataLoss: acceptDataLoss, skipsPrompt: yes)
             }
             let members = try await removal.membersToRemove(in: etcdStatus)
-            if members.isEmpty { return host.printLine("Nothing to do: etcd has no such member any more.") }
+            if members.isEmpty {
+                return host.printLine("Nothing to do: the specified nodes have already been removed from etcd.")
+            }
             host.printLine(
-                "\(members.map(\.displayName).joinedAsList("and")) will be removed from etcd, and can only come back by a new join."
+                """
+                \(members.map(\.displayName).joinedAsList("and")) will be removed from etcd. A removed node can be \
+                added again only with "patroni join".
+                """
             )
             await removal.warnOfEarlierReleases(
                 members.filter { !$0.isLearner }.map(\.name), etcd: try admin.healthyVoterURL(in: etcdStatus))

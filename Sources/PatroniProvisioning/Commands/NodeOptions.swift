@@ -6,33 +6,39 @@ import PatroniPlatform
 import SystemPackage
 
 struct NodeOptions: ParsableArguments {
-    @Option(name: .customLong("name"), help: "This member's name. (default: the host name, up to its first dot)")
+    @Option(name: .customLong("name"), help: "Name of this member. (default: the short host name)")
     var name: String?
 
     @Option(
         name: .customLong("address"),
-        help: "The IP address at which the other machines reach this one; needed when that is not clear.")
+        help: """
+            IP address that the other nodes use to connect to this node. Required if it cannot be detected \
+            automatically.
+            """)
     var address: String?
 
-    @Option(name: .customLong("port"), help: "PostgreSQL's port. (default: 5432, or the cluster's)")
+    @Option(name: .customLong("port"), help: "PostgreSQL port. (default: 5432 for init, the cluster's port for join)")
     var port: Int?
 
     @Option(
         name: .customLong("data-dir"),
-        help: "PostgreSQL's data directory. (default: /var/lib/postgresql/CLUSTER, or /var/lib/pgsql/CLUSTER on RHEL)",
+        help: "PostgreSQL data directory. (default: /var/lib/postgresql/CLUSTER, or /var/lib/pgsql/CLUSTER on RHEL)",
         completion: .directory)
     var dataDir: String?
 
     @Option(
         name: .customLong("bin-dir"),
-        help: "The folder of PostgreSQL's programs. (default: the newest, or the cluster's version)")
+        help: """
+            Directory of the PostgreSQL binaries. (default: the newest installed version for init, the cluster's \
+            version for join)
+            """)
     var binDir: String?
 
     func validate() throws {
         let reserved = NodeLayout.Ports()
-        if let port, !(1024...65535).contains(port) { throw ValidationError("--port is from 1024 to 65535") }
+        if let port, !(1024...65535).contains(port) { throw ValidationError("--port must be between 1024 and 65535") }
         if let port, [reserved.restAPI, reserved.joinService, reserved.etcdClients, reserved.etcdPeers].contains(port) {
-            throw ValidationError("--port \(port) is taken by another service of the cluster")
+            throw ValidationError("--port \(port) is reserved for the REST API, the join service or etcd")
         }
         for (option, path) in [("--data-dir", dataDir), ("--bin-dir", binDir)] {
             guard let path else { continue }
@@ -40,14 +46,18 @@ struct NodeOptions: ParsableArguments {
             if FilePath(path).isRelative || parts.isEmpty || parts.contains(where: { $0.kind != .regular })
                 || path.contains(where: \.isNewline)
             {
-                throw ValidationError("\(option) wants a plain absolute path, such as /srv/postgresql/shop")
+                throw ValidationError(
+                    "\(option) must be an absolute path without \".\" or \"..\", such as /srv/postgresql/shop")
             }
         }
     }
 
     func memberName() throws(NodeError) -> String {
         let name = name ?? String(SystemInfo.hostName.prefix { $0 != "." })
-        try NodeRecord.validateName(name, describedAs: self.name == nil ? "without --name the host name" : "the name")
+        do throws(NodeError) { try NodeRecord.validateName(name, describedAs: "member name") } catch {
+            guard self.name == nil else { throw error }
+            throw NodeError("\(error)\nHINT: The default is the host name. Specify another name with --name.")
+        }
         return name
     }
 
@@ -59,7 +69,8 @@ struct NodeOptions: ParsableArguments {
     /// repeating the command resumes the saved plan of that first run.
     func requireSameAsFirstRun(recordedIn node: NodeRecord, isSameCommand: Bool) throws(NodeError) {
         if node.stage == .leaving {
-            throw NodeError("this machine is leaving \(node.scope): finish that with patroni leave")
+            throw NodeError(
+                "this node has not finished leaving cluster \"\(node.scope)\"\nHINT: Run \"patroni leave\" again.")
         }
         var isSame = isSameCommand && name ?? node.name == node.name
         isSame = isSame && IPAddress(address ?? node.address) == IPAddress(node.address)
@@ -73,8 +84,12 @@ struct NodeOptions: ParsableArguments {
         }
         if isSame { return }
         let command = node.role == .initialDatabaseNode ? "init" : node.role == .witness ? "join --witness" : "join"
+        let progress = node.unfinishedSetupPlan == nil ? "set up" : "started to set up"
         throw NodeError(
-            "patroni \(command) has \(node.unfinishedSetupPlan == nil ? "made" : "begun to make") this machine \(node.name) at "
-                + "\(node.address) in \(node.scope). Repeat that command as it was, or run patroni leave first")
+            """
+            "patroni \(command)" has already \(progress) this node as "\(node.name)" (\(node.address)) in cluster \
+            "\(node.scope)"
+            HINT: Run that command again with its original arguments, or run "patroni leave" first.
+            """)
     }
 }

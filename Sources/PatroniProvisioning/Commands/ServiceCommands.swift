@@ -6,7 +6,7 @@ import PatroniPlatform
 struct MaintenanceServiceCommand: NodeCommand {
     static let configuration = CommandConfiguration(
         commandName: "patroni care",
-        abstract: "Renew this machine's certificates and look after its etcd; patroni-care.service runs this.")
+        abstract: "Renew this node's certificates and maintain its etcd member. Used by patroni-care.service.")
 
     func execute() async throws(NodeError) {
         try Host.requireRoot()
@@ -28,7 +28,7 @@ struct MaintenanceServiceCommand: NodeCommand {
 struct JoinServiceCommand: NodeCommand {
     static let configuration = CommandConfiguration(
         commandName: "patroni door",
-        abstract: "Answer patroni join while a token is valid; patroni-door.service runs this.")
+        abstract: "Serve \"patroni join\" requests while a join token is valid. Used by patroni-door.service.")
 
     func execute() async throws(NodeError) {
         try Host.requireRoot()

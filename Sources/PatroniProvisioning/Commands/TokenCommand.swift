@@ -6,26 +6,33 @@ import PatroniSupport
 
 struct TokenCommand: NodeCommand {
     static let configuration = CommandConfiguration(
-        commandName: "patroni token", abstract: "Print a command with which further machines join through this one.",
-        discussion: "A token gives all of the cluster's keys and passwords, to any number of machines, until it ends.")
+        commandName: "patroni token",
+        abstract: "Create a join token and print the command that adds a node to the cluster.",
+        discussion: """
+            Until it expires, a token gives any number of nodes access to the cluster's private keys and passwords. \
+            Protect it like the superuser password.
+            """)
 
     @Option(
-        name: .customLong("valid-for"), help: "How long it is good: 90s, 30m, 24h, 7d; 30 days at most.",
+        name: .customLong("valid-for"),
+        help: "Lifetime of the token, such as 90s, 30m, 24h or 7d. The maximum is 30d. (default: 24h)",
         transform: Self.parseLifetime)
     var validFor: Duration?
 
-    @Flag(name: .customLong("revoke"), help: "End all tokens of this machine instead, which shuts its door.")
+    @Flag(
+        name: .customLong("revoke"), help: "Revoke all join tokens issued by this node and stop listening on port 8009."
+    )
     var revoke = false
 
     func validate() throws {
-        if revoke, validFor != nil { throw ValidationError("--revoke and --valid-for exclude each other") }
+        if revoke, validFor != nil { throw ValidationError("--revoke cannot be used with --valid-for") }
     }
 
     @Sendable static func parseLifetime(_ text: String) throws -> Duration {
         let units: [Character: Int64] = ["s": 1, "m": 60, "h": 3600, "d": 86400]
         guard let unit = text.last.flatMap({ units[$0] }), let count = Int64(text.dropLast()),
             (1...30 * 86400 / unit).contains(count)
-        else { throw ValidationError("write a time such as 90s, 30m, 24h or 7d, of 30 days at most") }
+        else { throw ValidationError("expected a duration such as 90s, 30m, 24h or 7d, up to 30d") }
         return .seconds(count * unit)
     }
 
@@ -33,20 +40,25 @@ struct TokenCommand: NodeCommand {
         try await Host.withExclusiveAccess { host throws(NodeError) in
             let node = try NodeRecord.require(host.layout)
             guard node.role != .witness else {
-                throw NodeError("a witness has no passwords to pass on: run this on a database server")
+                throw NodeError("cannot manage join tokens on a witness\nHINT: Run this command on a database node.")
             }
             guard node.stage == .fullMember else {
-                throw NodeError("this machine is no full member: finish its patroni init, join or leave first")
+                throw NodeError(
+                    """
+                    a setup or leave operation on this node is unfinished
+                    HINT: Run the interrupted "patroni init", "patroni join" or "patroni leave" command again.
+                    """)
             }
             if revoke {
                 try TokenFile(host: host).revokeAll()
                 try await host.services.disableAndStop(Services.joinService)
-                return host.printLine("No token of \(node.name) is valid any more, and its door is shut.")
+                return host.printLine(
+                    "Revoked all join tokens issued by \"\(node.name)\" and stopped its join service.")
             }
             try await NodeMembership(host: host, node: node).requireNotRemoved()
             let entry = try await Self.issueTokenAndStartJoinService(on: host, lifetime: validFor)
             host.printLine(Self.joinCommandLine(node, entry.token))
-            Output.printError("The token is good until \(Self.formatted(entry.ends)).")
+            Output.printError("The token is valid until \(Self.formatted(entry.ends)).")
         }
     }
 

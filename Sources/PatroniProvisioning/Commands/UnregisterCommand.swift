@@ -9,7 +9,7 @@ import SystemPackage
 struct UnregisterCommand: NodeCommand {
     static let configuration = CommandConfiguration(
         commandName: "patroni unregister",
-        abstract: "Remove this member's data directory from Debian's list of clusters.",
+        abstract: "Unregister this member's data directory from Debian's cluster list (pg_lsclusters).",
         discussion: """
             Debian deletes the data directory of a registered cluster when its postgresql-N package is purged. This \
             command renames the cluster's postgresql.conf in /etc/postgresql. PostgreSQL keeps running. patroni init, \
@@ -32,9 +32,12 @@ struct UnregisterCommand: NodeCommand {
         for cluster in await registry.clusters(owning: postgres.dataDirectory)
         where FileReading.areSameFile(cluster.configurationDirectory, postgres.configDirectory) {
             throw NodeError(
-                "cannot unregister \(cluster.version)/\(cluster.name): the member uses its configuration directory\n"
-                    + "HINT: Copy \"\(cluster.configurationDirectory)\" to a place outside /etc/postgresql, set "
-                    + "postgresql.config_dir to the copy, and restart patroni.")
+                """
+                cannot unregister the Debian cluster \(cluster.version)/\(cluster.name): this member uses its \
+                configuration directory
+                HINT: Copy "\(cluster.configurationDirectory)" to a location outside /etc/postgresql, set \
+                postgresql.config_dir to the copy, and restart patroni.service.
+                """)
         }
         let clusters = try await registry.unregister(postgres.dataDirectory)
         let isPackageUpgrade = EnvironmentVariables.value("DPKG_MAINTSCRIPT_NAME") != nil

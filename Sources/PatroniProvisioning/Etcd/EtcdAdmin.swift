@@ -37,11 +37,12 @@ struct EtcdAdmin: Sendable {
         let request = HTTPRequest(.post, "\(url)/v3/\(path)", body: Array(body.text().utf8))
         let response: HTTPClientResponse
         do throws(HTTPFailure) { response = try await http.send(request, by: host.time.now + limit) } catch {
-            throw NodeError("etcd does not answer: \(error)")
+            throw NodeError("etcd is not responding: \(error)")
         }
         let json = response.json
         guard let json, response.isSuccess else {
-            throw NodeError("etcd at \(url) refuses: \(json?["message"]?.string ?? "status \(response.status)")")
+            let reason = json?["message"]?.string ?? "HTTP status \(response.status)"
+            throw NodeError("etcd at \(url) rejected the request: \(reason)")
         }
         return json
     }
@@ -64,8 +65,10 @@ struct EtcdAdmin: Sendable {
         }
         guard let fallback else {
             throw NodeError(
-                "could not reach any etcd member, so they are down or port \(host.layout.ports.etcdClients) is blocked "
-                    + "(\(failures.joined(separator: "; ")))")
+                """
+                could not reach any etcd member: etcd is down or port \(host.layout.ports.etcdClients) is blocked \
+                (\(failures.joined(separator: "; ")))
+                """)
         }
         return fallback
     }
@@ -115,7 +118,7 @@ struct EtcdAdmin: Sendable {
     /// Returns the client URL of a healthy voter.
     func healthyVoterURL(in etcdStatus: EtcdClusterStatus, excluding id: String? = nil) throws(NodeError) -> String {
         guard let url = etcdStatus.voters.first(where: { $0.isHealthy && $0.id != id })?.clientURL else {
-            throw NodeError("etcd has no leader: journalctl -u patroni-etcd on its machines tells why")
+            throw NodeError("etcd has no leader. HINT: Check \"journalctl -u patroni-etcd\" on each node.")
         }
         return url
     }
@@ -148,8 +151,11 @@ struct EtcdAdmin: Sendable {
             if before.member(at: address) != nil { return before }
             if let other = before.members.first(where: \.isLearner) {
                 throw NodeError(
-                    "\(other.displayName) is joining, and etcd takes one new member at a time. Finish that machine's "
-                        + "patroni join, or run patroni remove \(other.displayName) on a member")
+                    """
+                    cannot add this node to etcd: node "\(other.displayName)" has not finished joining
+                    HINT: Only one node can join at a time. Complete "patroni join" on that node, or run "patroni \
+                    remove \(other.displayName)" on an existing node.
+                    """)
             }
             if !hasSnapshot {
                 try await EtcdSnapshots(host: host).take(from: try healthyVoterURL(in: before), before: "join")
@@ -168,7 +174,7 @@ struct EtcdAdmin: Sendable {
         try await retrying(within: .seconds(120)) { () throws(NodeError) in
             let current = try await clusterStatus()
             guard let member = current.member(at: address) else {
-                throw NodeError("etcd has no member at \(address)\nHINT: Repeat this command.")
+                throw NodeError("this node (\(address)) is not in the etcd member list\nHINT: Run this command again.")
             }
             guard member.isHealthy else {
                 let state =
@@ -181,7 +187,7 @@ struct EtcdAdmin: Sendable {
             guard member.isLearner else { return current }
             try await post(
                 to: try healthyVoterURL(in: current), path: "cluster/member/promote", body: ["ID": .string(member.id)])
-            throw NodeError("etcd has not yet made this machine a voter")
+            throw NodeError("the etcd member on this node has not yet been promoted from learner to voting member")
         }
     }
 

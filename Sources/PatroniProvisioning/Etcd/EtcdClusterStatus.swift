@@ -79,53 +79,67 @@ struct EtcdClusterStatus: Sendable, Equatable {
     /// joining node has etcd data from an earlier run, in which case the member at that address is the node itself.
     func conflict(withName name: String, at address: String, hasData: Bool) -> String? {
         if let duplicate = members.first(where: { $0.name == name && $0.address != address }) {
-            return
-                "the name \"\(name)\" is already used by the node at \(duplicate.address)\nHINT: Choose another --name (run "
-                + "\"patroni leave\" first if a join has begun on this node). If that node is permanently lost, run "
-                + "\"patroni remove \(name)\" on a remaining node."
+            return """
+                the name "\(name)" is already used by the node at \(duplicate.address)
+                HINT: Choose another name with --name (if a join has already started on this node, run "patroni leave" \
+                first). If the other node is permanently lost, run "patroni remove \(name)" on a surviving node.
+                """
         }
         guard let known = member(at: address), !known.name.isEmpty, !hasData else { return nil }
-        return "etcd has a member \"\(known.displayName)\" at \(address), but its data are not on this node\n"
-            + "HINT: If this node replaces it, run \"patroni remove \(known.displayName)\" on a remaining node first."
+        return """
+            etcd already has a member "\(known.displayName)" at \(address), but this node does not have that member's \
+            etcd data
+            HINT: If this node is a replacement, first run "patroni remove \(known.displayName)" on a surviving node.
+            """
     }
 
     /// Returns the reason why a node with this name and address cannot be added.
     func blocker(toAdding name: String, at address: String, hasData: Bool) -> String? {
         if let conflict = conflict(withName: name, at: address, hasData: hasData) { return conflict }
         if unhealthyVoterNames.isEmpty || member(at: address) != nil { return nil }
-        return
-            "could not add an etcd member: \(unhealthyVoterNames.joinedAsList("and")) did not respond\nHINT: Check patroni-etcd there, "
-            + "and that its client port is open. If a node is permanently lost, run "
-            + "\"patroni remove \(unhealthyVoterNames.joined(separator: " "))\" on a remaining node."
+        return """
+            could not add an etcd member: etcd is unhealthy or unreachable on \
+            \(unhealthyVoterNames.joinedAsList("and"))
+            HINT: Check that patroni-etcd.service is running there and that its client port is open. If a node is \
+            permanently lost, run "patroni remove \(unhealthyVoterNames.joined(separator: " "))" on a surviving node.
+            """
     }
 
     /// Returns the reason why removing `member` is unsafe, such as a loss of quorum, or nil if the removal is safe.
     func blocker(toRemoving member: Member) -> String? {
         let rest = voters.filter { $0.id != member.id }
         if rest.isEmpty {
-            return
-                "\(member.displayName) is the cluster's only machine. Let another one join first; patroni leave --force "
-                + "ends the cluster, and keeps PostgreSQL's data"
+            return """
+                cannot remove "\(member.displayName)": it is the only node of the cluster
+                HINT: Add another node first. To shut down the cluster permanently and keep the PostgreSQL data \
+                directory, run "patroni leave --force".
+                """
         }
         guard hasQuorum else {
             let unreachable = voters.filter { $0.status == nil }.map(\.displayName)
-            return "could not change etcd membership: etcd has no majority"
-                + (unreachable.isEmpty ? "" : " without \(unreachable.joinedAsList("and"))")
-                + "\nHINT: Restore these nodes. If they are permanently lost, run \"patroni remove --force\" with their "
-                + "names on the surviving database node."
+            let detail = unreachable.isEmpty ? "" : " (unreachable: \(unreachable.joined(separator: ", ")))"
+            return """
+                could not change etcd membership: quorum is lost\(detail)
+                HINT: Bring the failed nodes back online. If they are permanently lost, run "patroni remove --force" \
+                with their names on the surviving database node.
+                """
         }
         let healthyCount = rest.count(where: \.isHealthy)
         if healthyCount > rest.count / 2 { return nil }
-        return
-            "without \(member.displayName) only \(healthyCount) of etcd's \(rest.count) voters would answer, which is no majority. "
-            + "Bring \(unhealthyVoterNames.joinedAsList("and")) back first, or run patroni remove \(unhealthyVoterNames.joined(separator: " ")) if "
-            + "that machine is gone for good"
+        return """
+            cannot remove "\(member.displayName)": etcd would lose quorum, with only \(healthyCount) of \(rest.count) \
+            remaining voting members healthy
+            HINT: Bring \(unhealthyVoterNames.joinedAsList("and")) back online first. If a node is permanently lost, \
+            run "patroni remove \(unhealthyVoterNames.joined(separator: " "))".
+            """
     }
 
     /// Returns a warning if there are two voters, because such a cluster tolerates no failures.
     static func voterCountWarning(voters: Int) -> String? {
         voters == 2
-            ? "etcd has 2 voters and needs both: no failover is possible until a third machine has joined. "
-                + "One with --witness will do." : nil
+            ? """
+            etcd has only 2 voting members and loses quorum if either fails, so automatic failover is not \
+            possible. Add a third node, or a witness with "patroni join --witness".
+            """ : nil
     }
 }

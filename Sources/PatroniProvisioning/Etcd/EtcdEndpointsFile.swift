@@ -20,7 +20,7 @@ struct EtcdEndpointsFile: Sendable {
         let new = etcdStatus.clientURLs.sorted()
         if new.isEmpty || new == urls { return false }
         let hosts = JSON(strings: new.map { String($0.trimmingPrefix("https://")) })
-        let text = "# etcd's voters, kept up to date by patroni-care. This list counts instead of patroni.yml's.\n"
+        let text = "# etcd endpoints, updated automatically by patroni-care. This list overrides patroni.yml.\n"
         try OwnedFile.write(
             layout.etcdEndpointsFile, text + YAML.text(["etcd3": ["hosts": hosts]]),
             for: .group(of: layout.postgresUser))

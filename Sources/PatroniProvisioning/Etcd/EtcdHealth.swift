@@ -51,16 +51,20 @@ struct EtcdHealth: Sendable {
         else {
             return nil
         }
-        return
-            "etcd \(newlyInstalledBinaryVersion) is installed on \(localMember.displayName), and can't follow \(path.localVersion), which keeps running. "
-            + "\(reason) Do not restart that node until then."
+        return """
+            etcd \(newlyInstalledBinaryVersion) is installed on \(localMember.displayName), but the running version \
+            \(path.localVersion) cannot be upgraded to it. \(reason) Do not restart that node until this is fixed.
+            """
     }
 
     /// Returns the reason why `member` cannot be defragmented. Defragmentation writes a second copy of the data, and
     /// etcd exits if its disk fills up.
     func defragmentationSpaceProblem(for member: EtcdClusterStatus.Member) -> String? {
         guard let available = freeDiskBytesByMember[member.name] else {
-            return "The free disk space of etcd on \(member.displayName) is unknown. Check patroni-care on that node."
+            return """
+                Cannot defragment etcd on \(member.displayName) because its free disk space is unknown. Check \
+                patroni-care.service on that node.
+                """
         }
         let size = member.status?.databaseSizeInUse ?? 0
         let required = size + size / 4 + Self.reservedDiskBytes
@@ -78,42 +82,57 @@ struct EtcdHealth: Sendable {
 
     var summary: String {
         let statuses = clusterStatus.members.compactMap(\.status)
-        let leader = clusterStatus.members.first(where: \.isLeader).map { "\($0.displayName) leads" } ?? "no leader"
+        let leader = clusterStatus.members.first(where: \.isLeader).map { "leader \($0.displayName)" } ?? "no leader"
         let versions = Set(statuses.map(\.version)).sorted().joinedAsList("and")
         let size = ByteCount(statuses.map(\.databaseSize).max() ?? 0).humanReadable
-        return
-            "etcd \(versions): \(clusterStatus.voters.count { $0.status != nil }) of \(clusterStatus.voters.count) voters answer, "
-            + "\(leader), \(size) of \(ByteCount(backendQuotaBytes).humanReadable)."
+        let responding = clusterStatus.voters.count { $0.status != nil }
+        return """
+            etcd \(versions): \(responding) of \(clusterStatus.voters.count) voting members responding, \(leader), \
+            \(size) of \(ByteCount(backendQuotaBytes).humanReadable) used.
+            """
     }
 
     /// Messages that each describe a problem and how to fix it.
     var problems: [String] {
         var messages: [String] = []
         for member in clusterStatus.members {
-            let remove = "patroni remove \(member.displayName) if it is gone for good."
+            let remove = "If the node is permanently lost, run \"patroni remove \(member.displayName)\"."
             if member.isLearner {
                 messages.append(
-                    "\(member.displayName) has not finished joining etcd. Repeat patroni join there; \(remove)")
+                    "\(member.displayName) has not finished joining etcd. Run \"patroni join\" on it again. \(remove)")
             } else if member.status == nil {
-                messages.append("etcd on \(member.displayName) does not answer. Look at patroni-etcd there; \(remove)")
+                messages.append(
+                    """
+                    etcd on \(member.displayName) is not responding. Check patroni-etcd.service on that node. \(remove)
+                    """)
             } else if !member.isHealthy {
                 messages.append(
-                    "etcd on \(member.displayName) knows no leader. Look at its network to the other machines.")
+                    "etcd on \(member.displayName) has no leader. Check its network connection to the other nodes.")
             } else if let size = member.status?.databaseSizeInUse, size > backendQuotaBytes / 5 * 4 {
                 messages.append(
-                    "etcd on \(member.displayName) holds \(ByteCount(size).humanReadable), near its quota. Delete keys, or "
-                        + "raise ETCD_QUOTA_BACKEND_BYTES in /etc/patroni-etcd/etcd.conf on each machine.")
+                    """
+                    The etcd database on \(member.displayName) is close to its quota (\(ByteCount(size).humanReadable) \
+                    used). Delete keys, or increase ETCD_QUOTA_BACKEND_BYTES in /etc/patroni-etcd/etcd.conf on each \
+                    node.
+                    """)
             }
         }
         if let localMember, isFragmented, let obstacle = defragmentationSpaceProblem(for: localMember) {
             messages.append(obstacle)
         }
         if clusterStatus.hasAlarm("NOSPACE") {
-            messages.append("etcd is full and refuses writes. patroni-care frees what old versions of keys take.")
+            messages.append(
+                """
+                etcd has exceeded its quota and is rejecting writes (NOSPACE alarm). patroni-care will compact and \
+                defragment it automatically.
+                """)
         }
         if clusterStatus.hasAlarm("CORRUPT") {
             messages.append(
-                "etcd reports a corrupt member (etcdctl alarm list). Let that machine leave and join again.")
+                """
+                etcd reports a corrupt member (CORRUPT alarm). Identify the node with "etcdctl alarm list", then run \
+                "patroni leave" and "patroni join" on it.
+                """)
         }
         return messages
             + [upgradeBlocker, EtcdClusterStatus.voterCountWarning(voters: clusterStatus.voters.count)].compactMap(

@@ -30,8 +30,11 @@ struct EtcdJoinCheck: Sendable {
         }
         guard !blocked.isEmpty else { return }
         throw NodeError(
-            "could not connect to \(blocked.joinedAsList("and"))\nHINT: Open TCP ports \(ports[0]) and \(ports[1]) between "
-                + "all nodes, in both directions, and repeat this command.", isPermanent: true)
+            """
+            could not connect to \(blocked.joinedAsList("and"))
+            HINT: Open TCP ports \(ports[0]) and \(ports[1]) between all nodes, in both directions, and run this \
+            command again.
+            """, isPermanent: true)
     }
 
     /// Returns whether a firewall drops packets to a port on this node. Without such a firewall, a connection would be
@@ -53,8 +56,10 @@ struct EtcdJoinCheck: Sendable {
         guard let oldest = versions.min(by: EtcdUpgradePath.isOlder),
             EtcdUpgradePath(localVersion: oldest, oldestMemberVersion: oldest).blocker(toStarting: installed) != nil
         else { return nil }
-        return "etcd \(installed) on this node cannot join a cluster that runs etcd \(oldest)\n"
-            + "HINT: Install etcd \(oldest.split(separator: ".").prefix(2).joined(separator: ".")) on this node, and "
-            + "repeat this command."
+        return """
+            etcd \(installed) on this node cannot join a cluster that runs etcd \(oldest)
+            HINT: Install etcd \(oldest.split(separator: ".").prefix(2).joined(separator: ".")) on this node, and run \
+            this command again.
+            """
     }
 }

@@ -25,14 +25,15 @@ struct EtcdMaintenance: Sendable {
             if task == .restartWithNewBinary {
                 try await EtcdSnapshots(host: host).take(from: url, before: "upgrade")
                 try await host.services.restart(Services.etcd)
-                summary = "restarted etcd, whose program was replaced: \(health.newlyInstalledBinaryVersion ?? "") runs"
+                summary =
+                    "restarted etcd to run the newly installed version \(health.newlyInstalledBinaryVersion ?? "")"
             } else {
                 try await admin.post(to: url, path: "maintenance/defragment", within: .seconds(120))
                 summary = "defragmented etcd"
             }
             try await retrying(within: .seconds(60)) { () throws(NodeError) in
                 guard try await admin.clusterStatus().isFullyHealthy else {
-                    throw NodeError("etcd has not become whole again")
+                    throw NodeError("not all etcd members are healthy after maintenance")
                 }
             }
         }
@@ -63,7 +64,11 @@ struct EtcdMaintenance: Sendable {
                 try await admin.post(to: url, path: "maintenance/defragment", within: .seconds(120))
                 let size = try await fetchDatabaseSize(at: url)
                 guard size < health.backendQuotaBytes / 10 * 9 else {
-                    throw NodeError("etcd's keys alone take \(ByteCount(size).humanReadable), so it stays full")
+                    throw NodeError(
+                        """
+                        etcd is still full: its database uses \(ByteCount(size).humanReadable) after compaction and \
+                        defragmentation
+                        """)
                 }
             }
         }
@@ -76,7 +81,7 @@ struct EtcdMaintenance: Sendable {
             ]
             try await admin.post(to: url, path: "maintenance/alarm", body: deactivation)
         }
-        return "compacted and defragmented etcd, which was full, and ended its alarm"
+        return "compacted and defragmented etcd, and cleared its NOSPACE alarm"
     }
 
     private func fetchDatabaseSize(at url: String) async throws(NodeError) -> Int64 {

@@ -36,7 +36,7 @@ struct EtcdSettings: Sendable {
     /// Writes etcd's configuration file. `others` are the existing etcd members. The list is empty for a new cluster.
     func write(for node: NodeRecord, joining others: [EtcdClusterStatus.Member]) throws(NodeError) {
         let (client, peer) = (layout.etcdClientURL(at: node.address), layout.etcdPeerURL(at: node.address))
-        for name in [node.name, node.scope] { try NodeRecord.validateName(name, describedAs: "the name") }
+        for name in [node.name, node.scope] { try NodeRecord.validateName(name, describedAs: "name") }
         for url in [client, peer] + others.map(\.peerURL) { try Self.validateMemberURL(url) }
         // etcd identifies the other members by their URLs, so a name that is empty or unsafe can be replaced.
         let members =
@@ -44,22 +44,24 @@ struct EtcdSettings: Sendable {
                 "\(NodeRecord.isValid(name: member.name) ? member.name : "_\(index)")=\(member.peerURL)"
             } + ["\(node.name)=\(peer)"]
         let text = """
-            # This machine's member of etcd. After a change: systemctl restart patroni-etcd, on one machine at a time.
+            # Configuration of the etcd member on this node.
+            # After a change, run "systemctl restart patroni-etcd" on one node at a time.
             ETCD_NAME=\(node.name)
             ETCD_DATA_DIR=\(layout.etcdDataDirectory)
 
-            # Where agents and the other members reach it.
+            # URLs for clients (the agents) and for peers (the other etcd members).
             ETCD_LISTEN_CLIENT_URLS=\(client)
             ETCD_ADVERTISE_CLIENT_URLS=\(client)
             ETCD_LISTEN_PEER_URLS=\(peer)
             ETCD_INITIAL_ADVERTISE_PEER_URLS=\(peer)
 
-            # These count at the first start only; afterwards etcd remembers its members.
+            # Used only at the first start. Afterwards, etcd reads the member list from its data directory.
             ETCD_INITIAL_CLUSTER=\(members.joined(separator: ","))
             ETCD_INITIAL_CLUSTER_STATE=\(others.isEmpty ? "new" : "existing")
             ETCD_INITIAL_CLUSTER_TOKEN=\(node.scope)
 
-            # Only certificates of the cluster's authority get in. etcd reads a renewed one without a restart.
+            # Clients and peers must present a certificate signed by the cluster's CA.
+            # etcd loads a renewed certificate without a restart.
             ETCD_CLIENT_CERT_AUTH=true
             ETCD_TRUSTED_CA_FILE=\(layout.etcdCACertificate)
             ETCD_CERT_FILE=\(layout.etcdCertificateAndKeyFile)
@@ -69,12 +71,12 @@ struct EtcdSettings: Sendable {
             ETCD_PEER_CERT_FILE=\(layout.etcdCertificateAndKeyFile)
             ETCD_PEER_KEY_FILE=\(layout.etcdCertificateAndKeyFile)
 
-            # Old versions of keys are dropped after an hour, and patroni-care gives their space back.
+            # Old key revisions are compacted after one hour. patroni-care defragments etcd to reclaim the space.
             ETCD_AUTO_COMPACTION_MODE=periodic
             ETCD_AUTO_COMPACTION_RETENTION=1h
-            # Above so many bytes etcd refuses writes.
+            # Maximum database size in bytes. etcd rejects writes if the database exceeds it.
             ETCD_QUOTA_BACKEND_BYTES=\(Self.defaultBackendQuotaBytes)
-            # A member that returns from a partition does not depose the leader.
+            # Prevents a member from forcing an election when it reconnects after a network partition.
             ETCD_PRE_VOTE=true
 
             """
@@ -83,5 +85,5 @@ struct EtcdSettings: Sendable {
 }
 
 extension NodeRecord {
-    static func isValid(name: String) -> Bool { (try? validateName(name, describedAs: "the name")) != nil }
+    static func isValid(name: String) -> Bool { (try? validateName(name, describedAs: "name")) != nil }
 }

@@ -38,9 +38,10 @@ struct EtcdUpgradePath: Sendable, Equatable {
         // etcd 3.6 reads the membership from the v3 backend, in which earlier versions can leave a promoted member
         // marked as a learner (etcd issue 19557) or keep a removed one. Version 3.5.26 repairs both.
         guard target.starts(with: [3, 6]), Self.isOlder(oldestMemberVersion, than: "3.5.26") else { return nil }
-        return
-            "etcd 3.6 requires that all members have run 3.5.26 or later, but one runs \(oldestMemberVersion). Install 3.5.26 or a "
-            + "later 3.5 release on all nodes first."
+        return """
+            etcd 3.6 requires all members to run 3.5.26 or later first, but one member runs \(oldestMemberVersion). \
+            Install 3.5.26 or a later 3.5 release on all nodes.
+            """
     }
 
     static func installedVersion(_ tools: ToolRunner) async -> String? {

@@ -56,9 +56,12 @@ struct NodeMembership: Sendable {
             do throws(NodeError) {
                 if let admin, try await disableServicesIfRemoved(using: admin) {
                     return log.error(
-                        "\(EtcdMembership.removalMessage), so its services are disabled. \(EtcdMembership.removalHint)")
+                        """
+                        \(EtcdMembership.removalMessage), so its services have been stopped and disabled. HINT: \
+                        \(EtcdMembership.removalHint)
+                        """)
                 }
-            } catch { log.error("could not check this node's membership: \(error)") }
+            } catch { log.error("could not check whether this node is still an etcd member: \(error)") }
             await host.time.sleep(until: host.time.now + .seconds(5))
         }
     }

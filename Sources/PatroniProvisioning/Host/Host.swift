@@ -9,6 +9,13 @@ struct Host: Sendable {
     var tools = ToolRunner()
     var time: any TimeSource = SystemClock()
     var printLine: @Sendable (String) -> Void = { Output.write($0 + "\n", to: STDOUT_FILENO) }
+    /// Prints a prompt and reads one line. Returns nil at the end of input. Blocking.
+    var readAnswer: @Sendable (_ prompt: String) -> String? = { prompt in
+        Output.write(prompt, to: STDOUT_FILENO)
+        return readLine()
+    }
+    /// Whether both standard input and standard output are terminals.
+    var isInteractive = SystemInfo.isTerminal(STDIN_FILENO) && SystemInfo.isTerminal(STDOUT_FILENO)
 
     var services: Services { Services(tools: tools) }
     var toolsAsPostgresUser: ToolRunner { tools.running(as: layout.postgresUser) }
@@ -22,17 +29,24 @@ struct Host: Sendable {
     }
 
     static func requireRoot() throws(NodeError) {
-        guard SystemInfo.isSuperuser else { throw NodeError("this manages services and keys: run it as root") }
+        guard SystemInfo.isSuperuser else { throw NodeError("this command must be run as root") }
+    }
+
+    /// Prompts the operator. Returns the answer in lower case and without whitespace, or nil at the end of input.
+    func prompt(_ text: String) async -> String? {
+        let answer = await offPool { [readAnswer] () -> String? in readAnswer(text) }
+        return answer?.lowercased().filter { !$0.isWhitespace }
     }
 
     /// Prompts for confirmation, and throws unless the operator agrees.
     func confirm(unless isAgreed: Bool) async throws(NodeError) {
         if isAgreed { return }
-        Output.write("Go on? [y/N] ", to: STDOUT_FILENO)
-        let response = await offPool { () -> String? in readLine() }
-        guard let response else { throw NodeError("no answer, so nothing was changed; --yes goes on without one") }
-        guard ["y", "yes"].contains(response.lowercased().filter { !$0.isWhitespace }) else {
-            throw NodeError("nothing was changed")
+        guard let response = await prompt("Continue? [y/N] ") else {
+            throw NodeError(
+                "no confirmation received, so nothing was changed\nHINT: Use --yes to skip the confirmation prompt.")
+        }
+        guard ["y", "yes"].contains(response) else {
+            throw NodeError("cancelled, nothing was changed")
         }
     }
 

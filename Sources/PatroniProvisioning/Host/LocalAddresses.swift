@@ -23,17 +23,25 @@ struct LocalAddresses: Sendable {
     /// source address as observed by the join service.
     func chooseAddress(specified: String?, seenByJoinService: String? = nil) throws(NodeError) -> String {
         let addresses = all.map(\.address)
-        let choice = addresses.isEmpty ? "it has none but the loopback" : "it has \(addresses.joinedAsList("and"))"
+        let available = addresses.isEmpty ? "none" : addresses.joined(separator: ", ")
         if let specified {
             guard let own = addresses.first(where: { IPAddress($0) == IPAddress(specified) }) else {
-                throw NodeError("--address \(specified) is no IP address of this machine that others reach: \(choice)")
+                throw NodeError(
+                    """
+                    invalid value "\(specified)" for --address: expected a non-loopback IP address of this node \
+                    (available: \(available))
+                    """)
             }
             return own
         }
         if let seenByJoinService {
             guard let own = addresses.first(where: { IPAddress($0) == IPAddress(seenByJoinService) }) else {
                 throw NodeError(
-                    "the cluster sees this machine as \(seenByJoinService), but \(choice): name one with --address")
+                    """
+                    the cluster sees connections from this node as coming from \(seenByJoinService), which is not a \
+                    local address
+                    HINT: Specify this node's IP address with --address (available: \(available)).
+                    """)
             }
             return own
         }
@@ -41,7 +49,11 @@ struct LocalAddresses: Sendable {
         let preferred = ipv4.isEmpty ? all : ipv4
         let candidates = preferred.count > 1 ? preferred.filter { $0.interface == defaultRouteInterface } : preferred
         guard candidates.count == 1, let only = candidates.first else {
-            throw NodeError("say with --address where the other machines reach this one: \(choice)")
+            throw NodeError(
+                """
+                could not determine the IP address of this node
+                HINT: Use --address to specify the address that the other nodes connect to (available: \(available)).
+                """)
         }
         return only.address
     }

@@ -29,14 +29,20 @@ final class NodeLock: Sendable {
         let lock = try await retrying(within: .seconds(30)) { () throws(NodeError) in
             guard let lock = NodeLock(layout.lockFile) else {
                 throw NodeError(
-                    "another patroni command, or patroni-care, is at work here: repeat this one after it")
+                    """
+                    another patroni command or a patroni-care job is running on this node
+                    HINT: Wait for it to finish, and run this command again.
+                    """)
             }
             return lock
         }
         try await retrying(within: .seconds(120)) { () throws(NodeError) in
             guard NodeLock(layout.subprocessLockFile) != nil else {
                 throw NodeError(
-                    "a program of an interrupted command still runs (lslocks shows it): repeat this one after it")
+                    """
+                    a subprocess of an interrupted patroni command is still running
+                    HINT: Find it with "lslocks", wait for it to exit, and run this command again.
+                    """)
             }
         }
         try OwnedFile.remove(layout.scratchDirectory)

@@ -27,8 +27,8 @@ enum OwnedFile {
         guard descriptor >= 0 else { throw errorFromErrno("open", path) }
         defer { close(descriptor) }
         let (mode, group) = try permissions(for: readers)
-        if let group, fchown(descriptor, geteuid(), group) != 0 { throw errorFromErrno("hand over", path) }
-        guard fchmod(descriptor, mode) == 0 else { throw errorFromErrno("set the mode of", path) }
+        if let group, fchown(descriptor, geteuid(), group) != 0 { throw errorFromErrno("change the owner of", path) }
+        guard fchmod(descriptor, mode) == 0 else { throw errorFromErrno("set the permissions of", path) }
     }
 
     /// Creates a directory that `user` owns.
@@ -36,7 +36,7 @@ enum OwnedFile {
         try NodeError.catching { try FileTree.create(path, mode: 0o755) }
         let account = try userAndGroupIDs(of: user)
         guard chmod(path.string, mode) == 0, lchown(path.string, account.user, account.group) == 0 else {
-            throw errorFromErrno("hand over", path)
+            throw errorFromErrno("change the owner of", path)
         }
     }
 
@@ -64,7 +64,8 @@ enum OwnedFile {
 
     private static func userAndGroupIDs(of name: String) throws(NodeError) -> (user: uid_t, group: gid_t) {
         guard let entry = getpwnam(name)?.pointee else {
-            throw NodeError("this machine has no user \(name): its package makes one, install that again")
+            throw NodeError(
+                "system user \"\(name)\" does not exist. HINT: Reinstall the package that creates this user.")
         }
         return (entry.pw_uid, entry.pw_gid)
     }

@@ -15,11 +15,15 @@ struct Services: Sendable {
     /// do not install them.
     func requireSystemdUnitsInstalled() async throws(NodeError) {
         guard FileReading.exists("/run/systemd/system") else {
-            throw NodeError("systemd does not run this machine: set the member up by hand (install.md)")
+            throw NodeError(
+                """
+                systemd is not running on this node
+                HINT: Configure the member manually. See "Manual setup" in install.md.
+                """)
         }
         guard try await tools.succeeds(["systemctl", "cat", Self.agent, Self.etcd, Self.maintenance, Self.joinService])
         else {
-            throw NodeError("units of systemd are missing: install the package patroni-swift, which brings them")
+            throw NodeError("the patroni systemd units are not installed\nHINT: Install the patroni-swift package.")
         }
     }
 
@@ -50,7 +54,7 @@ struct Services: Sendable {
     /// Restarts a unit and waits until it reports that it is ready.
     func restart(_ unit: String) async throws(NodeError) {
         guard try await tools.succeeds(["systemctl", "restart", unit]) else {
-            throw NodeError("\(unit) does not start: journalctl -u \(unit) tells why")
+            throw NodeError("could not start \(unit). HINT: Check \"journalctl -u \(unit)\".")
         }
     }
 

@@ -24,7 +24,7 @@ struct ToolRunner: Sendable {
     {
         let result = try await result(command, input: input, within: limit)
         guard result.isSuccess else {
-            throw NodeError("\(command.prefix(2).joined(separator: " ")) has failed: \(result.errorSummary)")
+            throw NodeError("command \"\(command.prefix(2).joined(separator: " "))\" failed: \(result.errorSummary)")
         }
         return result.output
     }
@@ -45,6 +45,6 @@ struct ToolRunner: Sendable {
         do throws(ProgramError) {
             return try await ProgramRun(commandPrefix + command, environment: ["LC_ALL": "C"], input: input)
                 .result(by: SystemClock().now + limit)
-        } catch { throw NodeError("\(command.first ?? ""): \(error)") }
+        } catch { throw NodeError("command \"\(command.first ?? "")\" failed: \(error)") }
     }
 }

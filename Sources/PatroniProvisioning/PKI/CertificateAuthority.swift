@@ -61,7 +61,10 @@ struct CertificateAuthority: Sendable {
         let (own, now) = (try validity(), host.time.wallTime)
         guard own.isValid(at: now) else {
             throw NodeError(
-                "could not sign a certificate: the clock (\(now.iso8601())) is outside the validity period of the CA")
+                """
+                could not sign a certificate: the system time (\(now.iso8601())) is outside the validity period of the \
+                CA certificate
+                """)
         }
         let end = min(max(now + Self.certificateLifetime, expiry ?? now), own.end)
         return try await sign(

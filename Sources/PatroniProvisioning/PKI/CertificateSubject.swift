@@ -18,7 +18,7 @@ struct CertificateSubject: Sendable {
     let extensions: String
 
     init(name: String, address: String) throws(NodeError) {
-        try NodeRecord.validateName(name, describedAs: "the node name")
+        try NodeRecord.validateName(name, describedAs: "member name")
         guard IPAddress(address) != nil, address.utf8.allSatisfy(Array("0123456789abcdefABCDEF.:".utf8).contains) else {
             throw NodeError("\(JSON.string(address).text()) is not a valid IP address")
         }

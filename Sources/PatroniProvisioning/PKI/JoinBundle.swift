@@ -57,7 +57,7 @@ struct JoinBundle: Sendable, Equatable {
 
     /// Checks the values that become file names, etcd settings or arguments of commands that run as root.
     func validate() throws(NodeError) {
-        try NodeRecord.validateName(scope, describedAs: "the cluster's name")
+        try NodeRecord.validateName(scope, describedAs: "cluster name")
         let expected =
             [SetupPlan.caCertificateFileName, SetupPlan.caKeyFileName]
             + MemberConfigurationBuilder.dcsCertificateFiles(in: peerConfiguration).map(\.name)

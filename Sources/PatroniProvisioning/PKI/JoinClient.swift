@@ -17,8 +17,10 @@ struct JoinClient: Sendable {
         let authority = try await fetchCACertificate()
         if !token.requiresServiceCertificate {
             host.printLine(
-                "WARNING: This token was created by an earlier version, so \(endpoint) can be verified only as a node of the "
-                    + "cluster, not as its join service.")
+                """
+                WARNING: This token was issued by an earlier release, which uses weaker server verification. \
+                \(endpoint) is verified as a node of the cluster, but not as its join service.
+                """)
         }
         let response = try await send(.get, asWitness ? "invitation?witness&csr" : "invitation", trusting: authority)
         guard var bundle = JoinBundle(response.json) else {
@@ -64,8 +66,10 @@ struct JoinClient: Sendable {
             authority.hash == token.caHash
         else {
             throw NodeError(
-                "\(endpoint) does not belong to the cluster that made this token, and was told no secret: check the "
-                    + "address, and that the token was copied whole")
+                """
+                \(endpoint) does not belong to the cluster that issued this token, so the token's secret was not sent
+                HINT: Check the address, and check that the token was copied correctly.
+                """)
         }
         return authority.pem
     }
@@ -103,16 +107,27 @@ struct JoinClient: Sendable {
                         isPermanent: true)
                 }
                 throw NodeError(
-                    "\(error). The door is open only while a token is valid, and only on the machine that made it: "
-                        + "run patroni token there, and let port \(endpoint.port) through its firewall",
+                    """
+                    could not reach the join service: \(error)
+                    HINT: The join service runs only on the node that issued the token, and only until the token \
+                    expires. Run "patroni token" on that node, and open port \(endpoint.port) in its firewall.
+                    """,
                     isPermanent: host.time.now >= deadline)
             }
             switch response.status {
             case 200: return response
-            case 429: throw NodeError("\(endpoint) has seen wrong tokens from this address: repeat this in a minute")
+            case 429:
+                throw NodeError(
+                    """
+                    \(endpoint) is rate-limiting this node after requests with invalid tokens
+                    HINT: Wait one minute, and run this command again.
+                    """)
             case 403:
                 throw NodeError(
-                    "\(endpoint) does not know this token, or it has ended: patroni token there prints a new one",
+                    """
+                    \(endpoint) rejected the join token: it is unknown, expired or revoked
+                    HINT: Run "patroni token" on that node to create a new token.
+                    """,
                     isPermanent: true)
             default:
                 throw NodeError(

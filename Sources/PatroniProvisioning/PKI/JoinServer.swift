@@ -75,8 +75,10 @@ final class JoinServer: RequestHandler {
         let isWitness = request.valuelessQueryParameters.contains("witness")
         guard !isWitness || request.valuelessQueryParameters.contains("csr") else {
             throw NodeError(
-                "witnesses no longer receive the CA key, which this version of \"patroni join\" requires\n"
-                    + "HINT: Upgrade the patroni-swift package on the witness.")
+                """
+                this version of "patroni join" is too old to add a witness, because it requires the CA key
+                HINT: Upgrade the patroni-swift package on the witness.
+                """)
         }
         let bundle = try await makeBundle(isWitness, request.clientAddress)
         log.info("authorized a join request from \(request.clientAddress)")
@@ -122,7 +124,7 @@ final class JoinServer: RequestHandler {
             guard limiter.allows(request.clientAddress, at: host.time.now) else { return 429 }
             if accepted.contains(where: { presented.equalsInConstantTime("Bearer \($0)") }) { return nil }
             limiter.recordFailure(request.clientAddress, at: host.time.now)
-            log.warning("rejected a request from \(request.clientAddress): no valid token")
+            log.warning("rejected a request from \(request.clientAddress): no valid join token")
             return 403
         }
     }

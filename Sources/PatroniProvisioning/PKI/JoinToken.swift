@@ -21,8 +21,10 @@ struct JoinToken: Sendable, Equatable, CustomStringConvertible {
             parts.joined().allSatisfy({ $0.isASCII && $0.isHexDigit })
         else {
             throw NodeError(
-                "this is no whole token: one has 116 characters and begins with K1. patroni token, on a database "
-                    + "server of the cluster, prints a new one")
+                """
+                invalid join token: expected 116 characters starting with "K1"
+                HINT: Run "patroni token" on a database node to create a new token.
+                """)
         }
         self.init(caHash: parts[0], publicID: parts[1], secret: parts[2])
     }

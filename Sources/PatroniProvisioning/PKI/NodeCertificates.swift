@@ -60,7 +60,10 @@ struct NodeCertificates: Sendable {
             new.end >= latestExpiry ?? new.end
         else {
             throw NodeError(
-                "could not install the new certificate: it is valid for less time than the current one")
+                """
+                could not install the new certificate: its validity period is shorter than that of the current \
+                certificate
+                """)
         }
         for (path, user) in files { try OwnedFile.write(path, identity, for: .group(of: user)) }
     }

@@ -55,8 +55,11 @@ struct WitnessCertificateRenewal {
             // The next attempt makes a new request, in case this one was rejected because of a temporary fault.
             self.pending = nil
             throw NodeError(
-                "no database node has signed the certificate request of witness \"\(name)\"; check that the database "
-                    + "nodes run patroni-care, in this version or later")
+                """
+                no database node has signed the certificate request of witness "\(name)". HINT: Check that \
+                patroni-care.service is running on the database nodes, and that their patroni-swift version is not \
+                older than on the witness.
+                """)
         }
         return false
     }

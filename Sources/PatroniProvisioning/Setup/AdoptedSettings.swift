@@ -67,7 +67,7 @@ struct AdoptedSettings: Sendable {
                 // Do not report that `wal_keep_size` is raised from zero, because zero is PostgreSQL's default and not
                 // the operator's choice.
                 if name == "wal_keep_size", value == "0" { continue }
-                changes.append("raise \(name) (now \(value)) to the value that replication requires")
+                changes.append("raise \(name) (currently \(value)) to the value required for replication")
             } else if !name.hasPrefix("ssl") || old["ssl"] == "on" {
                 throw NodeError(
                     "cannot adopt the server: parameter \"\(name)\" cannot be carried over\n"
@@ -75,7 +75,7 @@ struct AdoptedSettings: Sendable {
                         + "the adoption.")
             }
         }
-        return changes + (old["ssl"] == "on" ? [] : ["enable TLS with a certificate of the cluster's CA"])
+        return changes + (old["ssl"] == "on" ? [] : ["enable TLS with a certificate signed by the cluster's CA"])
     }
 
     private func describeSynchronousStandbyNamesChange(_ value: String, isSynchronousMode: Bool) throws(NodeError)
@@ -88,7 +88,11 @@ struct AdoptedSettings: Sendable {
                     + "HINT: Use --synchronous to let the cluster choose synchronous standbys among its members, or "
                     + "clear the parameter first.")
         }
-        return ["replace synchronous_standby_names (now \(value)): commits are asynchronous until a second node joins"]
+        return [
+            """
+            replace synchronous_standby_names (currently \(value)); commits are asynchronous until a second node joins
+            """
+        ]
     }
 
     /// Rejects relative file references in authentication rules. The agent writes the rules to the data directory,

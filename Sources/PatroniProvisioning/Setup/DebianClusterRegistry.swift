@@ -27,8 +27,10 @@ struct DebianClusterRegistry: Sendable {
             let file = cluster.configurationFile
             try await Self.renameWithAdoptedSuffix(file, host.tools)
             host.printLine(
-                "unregistered Debian's cluster \(cluster.version)/\(cluster.name): \"\(file)\" now has the suffix "
-                    + Self.adoptedFileSuffix)
+                """
+                unregistered the Debian cluster \(cluster.version)/\(cluster.name): renamed "\(file)" with the \
+                suffix \(Self.adoptedFileSuffix)
+                """)
         }
         return clusters
     }

@@ -73,7 +73,7 @@ struct ExistingServer: Sendable, Equatable {
     func stopAndDisable(_ host: Host) async throws(NodeError) {
         if let debianStartConf {
             let text =
-                "# patroni runs PostgreSQL on this port. auto would start this server with the machine.\nmanual\n"
+                "# Disabled at boot because patroni uses this port. \"auto\" would enable it again.\nmanual\n"
             try OwnedFile.write(debianStartConf, text, for: .all)
             try await host.tools.run(["systemctl", "daemon-reload"])
             if let systemdUnit { try await host.services.stop(systemdUnit) }

@@ -33,8 +33,11 @@ struct LeaveProcedure {
         let others = cluster.members.filter { $0.name.text != node.name && $0.isRunning }
         guard others.isEmpty else { return }
         throw NodeError(
-            "no other database server of \(node.scope) runs. Let one join or come back first; patroni leave --force "
-                + "leaves all the same, and keeps PostgreSQL's data")
+            """
+            cannot leave cluster "\(node.scope)": no other database node is running
+            HINT: Start or add another database node first. To leave anyway and keep the PostgreSQL data directory, \
+            run "patroni leave --force".
+            """)
     }
 
     /// Leaves the cluster. `withoutContactingCluster` skips the switchover and the removal from etcd's member list.
@@ -73,7 +76,8 @@ struct LeaveProcedure {
             FilePath(EtcdReport.metricsPath(scope: node.scope)),
             NodeMembership(host: host, node: node).membershipFile, layout.nodeRecordFile)
         host.printLine(
-            "\(node.name) has left \(node.scope)." + (data.map { " PostgreSQL's data stay in \($0)." } ?? ""))
+            "Node \"\(node.name)\" has left cluster \"\(node.scope)\"."
+                + (data.map { " The data directory \"\($0)\" was kept." } ?? ""))
     }
 
     private func switchOverIfLeader() async throws(NodeError) {
@@ -81,6 +85,6 @@ struct LeaveProcedure {
         let member = try LocalMember(host)
         guard let leader = try await member.cluster().leaderMember, leader.name.text == node.name else { return }
         try await member.switchOver(from: leader)
-        host.printLine("another member leads now")
+        host.printLine("switched over to another member")
     }
 }

@@ -12,8 +12,9 @@ enum LocalConfigurationFile {
         let keys = order.filter { tree[$0] != nil } + tree.keys.filter { !order.contains($0) }
         return """
             \(EditorJSONSchema.yamlLanguageServerComment)
-            # This file is yours: no program writes it again. After a change: systemctl reload patroni.
-            # What all members share is kept in the store: patronictl -c /etc/patroni edit-config.
+            # Local configuration of this member. You can edit this file: it is never overwritten.
+            # To apply changes, run "systemctl reload patroni".
+            # To change the dynamic configuration of all members, run "patronictl -c /etc/patroni edit-config".
 
 
             """
@@ -43,27 +44,29 @@ enum LocalConfigurationFile {
             ? (Schema.dynamicSettings, String(path.trimmingPrefix("bootstrap.dcs."))) : (Schema.localSettings, path)
         if let setting = settings.first(where: { $0.path == name }) { return setting.help }
         return keys.contains("parameters")
-            ? "A parameter of PostgreSQL, as the server had it that this one comes from."
-            : "As on the machine that has invited this one."
+            ? "PostgreSQL parameter, copied from the adopted server or from an existing member."
+            : "Copied from the node that issued the join token."
     }
 
     /// Comments for the settings whose schema help does not explain the chosen value.
     private static let comments = [
-        "restapi": "Health checks, the dashboard, and the commands of patronictl.",
-        "restapi.certfile": "This machine's certificate and key; patroni-care renews them.",
-        "restapi.authentication": "The login for changes, the same on all members. Reading needs none.",
-        "ctl": "How this member and patronictl check the other members.",
-        "etcd3": "The store through which the members agree.",
-        "bootstrap": "Counts once, when the cluster is created.",
-        "bootstrap.initdb": "How the data directory was made.",
-        "postgresql": "The server that this member runs.",
-        "postgresql.authentication": "The agent's logins, the same on all members.",
+        "restapi": "REST API, used for health checks, the dashboard and patronictl.",
+        "restapi.certfile": "Certificate and private key of this node. patroni-care renews them automatically.",
+        "restapi.authentication":
+            "Credentials for requests that make changes (not for reads). Must be the same on all members.",
+        "ctl": "TLS settings that the agent and patronictl use to connect to the REST API of other members.",
+        "etcd3": "Connection to etcd, the distributed configuration store (DCS).",
+        "bootstrap": "Used only once, when the cluster is created.",
+        "bootstrap.initdb": "Options that were passed to initdb.",
+        "postgresql": "The PostgreSQL server that this member manages.",
+        "postgresql.authentication": "PostgreSQL credentials used by the agent. Must be the same on all members.",
         "postgresql.pg_hba":
-            "The rules of pg_hba.conf. They override edit-config. Run patroni preflight after a change.",
-        "postgresql.parameters": "Parameters for this machine alone.",
-        "postgresql.parameters.unix_socket_directories": "The agent connects to its own server through this directory.",
-        "postgresql.parameters.ssl": "Clients and standbys may encrypt their connections.",
-        "postgresql.parameters.ssl_cert_file": "The certificate that PostgreSQL shows to them.",
-        "postgresql.parameters.ssl_key_file": "Its key.",
+            "pg_hba.conf rules. They override the dynamic configuration. After a change, run \"patroni preflight\".",
+        "postgresql.parameters": "PostgreSQL parameters that apply only to this node.",
+        "postgresql.parameters.unix_socket_directories":
+            "Directory of the Unix socket that the agent uses to connect to PostgreSQL.",
+        "postgresql.parameters.ssl": "Enables TLS for client and replication connections.",
+        "postgresql.parameters.ssl_cert_file": "TLS server certificate.",
+        "postgresql.parameters.ssl_key_file": "Private key of the TLS server certificate.",
     ]
 }

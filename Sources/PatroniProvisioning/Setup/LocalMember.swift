@@ -41,22 +41,25 @@ struct LocalMember: Sendable {
             }
             await dcs.close()
             return try read.get()
-        } catch { throw NodeError("the store can't be read: \(error)") }
+        } catch { throw NodeError("could not read the cluster state from the DCS: \(error)") }
     }
 
     /// Waits until this member either accepts writes or is streaming, and returns a description of that state. The
     /// timeout is extended while a base backup is running, because a base backup can take any length of time.
     func waitUntilWritableOrStreaming(report: (String) -> Void) async throws(NodeError) -> String {
-        guard let own = configuration.localMember else { throw NodeError("the configuration names no member") }
+        guard let own = configuration.localMember else {
+            throw NodeError("the configuration file does not define a local member")
+        }
         var (deadline, failures, isCopying) = (time.now + .seconds(120), Set<JSON>(), false)
-        var problem = "its REST API does not answer"
+        var problem = "the REST API is not responding"
         while time.now < deadline, failures.count < 4 {
             let status = await fetchRESTResource("patroni", of: own)
-            if status?["replication_state"] == "streaming" { return "streams from the primary" }
+            if status?["replication_state"] == "streaming" { return "is streaming from the primary" }
             if status?["role"] == "primary", status?["cluster_unlocked"] != true,
                 (try? await client.send(.get, to: own, "writes", by: time.now + .seconds(10)))?.isSuccess == true
             {
-                return "is the primary, and takes writes at \(settings["postgresql"]?["connect_address"]?.string ?? "")"
+                let address = settings["postgresql"]?["connect_address"]?.string ?? ""
+                return "is the primary and accepts writes at \(address)"
             }
             if let state = status?["state"]?.string, let why = await fetchRESTResource("why", of: own) {
                 if let at = why["last_failure"]?["at"] { failures.insert(at) }
@@ -66,14 +69,16 @@ struct LocalMember: Sendable {
                 }
                 if MemberState(rawValue: state) == .creatingReplica, !isCopying {
                     isCopying = true
-                    report("copying the primary's data")
+                    report("taking a base backup")
                 }
             }
             await time.sleep(until: time.now + .milliseconds(300))
         }
         throw NodeError(
-            "this member neither leads nor streams: \(problem). journalctl -u patroni tells more; mend that, and "
-                + "repeat this command")
+            """
+            this member did not become a primary or a streaming replica: \(problem)
+            HINT: Check "journalctl -u patroni", fix the error, and run this command again.
+            """)
     }
 
     /// Requests a switchover and lets the cluster choose the candidate, as `patronictl switchover` does.
@@ -84,11 +89,13 @@ struct LocalMember: Sendable {
                 .post, to: leader, "switchover", body: ["leader": .string(leader.name.text)],
                 by: time.now + .seconds(120)
             )
-        } catch { throw NodeError("this member leads, and its agent does not answer: \(error)") }
+        } catch { throw NodeError("could not switch over before leaving: the local agent is not responding: \(error)") }
         guard response.isSuccess else {
             throw NodeError(
-                "this member leads, and can't hand over: \(response.text.prefix(300)). patronictl ready tells what a "
-                    + "successor lacks")
+                """
+                could not switch over before leaving: \(response.text.prefix(300))
+                HINT: Run "patronictl ready" to see why no replica can be promoted.
+                """)
         }
     }
 

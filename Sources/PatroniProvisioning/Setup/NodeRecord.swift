@@ -36,7 +36,13 @@ struct NodeRecord: Sendable, Equatable {
         guard let json = try? JSON.parse(try OwnedFile.read(layout.nodeRecordFile)), let scope = json["scope"]?.string,
             let name = json["name"]?.string, let address = json["address"]?.string,
             let role = json["role"]?.string.flatMap(Role.init), let runsEtcd = json["runs_etcd"]?.bool
-        else { throw NodeError("\(layout.nodeRecordFile) can't be read: bring it back from a backup") }
+        else {
+            throw NodeError(
+                """
+                could not read "\(layout.nodeRecordFile)": the file is unreadable or corrupt
+                HINT: Restore the file from a backup.
+                """)
+        }
         let stage: Stage =
             SetupPlan(json["plan"]).map(Stage.settingUp) ?? (json["leaving"] == true ? .leaving : .fullMember)
         return NodeRecord(scope: scope, name: name, address: address, role: role, runsEtcd: runsEtcd, stage: stage)
@@ -44,7 +50,7 @@ struct NodeRecord: Sendable, Equatable {
 
     static func require(_ layout: NodeLayout) throws(NodeError) -> NodeRecord {
         guard let record = try read(layout) else {
-            throw NodeError("this machine belongs to no cluster that patroni init has made")
+            throw NodeError("this node was not set up by \"patroni init\" or \"patroni join\"")
         }
         return record
     }
@@ -66,8 +72,10 @@ struct NodeRecord: Sendable, Equatable {
         let isPlain = name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.".contains($0)) }
         guard isPlain, name.count <= 63, let first = name.first, first.isLetter || first.isNumber else {
             throw NodeError(
-                "\(what) \(JSON.string(name).text()) won't do: use up to 63 letters, digits, - _ and ., beginning with "
-                    + "a letter or digit")
+                """
+                invalid \(what) \(JSON.string(name).text()): expected up to 63 letters, digits, hyphens, underscores \
+                or periods, starting with a letter or digit
+                """)
         }
     }
 }

@@ -25,8 +25,10 @@ struct QuorumRecovery: Sendable {
     func readLocalState(etcdVoterCount: Int) async throws(NodeError) -> State {
         guard FileReading.exists(host.layout.configurationFile) else {
             throw NodeError(
-                "cannot continue with this node alone: it has no database\n"
-                    + "HINT: Run this command on a surviving database node.")
+                """
+                cannot recover the cluster on this node: it is not a database node
+                HINT: Run this command on a surviving database node.
+                """)
         }
         let local = try LocalMember(host).settings
         var configuration = try NodeError.catching { try EffectiveConfiguration(local: local, dynamic: [:]) }
@@ -55,16 +57,19 @@ struct QuorumRecovery: Sendable {
         }
     }
 
-    /// Returns the reason why maintenance mode or this member's tags prevent its promotion, or nil if it can be
-    /// promoted.
+    /// If maintenance mode or this member's tags prevent its promotion, returns the reason followed by a hint.
     func promotionBlocker(_ state: State) -> String? {
         if state.cluster?.leaderName == name { return nil }
         if state.configuration.cluster.isPaused {
-            return "the cluster is in maintenance mode. Run \"patronictl resume\""
+            return
+                "the cluster is in maintenance mode.\nHINT: Run \"patronictl resume\", and then run this command again."
         }
         if !state.configuration.agent.tags.isEligibleForPromotion {
-            return
-                "its tags prevent it. Remove nofailover or failover_priority from its configuration and reload patroni"
+            return """
+                its tags prohibit failover.
+                HINT: Remove the nofailover or failover_priority tag from its configuration file, reload \
+                patroni.service, and then run this command again.
+                """
         }
         return nil
     }
@@ -100,8 +105,10 @@ struct QuorumRecovery: Sendable {
                 return
             }
             throw NodeError(
-                "etcd is running, but \(name) has not become the leader\nHINT: \"patronictl why\" and \"journalctl -u "
-                    + "patroni\" show the reason. Fix it, and repeat this command.")
+                """
+                etcd is running, but \(name) has not become the leader
+                HINT: Check "patronictl why" and "journalctl -u patroni", fix the error, and run this command again.
+                """)
         }
     }
 

@@ -23,7 +23,10 @@ struct RemoveProcedure: Sendable {
                     continue
                 }
                 throw NodeError(
-                    "etcd has no member \(name), but \(etcdStatus.members.map(\.displayName).joinedAsList("and"))")
+                    """
+                    "\(name)" is not an etcd member (members: \
+                    \(etcdStatus.members.map(\.displayName).joined(separator: ", ")))
+                    """)
             }
             if let obstacle = etcdStatus.blocker(toRemoving: member) { throw NodeError(obstacle) }
             // A voter must be unreachable before it is removed. A learner, which is left over from an abandoned join,
@@ -40,7 +43,10 @@ struct RemoveProcedure: Sendable {
         for member in members {
             let rest = try await admin.removeMember(at: member.address)
             host.printLine(
-                "\(member.displayName) is removed; etcd's voters are \(rest.voters.map(\.displayName).joinedAsList("and"))"
+                """
+                removed \(member.displayName) from etcd (remaining voting members: \
+                \(rest.voters.map(\.displayName).joined(separator: ", ")))
+                """
             )
         }
     }
@@ -51,8 +57,10 @@ struct RemoveProcedure: Sendable {
         let current = (try? await MaintenanceKeys(admin: admin, etcdURL: url).valuesByNode(.status)) ?? [:]
         for node in nodes where current[node] == nil {
             host.printLine(
-                "WARNING: \(node) might run an earlier release, which rejoins the cluster when it is switched on. Keep "
-                    + "it off the network until you have run \"patroni leave --force\" on it.")
+                """
+                WARNING: \(node) might be running an earlier release, which rejoins the cluster if the node comes back \
+                online. Keep it off the network until you have run "patroni leave --force" on it.
+                """)
         }
     }
 
@@ -66,11 +74,15 @@ struct RemoveProcedure: Sendable {
             let label = etcdStatus?.member(at: address)?.displayName ?? address
             try await requireUnreachable(address: address, displayName: label, advice: "patroni leave --force")
             if etcdStatus != nil, !nodesToRemove.contains(label), !nodesToRemove.contains(address) {
-                throw NodeError("--force removes all other machines, so name \(label) as well, or bring it back")
+                throw NodeError(
+                    """
+                    --force removes all other nodes, but "\(label)" was not specified
+                    HINT: Add "\(label)" to the command, or bring that node back online.
+                    """)
             }
         }
         guard !OwnedFile.isEmptyOrMissing(layout.etcdDataDirectory) else {
-            throw NodeError("this machine has none of etcd's data: run this on one that has")
+            throw NodeError("this node has no etcd data\nHINT: Run this command on a node that has its etcd data.")
         }
     }
 
@@ -83,13 +95,19 @@ struct RemoveProcedure: Sendable {
         let recovery = QuorumRecovery(host: host, node: localNode, admin: admin)
         var state = try await recovery.readLocalState(etcdVoterCount: etcdStatus?.voters.count ?? .max)
         host.printLine(
-            "etcd will continue with \(localNode.name) as its only member, and the cluster with the data of that node.\n"
-                + "WARNING: \(state.dataLossRisk.warning(for: localNode.name))\n"
-                + "WARNING: Make sure that the other nodes are shut down and stay off, or they can cause split-brain.")
+            """
+            \(localNode.name) will become the only etcd member, and the cluster will continue with the data on that \
+            node.
+            WARNING: \(state.dataLossRisk.warning(for: localNode.name))
+            WARNING: Make sure that the other nodes are shut down and stay off. Otherwise, they can cause split-brain.
+            """)
         guard acceptsDataLoss || !state.dataLossRisk.requiresAcceptDataLossFlag else {
             throw NodeError(
-                "committed transactions might be lost, so nothing was changed\nHINT: Restore another node if you can. "
-                    + "To continue with the data of \(localNode.name), add --accept-data-loss.")
+                """
+                committed transactions might be lost, so nothing was changed
+                HINT: If possible, bring another node back online. To continue with the data on \(localNode.name), add \
+                --accept-data-loss.
+                """)
         }
         try await host.confirm(unless: skipsPrompt)
         if etcdStatus?.hasQuorum != true { try await recovery.restartEtcdAlone() }
@@ -102,12 +120,12 @@ struct RemoveProcedure: Sendable {
         state = try await recovery.readLocalState(etcdVoterCount: 1)
         if let obstacle = recovery.promotionBlocker(state) {
             return host.printLine(
-                "WARNING: \(localNode.name) is not promoted because \(obstacle), then repeat this command.")
+                "WARNING: \(localNode.name) was not promoted because \(obstacle)")
         }
         try await recovery.requestPromotion(state)
         guard try await LocalMember(host).fetchRESTResource("patroni") != nil else {
             return host.printLine(
-                "WARNING: The agent is not responding. The cluster has no leader until the service patroni runs.")
+                "WARNING: The agent is not responding. The cluster has no leader until patroni.service is running.")
         }
         host.printLine("waiting for \(localNode.name) to become the leader")
         try await recovery.waitForPromotion(state)
@@ -122,7 +140,11 @@ struct RemoveProcedure: Sendable {
     {
         for port in [layout.ports.etcdPeers, layout.ports.restAPI]
         where await SetupPreflight.isListening(port, at: address) {
-            throw NodeError("\(label) is not gone, it answers on port \(port): run \(advice) there")
+            throw NodeError(
+                """
+                cannot remove "\(label)": the node is still responding on port \(port)
+                HINT: Run "\(advice)" on that node.
+                """)
         }
     }
 }

@@ -34,12 +34,21 @@ struct ServerAdoption: Sendable {
                 "SELECT pg_catalog.pg_is_in_recovery(), count(*) FROM pg_catalog.pg_roles WHERE rolname IN (\(roles));")
         } catch {
             throw NodeError(
-                "--adopt needs a running server that lets the user postgres in through its socket (--port says which "
-                    + "one): \(error)")
+                """
+                could not query the server to adopt: \(error)
+                HINT: The server must be running, and must accept connections from user "postgres" on its Unix socket \
+                without a password. Use --port to specify its port.
+                """)
         }
-        if facts.hasPrefix("t") { throw NodeError("this server is a standby: adopt its primary") }
+        if facts.hasPrefix("t") {
+            throw NodeError("cannot adopt the server: it is a replica\nHINT: Run this command on the primary.")
+        }
         guard facts == "f|0" else {
-            throw NodeError("the agent needs the role names \(roles), and this server uses one: rename or drop it")
+            throw NodeError(
+                """
+                cannot adopt the server: a role named "\(Self.superuser)" or "\(Self.replicator)" already exists
+                HINT: The agent requires these role names. Rename or drop the existing role.
+                """)
         }
         let program = FileReading.linkTarget("/proc/self/exe") ?? "patroni"
         let text = try await sql.host.toolsAsPostgresUser.run([

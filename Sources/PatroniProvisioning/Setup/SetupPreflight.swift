@@ -23,7 +23,10 @@ struct SetupPreflight: Sendable {
             }
             guard OwnedFile.isEmptyOrMissing(layout.etcdDataDirectory) else {
                 throw NodeError(
-                    "\(layout.etcdDataDirectory) holds data of an earlier etcd: move that folder away first")
+                    """
+                    etcd data directory "\(layout.etcdDataDirectory)" is not empty
+                    HINT: If it is left over from an earlier installation, move it to another location.
+                    """)
             }
             plan.stopsUnusedDebianEtcd = try await isUnusedDebianEtcdRunning()
             if !plan.stopsUnusedDebianEtcd { ports += [layout.ports.etcdClients, layout.ports.etcdPeers] }
@@ -32,8 +35,8 @@ struct SetupPreflight: Sendable {
             let advice =
                 [layout.ports.etcdClients, layout.ports.etcdPeers].contains(port) && node.role == .initialDatabaseNode
             throw NodeError(
-                "another program listens on port \(port) (ss -ltnp shows it): stop it"
-                    + (advice ? ", or use that etcd with --etcd" : ""))
+                "port \(port) is already in use\nHINT: Find the process with \"ss -ltnp\" and stop it."
+                    + (advice ? " To use an existing etcd as the DCS, specify --etcd." : ""))
         }
         guard node.role != .witness, !plan.adoptsExistingServer else { return }
         try await checkDataDirectory(FilePath(plan.postgresSetting("data_dir")))
@@ -44,7 +47,7 @@ struct SetupPreflight: Sendable {
     /// installing `package`.
     static func requireBinaries(_ binaries: [String], from package: Distribution.Package) throws(NodeError) {
         guard let missing = binaries.first(where: { SystemInfo.findExecutable($0) == nil }) else { return }
-        throw NodeError("could not find program \"\(missing)\"\n\(Distribution().hint(toInstall: package))")
+        throw NodeError("could not find executable \"\(missing)\"\n\(Distribution().hint(toInstall: package))")
     }
 
     /// Returns the directory of the PostgreSQL binaries of the given major version, or of the newest if `version` is
@@ -62,42 +65,63 @@ struct SetupPreflight: Sendable {
             if let obstacle = OldestSupportedVersion.unsupportedReason(found) { throw NodeError(obstacle) }
             return directory
         }
+        let requirement = version.map { " for the cluster's major version \($0)" } ?? ""
+        let location = given.map { " in \"\($0)\"" } ?? ""
         throw NodeError(
-            "could not find the programs of PostgreSQL\(version.map { " \($0), which the cluster runs" } ?? "")"
-                + "\(given.map { " in \"\($0)\"" } ?? "")\n\(Distribution().hint(toInstall: .postgres(version: version))) "
-                + "Alternatively, specify their directory with --bin-dir.")
+            """
+            could not find the PostgreSQL binaries\(requirement)\(location)
+            \(Distribution().hint(toInstall: .postgres(version: version))) Alternatively, specify their directory with \
+            --bin-dir.
+            """)
     }
 
     private func requireNoExistingMember() async throws(NodeError) {
         let names = (try? FileReading.entryNames(in: layout.configurationDirectory)) ?? []
         if let file = names.first(where: { $0.hasSuffix(".yml") || $0.hasSuffix(".yaml") }) {
             throw NodeError(
-                "\(layout.configurationDirectory)/\(file) configures a member already: if it is not in use, move it away first"
+                """
+                configuration file "\(layout.configurationDirectory)/\(file)" already exists
+                HINT: If the file is not in use, move it to another directory.
+                """
             )
         }
         guard OwnedFile.isEmptyOrMissing(layout.certificateDirectory) else {
-            throw NodeError("\(layout.certificateDirectory) holds files: if they are not in use, move them away first")
+            throw NodeError(
+                """
+                certificate directory "\(layout.certificateDirectory)" is not empty
+                HINT: If the files are not in use, move them to another directory.
+                """)
         }
         if try await host.services.isRunning(Services.agent) {
-            throw NodeError("the service patroni runs on this machine: it is a member of a cluster already")
+            throw NodeError("patroni.service is running, so this node is already a member of a cluster")
         }
     }
 
     private func checkDataDirectory(_ data: FilePath) async throws(NodeError) {
         for directory in [data, data.appendingSuffix(".unfinished")] where !OwnedFile.isEmptyOrMissing(directory) {
             throw NodeError(
-                "\(directory) is not empty, and stays as it is: name another folder with --data-dir, or move it away")
+                """
+                data directory "\(directory)" is not empty
+                HINT: Specify another directory with --data-dir, or move the existing one.
+                """)
         }
         let parent = data.parent
         if FileStamp.areOnSameFileSystem(data, parent) == false || FileReading.linkTarget(data) != nil {
-            throw NodeError("\(data) is a mount point or a link: name a folder below it with --data-dir")
+            throw NodeError(
+                """
+                data directory "\(data)" is a mount point or a symbolic link
+                HINT: Specify a subdirectory of it with --data-dir.
+                """)
         }
         // The parent directory must be writable, because the agent writes its flight record (a log of its decisions)
         // next to the data directory.
         if FileReading.exists(parent), try await !host.toolsAsPostgresUser.succeeds(["test", "-w", parent.string]) {
             throw NodeError(
-                "the user postgres can't write to \(parent): hand it over with chown, or name a folder below a new one "
-                    + "with --data-dir")
+                """
+                user "postgres" cannot write to "\(parent)", the parent of the data directory
+                HINT: Change its owner with chown, or use --data-dir with a path whose parent directory does not exist \
+                yet.
+                """)
         }
     }
 
@@ -105,17 +129,21 @@ struct SetupPreflight: Sendable {
         let server = try await ExistingServer.debian(on: port, host)
         let advice =
             node.role == .initialDatabaseNode
-            ? "--adopt makes it the cluster's first member, --port leaves it running beside the cluster"
-            : "stop it, or choose another --port"
+            ? "Use --adopt to make that server the first member, or --port to run the cluster on another port."
+            : "Stop that server, or specify another port with --port."
         if let server, server.isRunning {
             guard (try? await LocalSQLRunner(host: host, port: port).hasNoUserObjects()) == true else {
                 throw NodeError(
-                    "the PostgreSQL server in \(server.dataDirectory) has port \(port), and is in use: \(advice)")
+                    """
+                    port \(port) is used by the PostgreSQL server in "\(server.dataDirectory)", which might contain \
+                    user data
+                    HINT: \(advice)
+                    """)
             }
             return server
         }
         for address in ["127.0.0.1", node.address] where await Self.isListening(port, at: address) {
-            throw NodeError("another server listens on port \(port) (ss -ltnp shows it): \(advice)")
+            throw NodeError("port \(port) is already in use (see \"ss -ltnp\")\nHINT: \(advice)")
         }
         return server
     }

@@ -14,25 +14,33 @@ struct SetupProcedure {
         guard let plan = node.unfinishedSetupPlan else { return "" }
         var lines = [
             node.role == .initialDatabaseNode
-                ? "make a certificate authority, certificates and passwords" : "make this machine's certificates"
+                ? "create a certificate authority (CA), certificates and passwords" : "create this node's certificates"
         ]
-        if plan.stopsUnusedDebianEtcd { lines.append("switch off etcd.service, which holds no keys") }
-        if node.runsEtcd { lines.append("run a member of etcd at \(layout.etcdClientURL(at: node.address))") }
+        if plan.stopsUnusedDebianEtcd { lines.append("stop and disable etcd.service, which is unused") }
+        if node.runsEtcd { lines.append("start an etcd member at \(layout.etcdClientURL(at: node.address))") }
         let data = plan.postgresSetting("data_dir")
         if plan.adoptsExistingServer {
             lines.append(
-                "add the roles \(ServerAdoption.superuser) and \(ServerAdoption.replicator) to the server in \(data)")
-            lines.append("take it out of its service and RESTART it once, listening on all addresses")
+                """
+                create the roles "\(ServerAdoption.superuser)" and "\(ServerAdoption.replicator)" on the PostgreSQL \
+                server in "\(data)"
+                """)
+            lines.append(
+                "disable the server's current service, and RESTART the server once, listening on all addresses")
         } else if node.role != .witness {
             if let server = plan.existingServer {
-                lines.append("switch off the server in \(server.dataDirectory), which has the port; its files stay")
+                lines.append(
+                    """
+                    stop and disable the PostgreSQL server in "\(server.dataDirectory)", which uses the same port (its \
+                    files are kept)
+                    """)
             }
             lines.append(
-                node.role == .initialDatabaseNode ? "create a database in \(data)" : "copy the database to \(data)")
+                node.role == .initialDatabaseNode ? "run initdb in \"\(data)\"" : "take a base backup into \"\(data)\"")
         }
-        if node.role != .witness { lines.append("write \(layout.configurationFile), and start the service patroni") }
-        lines.append("start the service patroni-care")
-        return "\(node.name) at \(node.address), for the cluster \(node.scope). This will\n"
+        if node.role != .witness { lines.append("write \"\(layout.configurationFile)\" and start patroni.service") }
+        lines.append("start the maintenance service, patroni-care.service")
+        return "Setup plan for node \"\(node.name)\" (\(node.address)) in cluster \"\(node.scope)\":\n"
             + lines.map { "  - \($0)" }.joined(separator: "\n")
     }
 
@@ -154,6 +162,6 @@ struct SetupProcedure {
                 throw NodeError("etcd on this node has no leader\nHINT: See \"journalctl -u patroni-etcd\".")
             }
         }
-        host.printLine("etcd runs on \(etcdStatus.voters.map(\.displayName).joinedAsList("and"))")
+        host.printLine("etcd is running on \(etcdStatus.voters.map(\.displayName).joinedAsList("and"))")
     }
 }

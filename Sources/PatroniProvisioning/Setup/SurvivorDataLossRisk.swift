@@ -38,16 +38,21 @@ enum SurvivorDataLossRisk: Sendable, Equatable {
 
     func warning(for name: String) -> String {
         let partition =
-            "If the other nodes kept running without \(name), as in a network partition, their later commits are lost."
+            """
+            If the other nodes kept running without \(name), as in a network partition, their later commits will be \
+            lost.
+            """
         return switch self {
         case .wasLeader: "\(name) was the leader when it lost quorum. \(partition)"
         case .wasSynchronousStandby, .mightHaveLostSynchronousStatus:
             "\(name) was a synchronous standby when it lost quorum. \(partition)"
         case .wasAsynchronousReplica:
-            "\(name) was not required to confirm every commit. All commits that it has not received are lost."
+            "\(name) was not a required synchronous standby. All commits that it has not received will be lost."
         case .hadNoQuorumSinceEtcdStart:
-            "etcd on \(name) is down or has not had quorum since it started, so the data on \(name) might be stale. All "
-                + "commits that the other nodes made while it was down are lost."
+            """
+            etcd on \(name) is down or has not had quorum since it started, so the data on \(name) might be stale. All \
+            commits that the other nodes made in the meantime will be lost.
+            """
         }
     }
 }

@@ -47,8 +47,10 @@ struct EtcdRestore: Sendable {
             return true
         }
         throw NodeError(
-            "this snapshot has been restored on \"\(node.name)\" before\n"
-                + "HINT: To restore it again, use a new value of --attempt, the same on every node.")
+            """
+            this snapshot has already been restored on "\(node.name)"
+            HINT: To restore it again, use a new value of --attempt, the same on every node.
+            """)
     }
 
     /// Tests the restore while etcd is still running: checks the free space, starts a private etcd on the snapshot, and
@@ -58,7 +60,7 @@ struct EtcdRestore: Sendable {
         for directory in [scratch, layout.etcdDataDirectory] {
             guard let space = try? FileSystemSpace.at(directory), space.availableBytes < required else { continue }
             throw NodeError(
-                "the restore requires \(ByteCount(required).humanReadable) of free space in \"\(directory)\"")
+                "not enough disk space: the restore requires \(ByteCount(required).humanReadable) in \"\(directory)\"")
         }
         let contents = try await snapshot.trialRestoreAndReadContents(scope: node.scope, in: scratch)
         let check = try await RestoreCheck(host, node, addresses: voterAddresses)

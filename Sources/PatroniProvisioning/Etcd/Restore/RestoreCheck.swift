@@ -24,29 +24,35 @@ struct RestoreCheck: Sendable {
             return "the snapshot does not contain cluster \"\(scope)\""
         }
         if let other = systemIdentifiers.subtracting([identifier]).min() {
-            return "the snapshot belongs to system identifier \(identifier), but the database has \(other)\n"
-                + "HINT: Use a snapshot of this cluster that was taken after its last major upgrade."
+            return """
+                system identifier mismatch: the snapshot has \(identifier), but the database has \(other)
+                HINT: Use a snapshot of this cluster that was taken after its last major upgrade.
+                """
         }
         if snapshot.isUpgradeUnderway {
-            return "the snapshot was taken during a major upgrade, which the agents would resume"
+            return
+                "cannot restore a snapshot that was taken during a major upgrade: the agents would resume that upgrade"
         }
         if hasRunningPrimary || force { return nil }
         // Refuse if a running agent is not listed in the snapshot, because a leader election could start before that
         // agent has written its member key.
         let unknown = respondingMemberNames.subtracting(snapshot.memberNames).sorted()
         guard unknown.isEmpty else {
-            return
-                "no primary is running, and the snapshot does not list \(unknown.joinedAsList("and")), so an election might "
-                + "ignore their commits\nHINT: Use a later snapshot. Otherwise stop patroni on all nodes, restore with "
-                + "--force, and start patroni first on the node that was the last primary."
+            return """
+                restoring could cause data loss: no primary is running, and the snapshot does not list \
+                \(unknown.joinedAsList("and")), so a node without the latest commits might be promoted
+                HINT: Use a more recent snapshot. Otherwise, stop patroni.service on all nodes, restore with --force, \
+                and start patroni.service on the most recent primary first.
+                """
         }
         let missing = unreachableAddresses.filter { !snapshot.witnessAddresses.contains($0) }
         if missing.isEmpty { return nil }
-        return
-            "no primary is running, and the agent on \(missing.joinedAsList("and")) is not responding. The snapshot does "
-            + "not show which node has the latest commits, so an election without that node might lose them\n"
-            + "HINT: Start patroni on every database node. If the remaining nodes are witnesses or permanently lost, "
-            + "use --force."
+        return """
+            restoring could cause data loss: no primary is running, and the agent on \(missing.joinedAsList("and")) is \
+            not responding, so a node without the latest commits might be promoted
+            HINT: Start patroni.service on every database node. If the unresponsive nodes are witnesses or are \
+            permanently lost, use --force.
+            """
     }
 }
 

@@ -64,7 +64,8 @@ struct SnapshotFile: Sendable {
         guard urls.count == 2, let timeout = SystemInfo.findExecutable("timeout"),
             let etcd = SystemInfo.findExecutable("etcd")
         else {
-            throw NodeError("could not start etcd on the snapshot: a program or a free port is missing")
+            throw NodeError(
+                "could not test the snapshot: \"etcd\" or \"timeout\" is not installed, or no local port is free")
         }
         let (data, identity) = (scratch.appending("rehearsal"), host.layout.memberCertificateAndKeyFile)
         try await restore(into: data, address: "127.0.0.1", peers: ["127.0.0.1": urls[1]], token: "rehearsal")
@@ -89,7 +90,8 @@ struct SnapshotFile: Sendable {
                 guard server.hasExited else { return try await contents(scope: scope, at: urls[0]) }
                 let end = (try? FileReading.tail(of: scratch.appending("rehearsal.log"), atMost: 1000)) ?? []
                 throw NodeError(
-                    "could not start etcd on the snapshot: \(String(decoding: end, as: UTF8.self))", isPermanent: true)
+                    "could not start a temporary etcd to test the snapshot: \(String(decoding: end, as: UTF8.self))",
+                    isPermanent: true)
             }
         }
         _ = try? server.send(SIGTERM)
