@@ -9,22 +9,22 @@ enum ClusterHealth {
         world.postgresServers.advance(to: world.now)
         guard let leader = world.dcs.cluster.leader?.name, let primary = world.postgresServers.server(named: leader)
         else {
-            return "nobody holds the leader key"
+            return "no member holds the leader lock"
         }
         if let problem = leaderProblem(of: primary, named: leader, in: world) { return problem }
         for member in world.members where ServerID(member.index) != primary && !member.isReservedForClone {
-            guard member.agentProcess != nil else { return "\(member.name)'s agent has ended" }
+            guard member.agentProcess != nil else { return "\(member.name)'s agent has exited" }
             guard case .running(let server) = world.postgresServers.status(of: ServerID(member.index)),
                 let standby = server.standby
             else {
-                return "\(member.name) is no running standby: \(world.postgresServers[ServerID(member.index)].phase)"
+                return "\(member.name) is not a running replica: \(world.postgresServers[ServerID(member.index)].phase)"
             }
             if hasDivergedInArchiveFedCluster(member, from: primary, in: world) { continue }
             guard standby.isStreaming else {
-                return "\(member.name) does not stream: \(server.timeline.map { "timeline \($0)" } ?? "")"
+                return "\(member.name) is not streaming: \(server.timeline.map { "timeline \($0)" } ?? "")"
             }
             guard server.timeline == world.postgresServers[primary].files?.wal.timeline else {
-                return "\(member.name) is on another timeline than \(leader)"
+                return "\(member.name) is on a different timeline than \(leader)"
             }
         }
         return nil
@@ -35,15 +35,17 @@ enum ClusterHealth {
     private static func leaderProblem(of leader: ServerID, named name: MemberName, in world: SimulationWorld) -> String?
     {
         guard let source = world.standbyCluster else {
-            guard world.postgresServers.acceptsWrites(on: leader) else { return "\(name) leads, but accepts no writes" }
+            guard world.postgresServers.acceptsWrites(on: leader) else {
+                return "\(name) is the leader but does not accept writes"
+            }
             return world.postgresServers.canCommit(on: leader) ? nil : "commits on \(name) are never acknowledged"
         }
         guard let standby = world.postgresServers.status(of: leader).running?.standby else {
-            return "\(name) leads a standby cluster, and is no running standby: \(world.postgresServers[leader].phase)"
+            return "\(name) is the standby leader but is not a running replica: \(world.postgresServers[leader].phase)"
         }
         guard source.hasRemoteServer else { return nil }
         return standby.isStreaming && world.postgresServers[leader].upstream == world.remoteSiteServer
-            ? nil : "\(name) leads a standby cluster, and does not stream from the other site"
+            ? nil : "\(name) is the standby leader but is not streaming from the remote site"
     }
 
     /// Returns whether the standby cluster is fed from a WAL archive and the member has WAL that the standby leader

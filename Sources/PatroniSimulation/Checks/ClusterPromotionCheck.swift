@@ -53,7 +53,7 @@ struct ClusterPromotionCheck {
             return nil
         }
         if world.dcs.cluster.leader?.name != member.name {
-            return "\(member.name) led the standby cluster, and gave its key away when that was promoted"
+            return "\(member.name) was the standby leader and released the leader lock during promote-cluster"
         }
         if world.postgresServers.acceptsWrites(on: ServerID(index)) { expectedPrimary = nil }
         if let replayed = member.replayEndTime, replayed > world.now {
@@ -61,7 +61,7 @@ struct ClusterPromotionCheck {
             return nil
         }
         return world.now - since > Self.promotionTimeout
-            ? "\(member.name) led the standby cluster, and is no primary a minute after that was promoted" : nil
+            ? "\(member.name) was the standby leader and is not the primary a minute after promote-cluster" : nil
     }
 
     private func leaderLockOutlastsNextCycle(_ world: SimulationWorld) -> Bool {

@@ -26,7 +26,7 @@ enum DecisionInvariants {
             wal.end.lag(behind: reported) > seen.settings.maximumLagOnFailover
         else { return }
         world.recordViolation(
-            .boundedDataLoss, "\(seen.me) takes over at \(wal.end), and the leader has reported \(reported)")
+            .boundedDataLoss, "\(seen.me) takes over at LSN \(wal.end), but the leader had reported \(reported)")
     }
 
     /// Invariant 5: in maintenance mode, no promotion, demotion or start happens without an operator's request.
@@ -55,7 +55,7 @@ enum DecisionInvariants {
         if !isAllowed {
             world.recordViolation(
                 .maintenanceModeRespected,
-                "\(cycle.observation.me) begins \"\(job.name)\" in maintenance mode [\(verdict.ruleName)]")
+                "\(cycle.observation.me) starts \"\(job.name)\" in maintenance mode [\(verdict.ruleName)]")
         }
     }
 }

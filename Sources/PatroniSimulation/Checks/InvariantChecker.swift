@@ -42,7 +42,7 @@ struct InvariantChecker {
         checkPromotions(world)
         if let leader = frozenLeaderCheck.leaderOverdueToStepDown(world) {
             world.recordViolation(
-                .frozenLeaderStepsDown, "\(leader) keeps the leader key though its PostgreSQL answers nobody")
+                .frozenLeaderStepsDown, "\(leader) keeps the leader lock although its PostgreSQL is unresponsive")
         }
         if let problem = clusterPromotionCheck.check(world) {
             world.recordViolation(.standbyLeaderGetsPromoted, problem)
@@ -74,15 +74,15 @@ struct InvariantChecker {
         guard writers > 1 else { return }
         if let idle = exposed.first {
             world.recordViolation(
-                .oneWriter, "\(world.members[idle].name) goes on accepting writes beside another primary")
+                .oneWriter, "\(world.members[idle].name) keeps accepting writes while another primary is running")
         }
         if leaseHolders > 1 {
             world.recordViolation(
-                .oneWriter, "\(leaseHolders) members accept writes and believe that they hold the leader key")
+                .oneWriter, "\(leaseHolders) members accept writes and have a valid lease")
         } else if world.plan.hasFencer, !isSpared, !isAnyMemberPaused(world) {
             let names = world.members.filter { world.postgresServers.acceptsWrites(on: ServerID($0.index)) }.map(
                 \.name.text)
-            world.recordViolation(.oneWriter, "\(names) accept writes at the same time, in spite of the fencer")
+            world.recordViolation(.oneWriter, "\(names) accept writes at the same time, despite the fencer")
         }
     }
 
@@ -126,7 +126,7 @@ struct InvariantChecker {
                 world.postgresServers[mixing.standby].name, world.postgresServers[mixing.upstream].name
             )
             world.recordViolation(
-                .noMixedWAL, "\(standby) takes the WAL of \(upstream) for the continuation of its own")
+                .noMixedWAL, "\(standby) accepts diverged WAL from \(upstream) as the continuation of its own")
         }
     }
 
@@ -160,13 +160,14 @@ struct InvariantChecker {
             }
         } else if !promotion.lostCommits.isEmpty {
             world.recordViolation(
-                .noLostCommits, "\(name) leads without acknowledged commits: \(promotion.lostCommits)")
+                .noLostCommits, "\(name) is the leader but lacks acknowledged commits: \(promotion.lostCommits)")
         }
         if let lastPromotionInTimelineHistory, let log = world.postgresServers[promotion.server].files?.wal,
             !log.contains(lastPromotionInTimelineHistory),
             !isManual
         {
-            world.recordViolation(.noTimelineForks, "\(name) leads on WAL that does not contain the recorded history")
+            world.recordViolation(
+                .noTimelineForks, "\(name) is the leader but its WAL does not contain the recorded history")
         }
     }
 
@@ -213,14 +214,14 @@ struct InvariantChecker {
         }
         updateDurabilityGuarantee(world, sync, world.dcs.cluster.configuration)
         if let leader = sync.leader, sync.hasStandby(leader) {
-            world.recordViolation(.consistentDCSKeys, "the sync key names \(leader) as leader and as standby")
+            world.recordViolation(.consistentDCSKeys, "the /sync key lists \(leader) as leader and as standby")
         }
         if Set(sync.standbys).count != sync.standbys.count {
-            world.recordViolation(.consistentDCSKeys, "the sync key names a standby twice")
+            world.recordViolation(.consistentDCSKeys, "the /sync key lists a standby twice")
         }
         if sync.quorum < 0 || sync.quorum > sync.standbys.count {
             world.recordViolation(
-                .consistentDCSKeys, "the sync key wants \(sync.quorum) of \(sync.standbys.count) standbys")
+                .consistentDCSKeys, "the /sync key requires \(sync.quorum) of \(sync.standbys.count) standbys")
         }
     }
 
@@ -234,7 +235,7 @@ struct InvariantChecker {
             writer != leader.name, lastSuccessorList.version?.number ?? 0 >= leader.version?.number ?? .max
         else { return }
         world.recordViolation(
-            .consistentDCSKeys, "\(writer) replaces the successors of \(leader.name), which holds the leader key")
+            .consistentDCSKeys, "\(writer) replaces the successors of \(leader.name), which holds the leader lock")
     }
 
     /// Updates the durability guarantee after a configuration change. Disabling synchronous replication ends the
@@ -265,7 +266,7 @@ struct InvariantChecker {
         guard let history = cluster.history else { return }
         let timelines = history.rows.map(\.timeline)
         if timelines != timelines.sorted() || Set(timelines).count != timelines.count {
-            world.recordViolation(.consistentDCSKeys, "the history is out of order: \(history.json.text())")
+            world.recordViolation(.consistentDCSKeys, "the timeline history is out of order: \(history.json.text())")
         }
         guard let leader = cluster.leader?.name, let server = world.postgresServers.server(named: leader) else {
             return
@@ -281,7 +282,7 @@ struct InvariantChecker {
         guard let found = key.systemIdentifier else { return }
         if let systemIdentifier, systemIdentifier != found {
             world.recordViolation(
-                .consistentDCSKeys, "the cluster has changed its identity from \(systemIdentifier) to \(found)")
+                .consistentDCSKeys, "the cluster's system identifier has changed from \(systemIdentifier) to \(found)")
         }
         systemIdentifier = found
     }
@@ -309,7 +310,7 @@ struct InvariantChecker {
             !agentProcess.isInMaintenanceMode,
             !agentProcess.lease.isValid(at: member.clock.localTime(atGlobal: world.now))
         else { return }
-        world.recordViolation(.oneWriter, "\(member.name) lets its primary go on without the leader key")
+        world.recordViolation(.oneWriter, "\(member.name) resumes its primary without holding the leader lock")
     }
 
     // MARK: Recovery after the faults

@@ -9,7 +9,7 @@ struct MutationTable {
 
     struct MissingMarkers: Error, CustomStringConvertible {
         let path: FilePath
-        var description: String { "\(path) has lost the marks of its table of mutations" }
+        var description: String { "could not find the begin and end markers of the mutation table in \"\(path)\"" }
     }
 
     private let path: FilePath
@@ -53,6 +53,9 @@ extension MutationResult {
         let found =
             if case .caught(let seed, let invariant) = finding { "\(invariant) | \(seed)" } else { "**none** | –" }
         return
-            "| `\(mutation.name)` | \(mutation.summary) | \(mutation.mode.rawValue) | \(found) | \(mutation.seedLimit) |"
+            """
+            | `\(mutation.name)` | \(mutation.summary) | \(mutation.mode.rawValue) | \(found) | \
+            \(mutation.seedLimit) |
+            """
     }
 }

@@ -9,22 +9,25 @@ import SystemPackage
 struct MutationsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "mutations",
-        abstract: "Makes deliberate mistakes and looks for a seed that shows each.")
+        abstract: "Inject deliberate bugs (mutations) and search for a seed that detects each one.")
 
-    @Option(name: .customLong("only"), help: "Only the mutations whose name contains this.") var only: String?
-    @Flag(name: .customLong("all"), help: "Also those that no history has shown yet.") var all = false
-    @Option(name: .customLong("limit"), help: "How many seeds at most, instead of each mutation's own limit.")
+    @Option(name: .customLong("only"), help: "Run only the mutations whose name contains this string.") var only:
+        String?
+    @Flag(name: .customLong("all"), help: "Include the mutations that no history has detected yet.") var all = false
+    @Option(
+        name: .customLong("limit"), help: "Maximum number of seeds per mutation. Overrides each mutation's own limit.")
     var limit: Int?
-    @Option(name: .customLong("jobs"), help: "How many at a time.") var jobs = 1
-    @Option(name: .customLong("for"), help: "Looks no longer than so much time, as 90s, 8m or 2h.")
+    @Option(name: .customLong("jobs"), help: "Number of mutations to run in parallel.") var jobs = 1
+    @Option(name: .customLong("for"), help: "Time limit for the search, for example 90s, 8m or 2h.")
     var budget: TimeBudget?
     @Option(
-        name: .customLong("known"), help: "The document with the table of an earlier run: its seeds are tried first.")
+        name: .customLong("known"),
+        help: "Markdown file with the results table of an earlier run. Its seeds are tried first.")
     var known: String?
-    @Option(name: .customLong("write"), help: "The document whose table is written anew.") var write: String?
+    @Option(name: .customLong("write"), help: "Markdown file whose results table is replaced.") var write: String?
 
     func validate() throws {
-        if write != nil, only != nil { throw ValidationError("--write is for all mutations: leave --only out") }
+        if write != nil, only != nil { throw ValidationError("--write and --only cannot be used together") }
     }
 
     func run() throws {
@@ -40,14 +43,14 @@ struct MutationsCommand: ParsableCommand {
         func names(_ finding: MutationResult.Finding) -> String {
             results.filter { $0.finding == finding }.map(\.mutation.name).joined(separator: ", ")
         }
-        Output.line("\(results.count { $0.isCaught }) of \(results.count) deliberate mistakes were noticed.")
+        Output.line("\(results.count { $0.isCaught }) of \(results.count) mutations were detected.")
         let open = names(.timedOut)
         if !open.isEmpty {
             Output.line(
-                "No time was left to look longer for: \(open). `make mutations` looks for new seeds and keeps them.")
+                "The search timed out for: \(open). Run \"make mutations\" to find and save new seeds.")
         }
         guard names(.missed).isEmpty else {
-            Output.line("Not noticed: \(names(.missed))")
+            Output.line("Not detected: \(names(.missed))")
             throw ExitCode(1)
         }
         try table?.write(results)

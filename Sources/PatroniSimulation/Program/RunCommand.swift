@@ -6,16 +6,21 @@ import PatroniSupport
 import Synchronization
 
 struct RunCommand: ParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "run", abstract: "Runs many histories.")
+    static let configuration = CommandConfiguration(
+        commandName: "run", abstract: "Run a batch of histories (simulation runs) with consecutive seeds.")
 
-    @Option(name: .customLong("histories"), help: "How many histories; 1000 unless there is a time.") var histories:
-        Int?
-    @Option(name: .customLong("for"), help: "No more than fit into so much time, as 90s, 8m or 2h.")
+    @Option(
+        name: .customLong("histories"), help: "Number of histories to run (default: 1000, or unlimited with --for).")
+    var histories: Int?
+    @Option(name: .customLong("for"), help: "Time limit, for example 90s, 8m or 2h.")
     var budget: TimeBudget?
-    @Option(name: .customLong("from"), help: "The first seed.") var from: UInt64 = 1
-    @Option(name: .customLong("jobs"), help: "How many at a time.") var jobs = 1
-    @Option(name: .customLong("mode"), help: "What the histories are about.") var mode = SimulationMode.mixed
-    @Flag(name: .customLong("once-failed"), help: "Only the seeds that once broke a promise.") var onceFailed = false
+    @Option(name: .customLong("from"), help: "Seed of the first history.") var from: UInt64 = 1
+    @Option(name: .customLong("jobs"), help: "Number of histories to run in parallel.") var jobs = 1
+    @Option(name: .customLong("mode"), help: "Simulation mode, which selects the cluster configuration and the faults.")
+    var mode = SimulationMode.mixed
+    @Flag(
+        name: .customLong("once-failed"),
+        help: "Run only the regression seeds, which violated an invariant in the past.") var onceFailed = false
 
     private static let runsPerProgressReport = 10_000
 
@@ -81,7 +86,7 @@ final class SimulationBatch: Sendable {
                 if result.violation != nil, !isKnown { state.violations += 1 }
             }
             guard let violation = result.violation else { continue }
-            Output.line(isKnown ? "known, and still to be mended: \(violation.text(name))" : violation.text(name))
+            Output.line(isKnown ? "known failure: \(violation.text(name))" : violation.text(name))
         }
     }
 
@@ -98,8 +103,9 @@ final class SimulationBatch: Sendable {
 extension InvariantViolation {
     func text(_ name: SimulationID) -> String {
         """
-        seed \(seed): invariant \(invariant.rawValue) after \((at.inSeconds * 1000).rounded() / 1000) s: \(explanation)
-            to see it: \(CommandLine.arguments.first ?? "patroni-simulator") \(name.replayArguments)
+        seed \(seed): invariant \(invariant.rawValue) violated after \((at.inSeconds * 1000).rounded() / 1000) s: \
+        \(explanation)
+            to replay: \(CommandLine.arguments.first ?? "patroni-simulator") \(name.replayArguments)
         """
     }
 }

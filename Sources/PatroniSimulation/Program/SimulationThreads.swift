@@ -18,7 +18,7 @@ enum SimulationThreads {
                 work()
                 working.count.subtract(1, ordering: .releasing)
             }
-            guard code == 0 else { throw ValidationError("the system has no thread for a history") }
+            guard code == 0 else { throw ValidationError("could not start a simulation thread") }
         }
         while working.count.load(ordering: .acquiring) > 0 {
             DedicatedThread.pause(.milliseconds(20))

@@ -8,7 +8,7 @@ import PatroniSupport
 package struct SimulatorCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "patroni-simulator",
-        abstract: "Runs whole clusters of real agents in virtual time and watches for what must never happen.",
+        abstract: "Simulate clusters of real agents in virtual time and check safety invariants.",
         subcommands: [RunCommand.self, ReplaySimulationCommand.self, ScenarioCommand.self, MutationsCommand.self])
 
     package init() {}
@@ -20,10 +20,11 @@ extension SimulationMode: ExpressibleByArgument {}
 
 struct ReplaySimulationCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "replay", abstract: "Tells the story of one history.")
+        commandName: "replay", abstract: "Replay one history (simulation run) and print its trace.")
 
-    @Argument(help: "The seed.") var seed: UInt64
-    @Option(name: .customLong("mode"), help: "What the histories are about.") var mode = SimulationMode.mixed
+    @Argument(help: "Seed of the history to replay.") var seed: UInt64
+    @Option(name: .customLong("mode"), help: "Simulation mode, which selects the cluster configuration and the faults.")
+    var mode = SimulationMode.mixed
 
     func run() throws {
         let plan = SimulationPlan(seed: seed, mode: mode)
@@ -36,7 +37,7 @@ struct ReplaySimulationCommand: ParsableCommand {
             Output.line("\nInvariant \(violation.invariant.rawValue) is violated: \(violation.explanation)")
             throw ExitCode(1)
         }
-        Output.line("\nNothing is wrong. \(result.statistics.summaryLine(elapsedSeconds: 0, cpuSeconds: 0))")
+        Output.line("\nNo invariant was violated. \(result.statistics.summaryLine(elapsedSeconds: 0, cpuSeconds: 0))")
     }
 }
 
@@ -62,12 +63,14 @@ extension SimulationStatistics {
     func summaryLine(elapsedSeconds: Double, cpuSeconds: Double) -> String {
         let hours = simulatedTime.inSeconds / 3600
         let rate = cpuSeconds > 0 ? hours / (cpuSeconds / 60) : 0
-        return
-            "\(runCount) histories, \((hours * 10).rounded() / 10) cluster-hours, \(haCycleCount) turns, \(events) events, "
-            + "\(executorJobs) jobs, \(faults) faults, \(operatorCommandCount) commands, \(promotions) promotions, \(baseBackups) copies, "
-            + "\(fencings) fencings, \(agentHalts) halts, longest healing \(longestRecovery.inSeconds.rounded()) s; "
-            + "\((elapsedSeconds * 10).rounded() / 10) s, \((cpuSeconds * 10).rounded() / 10) CPU seconds, "
-            + "\(rate.rounded()) cluster-hours per CPU minute; trace \(String(traceHash, radix: 16))"
+        return """
+            \(runCount) histories, \((hours * 10).rounded() / 10) cluster-hours, \(haCycleCount) HA cycles, \
+            \(events) events, \(executorJobs) jobs, \(faults) faults, \(operatorCommandCount) commands, \
+            \(promotions) promotions, \(baseBackups) base backups, \(fencings) fencings, \(agentHalts) agent halts, \
+            longest recovery \(longestRecovery.inSeconds.rounded()) s; \((elapsedSeconds * 10).rounded() / 10) s, \
+            \((cpuSeconds * 10).rounded() / 10) CPU seconds, \(rate.rounded()) cluster-hours per CPU minute; \
+            trace \(String(traceHash, radix: 16))
+            """
     }
 }
 

@@ -39,7 +39,7 @@ struct Scenario {
 
     private mutating func parseLine(_ line: String) throws(ParseError) {
         let words = line.split(separator: " ", maxSplits: 1).map(String.init)
-        guard words.count == 2 else { throw ParseError(description: "what does \"\(line)\" mean?") }
+        guard words.count == 2 else { throw ParseError(description: "invalid scenario line \"\(line)\"") }
         switch words[0] {
         case "members":
             plan.members = Array(repeating: SimulationPlan.MemberPlan(), count: Int(words[1]) ?? 3)
@@ -48,10 +48,10 @@ struct Scenario {
         case "tags":
             let parts = words[1].split(separator: " ", maxSplits: 1).map(String.init)
             guard let member = plan.members.indices.first(where: { Self.name($0) == parts.first }), parts.count == 2
-            else { throw ParseError(description: "whose tags are \"\(line)\"?") }
+            else { throw ParseError(description: "invalid scenario line \"\(line)\": expected \"tags MEMBER JSON\"") }
             plan.members[member].tags = try Self.parseJSONObject(parts[1])
         default:
-            guard let second = Int(words[0]) else { throw ParseError(description: "what does \"\(line)\" mean?") }
+            guard let second = Int(words[0]) else { throw ParseError(description: "invalid scenario line \"\(line)\"") }
             try parseEvent(words[1], at: .seconds(second))
         }
     }
@@ -60,7 +60,7 @@ struct Scenario {
 
     private static func parseJSONObject(_ text: String) throws(ParseError) -> JSONObject {
         guard let object = (try? JSON.parse(text))?.object else {
-            throw ParseError(description: "\(text) is no object")
+            throw ParseError(description: "invalid value \"\(text)\": expected an object")
         }
         return object
     }
@@ -81,7 +81,7 @@ struct Scenario {
             return plan.commands.append(PlannedCommand(command: command, at: start))
         }
         guard let command = Self.commandsByDescription(memberCount: plan.members.count)[text] else {
-            throw ParseError(description: "what does \"\(text)\" mean?")
+            throw ParseError(description: "invalid scenario event \"\(text)\"")
         }
         plan.commands.append(PlannedCommand(command: command, at: start))
     }

@@ -6,9 +6,10 @@ import SystemPackage
 
 struct ScenarioCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "tell", abstract: "Tells what happens in a scenario, as Tests/SimulationTests/Scenarios has them.")
+        commandName: "tell",
+        abstract: "Run a scenario and print its trace. See Tests/SimulationTests/Scenarios for examples.")
 
-    @Argument(help: "The file of the scenario.") var file: String
+    @Argument(help: "Scenario file.") var file: String
 
     func run() throws {
         let scenario = try Scenario(try FileReading.text(FilePath(file)))
