@@ -106,7 +106,7 @@ FENCER long raw_syscall(long number, long a, long b, long c, long d, long e) {
     __asm__ volatile("svc 0" : "+r"(x0) : "r"(x8), "r"(x1), "r"(x2), "r"(x3), "r"(x4) : "memory");
     return x0;
 #else
-#error "the fencer knows the system calls of x86-64 and aarch64"
+#error "the fencer supports only x86-64 and aarch64"
 #endif
 }
 
@@ -493,7 +493,7 @@ FENCER int fencer_main(void *argument) {
 extern char __start_fencer_text[] __attribute__((visibility("hidden")));
 extern char __stop_fencer_text[] __attribute__((visibility("hidden")));
 
-_Static_assert(sizeof(struct cfencer_page) <= PAGE_BYTES, "the page is too small");
+_Static_assert(sizeof(struct cfencer_page) <= PAGE_BYTES, "struct cfencer_page does not fit in PAGE_BYTES");
 
 // Finds the address range of this process's argv and of the environment, which follows it.
 static void find_arguments(struct cfencer_page *page) {

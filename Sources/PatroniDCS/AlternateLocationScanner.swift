@@ -114,16 +114,16 @@ package struct AlternateLocationScanner: Sendable {
     private static func locationDescription(of place: AgentConfiguration) -> String {
         let path = ClusterPath(place.clusterID).prefix
         switch place.dcs {
-        case .consul(let settings): return "consul (\(settings.endpoint)) below \(path)"
-        case .embedded(let settings): return "\(settings.path) below \(path)"
+        case .consul(let settings): return "consul (\(settings.endpoint)) under \(path)"
+        case .embedded(let settings): return "\(settings.path) under \(path)"
         case .etcd(let settings), .etcd3(let settings):
             let servers =
                 settings.srvDiscoveryDomain?.name ?? settings.endpoints.map(\.description).joined(separator: ", ")
-            return "\(place.dcs.sectionName) (\(servers)) below \(path)"
+            return "\(place.dcs.sectionName) (\(servers)) under \(path)"
         case .kubernetes(let settings):
             let kind = settings.usesEndpoints ? "Endpoints" : "ConfigMap"
             return "kubernetes, \(kind) \(KubernetesNames(place.clusterID, settings: settings).configurationObjectName)"
-        case .zookeeper(let settings): return "\(place.dcs.sectionName) below \(settings.chrootPath)\(path)"
+        case .zookeeper(let settings): return "\(place.dcs.sectionName) under \(settings.chrootPath)\(path)"
         }
     }
 }

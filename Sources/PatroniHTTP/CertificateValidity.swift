@@ -13,7 +13,7 @@ package struct CertificateProblem: Sendable, Hashable, CustomStringConvertible {
     package var isOutsideValidityPeriod: Bool
     var reason: String
 
-    package var description: String { "\(settingName): the certificate in \(file) \(reason)" }
+    package var description: String { "\(settingName): the certificate in \"\(file)\" \(reason)" }
 
     /// Returns a problem for each configured certificate that is not valid or expires soon. Unreadable files are
     /// skipped, because they are reported when they are loaded. This call blocks.
@@ -91,7 +91,7 @@ package struct CertificateValidity: Sendable, Hashable {
     /// short-lived certificate, which is renewed automatically, the expiry warning starts only in the last fifth of its
     /// lifetime.
     func validityWarning(at now: WallTime) -> String? {
-        if now < start { return "is good only from \(start.iso8601()) on: is the clock right?" }
+        if now < start { return "is not valid until \(start.iso8601()) (check the system clock)" }
         if now >= end { return "expired on \(end.iso8601())" }
         return end - now < min(.seconds(14 * 86400), (end - start) / 5) ? "expires on \(end.iso8601())" : nil
     }

@@ -17,8 +17,11 @@ package enum EtcdCommonNameCheck {
             let name = commonName(of: certificate)
         else { return nil }
         return
-            "etcd3.cert: the certificate in \(file) has the common name \(name): where etcd checks certificates"
-            + " (--client-cert-auth) it refuses every login with it. Use one without a common name"
+            """
+            etcd3.cert: the certificate in "\(file)" has the common name (CN) "\(name)". If etcd runs with \
+            --client-cert-auth and authentication is enabled, it rejects all requests that use this certificate. \
+            HINT: Use a certificate without a common name.
+            """
     }
 
     /// NIOSSL exposes the common name only in the certificate's description.

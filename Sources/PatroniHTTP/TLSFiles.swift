@@ -17,19 +17,20 @@ enum TLSFiles {
             let found = try NIOSSLCertificate.fromPEMFile(file.string)
             if !found.isEmpty { return found }
         } catch {
-            throw TLSFileError(explanation: "\(what) \(file) can't be read: it must be a readable PEM file (\(error))")
+            throw TLSFileError(
+                explanation: "could not load \(what) \"\(file)\": expected a readable PEM file (\(error))")
         }
-        throw TLSFileError(explanation: "\(what) \(file) holds no certificate")
+        throw TLSFileError(explanation: "could not load \(what) \"\(file)\": the file does not contain a certificate")
     }
 
     static func certificates(in text: [UInt8], _ what: String) throws(TLSFileError) -> [NIOSSLCertificate] {
         if let found = try? NIOSSLCertificate.fromPEMBytes(text), !found.isEmpty { return found }
-        throw TLSFileError(explanation: "\(what): the configured text holds no PEM certificate")
+        throw TLSFileError(explanation: "could not load \(what): the configured value is not a PEM certificate")
     }
 
     static func key(in text: [UInt8], _ what: String) throws(TLSFileError) -> NIOSSLPrivateKey {
         if let key = try? NIOSSLPrivateKey(bytes: text, format: .pem) { return key }
-        throw TLSFileError(explanation: "\(what): the configured text is no PEM key")
+        throw TLSFileError(explanation: "could not load \(what): the configured value is not a PEM private key")
     }
 
     static func key(_ identity: TLSIdentity, _ what: String) throws(TLSFileError) -> NIOSSLPrivateKey {
@@ -42,7 +43,11 @@ enum TLSFiles {
         } catch {
             throw TLSFileError(
                 explanation:
-                    "\(what) \(file) can't be read: it must be a readable PEM file, its password right (\(error))")
+                    """
+                    could not load \(what) "\(file)": expected a readable PEM file and, if the key is encrypted, \
+                    the correct password (\(error))
+                    """
+            )
         }
     }
 }

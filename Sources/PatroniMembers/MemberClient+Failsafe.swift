@@ -26,7 +26,7 @@ extension MemberClient {
     private func requestConsent(
         from member: Member, _ notice: FailsafeRequest, by deadline: Moment
     ) async -> FailsafeReply.Response {
-        var why = "no time left to ask"
+        var why = "timed out before the request could be sent"
         while time.now < deadline, !Task.isCancelled {
             // Give each attempt half of the remaining time, but at least one second, so that a lost request leaves time
             // for a retry.
@@ -52,7 +52,7 @@ extension FailsafeReply.Response {
     init(_ response: HTTPClientResponse) {
         guard response.status == 200, response.text == "Accepted" else {
             let text = response.text.prefix(100).split(separator: "\n").first ?? ""
-            self = .refused(response.status == 500 ? "\(text)" : "status \(response.status) \(text)")
+            self = .refused(response.status == 500 ? "\(text)" : "HTTP \(response.status) \(text)")
             return
         }
         let position = response.header("lsn").flatMap { Int64($0) }.flatMap(LSN.init(number:))

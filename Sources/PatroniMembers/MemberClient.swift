@@ -117,7 +117,7 @@ package final class MemberClient: PeerClient {
         body: JSONObject?, by deadline: Moment
     ) async throws(HTTPFailure) -> HTTPClientResponse {
         guard let url = member.apiURL.flatMap(MemberURL.init) else {
-            throw .cannotConnect("member \(member.name) has published no REST API address")
+            throw .cannotConnect("member \"\(member.name)\" has no valid REST API address (api_url) in the DCS")
         }
         var request = makeAuthorizedRequest(method, url.url(path: endpoint))
         if endpoint == "heartbeat" || endpoint == "failsafe" { request.isIdempotent = true }
@@ -135,7 +135,7 @@ package final class MemberClient: PeerClient {
         -> HTTPStream
     {
         guard let url = member.apiURL.flatMap(MemberURL.init) else {
-            throw .cannotConnect("member \(member.name) has published no REST API address")
+            throw .cannotConnect("member \"\(member.name)\" has no valid REST API address (api_url) in the DCS")
         }
         return try await transport.stream(makeAuthorizedRequest(.get, url.url(path: endpoint)), headBy: deadline)
     }

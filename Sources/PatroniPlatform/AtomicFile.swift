@@ -34,13 +34,13 @@ package enum AtomicFile {
         do throws(FileError) {
             defer { close(fd) }
             if case .durableWithFixedTemporaryName(let group?) = policy, fchown(fd, geteuid(), group) != 0 {
-                throw FileError("hand over", temporary, .last)
+                throw FileError("change the group of", temporary, .last)
             }
             // Ignore a failure to set the mode of an unsynced file, because these files must also work on file systems
             // without permissions.
-            if fchmod(fd, mode) != 0, policy != .unsynced { throw FileError("set the mode of", temporary, .last) }
+            if fchmod(fd, mode) != 0, policy != .unsynced { throw FileError("set permissions on", temporary, .last) }
             try DurableFile.append(bytes[...], to: fd, temporary)
-            if policy != .unsynced, fsync(fd) != 0 { throw FileError("flush", temporary, .last) }
+            if policy != .unsynced, fsync(fd) != 0 { throw FileError("fsync", temporary, .last) }
             guard rename(temporary.string, path.string) == 0 else {
                 if case .durableWithFixedTemporaryName = policy { throw FileError("rename", temporary, .last) }
                 throw FileError("replace", path, .last)
@@ -61,7 +61,7 @@ package enum AtomicFile {
         case .durable:
             var template = Array((path.string + ".XXXXXX").utf8CString)
             fd = mkstemp(&template)
-            guard fd >= 0 else { throw FileError("create a temporary file beside", path, .last) }
+            guard fd >= 0 else { throw FileError("create a temporary file for", path, .last) }
             _ = fcntl(fd, F_SETFD, FD_CLOEXEC)
             return (FilePath(platformString: template), fd)
         case .durableWithFixedTemporaryName:

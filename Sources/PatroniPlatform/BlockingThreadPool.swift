@@ -47,7 +47,7 @@ final class BlockingThreadPool: Sendable {
             }
             // Crash if the new thread could not be started and the pool has no other thread, because the queued call
             // would hang silently. If other threads exist, one of them runs the call later.
-            precondition(others > 0, "cannot start a thread: \(Errno(code).description)")
+            precondition(others > 0, "could not start a thread: \(Errno(code).description)")
         }
     }
 

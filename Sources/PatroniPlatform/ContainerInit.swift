@@ -59,7 +59,7 @@ package struct ContainerInit: Sendable {
             signals = try SignalStream.start(ProcessSignal.allCases)
             state = .running(try startAgent())
         } catch {
-            Self.log("the agent can't be started: \(error)")
+            Self.log("could not start the agent: \(error)")
             return 1
         }
         for await signal in signals {
@@ -107,9 +107,9 @@ package struct ContainerInit: Sendable {
 
     private func handleAgentExit(_ agent: Agent, signal: Int32, code: Int32, _ state: State) -> State {
         if signal != 0, case .running = state, time.now - agent.startedAt >= Self.minimumAgentUptimeForRestart {
-            Self.log("the agent was ended by signal \(signal); it is started again and finds PostgreSQL as it is")
+            Self.log("the agent was terminated by signal \(signal); restarting it without restarting PostgreSQL")
             do throws(Errno) { return .running(try startAgent()) } catch {
-                Self.log("the agent can't be started: \(error)")
+                Self.log("could not start the agent: \(error)")
             }
         }
         let status = signal == 0 ? code : 128 + signal
@@ -119,14 +119,15 @@ package struct ContainerInit: Sendable {
         // container is about to exit.
         for process in children where !servers.contains(process) { kill(process.pid, SIGTERM) }
         for server in servers {
-            Self.log("the agent has ended and left PostgreSQL (pid \(server.pid)); asking it for a fast shutdown")
+            Self.log(
+                "the agent has exited but PostgreSQL (PID \(server.pid)) is still running; requesting a fast shutdown")
             kill(server.pid, SIGINT)
         }
         if !servers.isEmpty {
             Task { [time] in
                 await time.sleep(until: time.now + Self.postgresShutdownTimeout)
                 Self.log(
-                    "PostgreSQL has not stopped within \(Self.postgresShutdownTimeout.wholeSeconds) s; ending without it"
+                    "PostgreSQL did not stop within \(Self.postgresShutdownTimeout.wholeSeconds) s; exiting anyway"
                 )
                 exit(status)
             }

@@ -25,7 +25,7 @@ final class DescriptorMonitor: Sendable {
             ? errno : DedicatedThread.start(name: "events", stackBytes: 256 * 1024) { [self] in run() }
         // Crash if the monitor thread cannot start, because signals and the exit of PostgreSQL would go undetected
         // without it.
-        precondition(code == 0, "cannot watch descriptors: \(Errno(code).description)")
+        precondition(code == 0, "could not start the file descriptor monitor thread: \(Errno(code).description)")
     }
 
     /// Calls `ready` once when the descriptor becomes readable. It runs on the monitor thread and must not block.

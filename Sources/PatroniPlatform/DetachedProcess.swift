@@ -7,7 +7,7 @@ import SystemPackage
 package struct SpawnError: Error, Sendable, Hashable, CustomStringConvertible {
     package var executable: FilePath
     package var cause: Errno
-    package var description: String { "could not start \(executable): \(cause)" }
+    package var description: String { "could not start \"\(executable)\": \(cause)" }
 }
 
 /// Starts each subprocess in a new Unix session. A subprocess inherits only the file descriptors that the caller

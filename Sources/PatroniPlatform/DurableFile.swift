@@ -25,7 +25,7 @@ package enum DurableFile {
         guard fd >= 0 else { throw FileError("open directory", path, .last) }
         defer { close(fd) }
         // EINVAL is ignored, because some file systems do not support syncing a directory.
-        if fsync(fd) != 0, errno != EINVAL { throw FileError("flush directory", path, .last) }
+        if fsync(fd) != 0, errno != EINVAL { throw FileError("fsync directory", path, .last) }
     }
 
     /// Writes all bytes to the descriptor. `path` is used only in the error.

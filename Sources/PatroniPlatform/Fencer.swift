@@ -46,7 +46,11 @@ package final class Fencer: Sendable {
     private init(_ directory: FilePath) throws(Errno) {
         var page: OpaquePointer?
         var pid: Int32 = 0
-        let line = "patroni: fencer: the lease is over and the agent has not stopped PostgreSQL: ended it\n"
+        let line =
+            """
+            patroni: fencer: killed PostgreSQL to prevent split-brain: the agent did not stop it before the lease \
+            expired\n
+            """
         let code = cfencer_start(directory.string, "patroni: fencer for \(directory)/", line, &page, &pid)
         guard code == 0, let page else { throw Errno(code) }
         self.sharedMemory = FencerSharedMemory(page)
@@ -102,9 +106,10 @@ package final class Fencer: Sendable {
     /// and otherwise nil. For a running fencer, use ``canKillPostmaster`` instead. This call blocks.
     package static func reasonCannotKill(_ postmaster: ProcessHandle) -> String? {
         if ProcessTable.entry(postmaster.pid) == nil {
-            return "/proc hides PostgreSQL (pid \(postmaster.pid)) from this user"
+            return "the PostgreSQL process (PID \(postmaster.pid)) is not visible to this user in /proc"
         }
-        return kill(postmaster.pid, 0) == 0 ? nil : "this user may not end PostgreSQL (pid \(postmaster.pid))"
+        return kill(postmaster.pid, 0) == 0
+            ? nil : "this user does not have permission to kill PostgreSQL (PID \(postmaster.pid))"
     }
 
     package var deadline: Moment? { sharedMemory.deadline }

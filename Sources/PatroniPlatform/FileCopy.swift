@@ -16,11 +16,11 @@ package enum FileCopy {
         guard output >= 0 else { throw FileError("create", path, .last) }
         defer { close(output) }
         var info = stat()
-        guard fstat(input, &info) == 0 else { throw FileError("look at", source, .last) }
+        guard fstat(input, &info) == 0 else { throw FileError("stat", source, .last) }
         let size = Int(info.st_size)
         try copy(min(count, size), from: input, source, to: output, path)
         guard ftruncate(output, off_t(size)) == 0 else { throw FileError("set the size of", path, .last) }
-        guard fsync(output) == 0 else { throw FileError("flush", path, .last) }
+        guard fsync(output) == 0 else { throw FileError("fsync", path, .last) }
     }
 
     private static func copy(

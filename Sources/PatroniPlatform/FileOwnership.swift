@@ -18,7 +18,7 @@ package struct FileOwnership: Sendable, Hashable {
     }
 
     package static func setMode(_ mode: UInt32, of path: FilePath) throws(FileError) {
-        if chmod(path.string, mode) != 0 { throw FileError("set the mode of", path, .last) }
+        if chmod(path.string, mode) != 0 { throw FileError("set permissions on", path, .last) }
     }
 
     /// Formats a mode in octal, such as `0750` or `2770`.
@@ -34,7 +34,7 @@ package struct FileSystemSpace: Sendable, Hashable {
 
     package static func at(_ path: FilePath) throws(FileError) -> FileSystemSpace {
         var info = statvfs()
-        guard statvfs(path.string, &info) == 0 else { throw FileError("look at the file system of", path, .last) }
+        guard statvfs(path.string, &info) == 0 else { throw FileError("get file system statistics for", path, .last) }
         let block = UInt64(info.f_frsize)
         return FileSystemSpace(
             totalBytes: UInt64(info.f_blocks) * block, availableBytes: UInt64(info.f_bavail) * block,

@@ -16,7 +16,7 @@ package struct FileError: Error, Sendable, Hashable, CustomStringConvertible {
         package var description: String {
             switch self {
             case .system(let code): code.description
-            case .largerThan(let limit): "it is larger than \(limit) bytes"
+            case .largerThan(let limit): "the file is larger than \(limit) bytes"
             }
         }
     }
@@ -31,7 +31,7 @@ package struct FileError: Error, Sendable, Hashable, CustomStringConvertible {
 
     package var isNotFound: Bool { cause == .system(.notFound) || cause == .system(Errno(ENOTDIR)) }
 
-    package var description: String { "could not \(operation) \(path): \(cause)" }
+    package var description: String { "could not \(operation) \"\(path)\": \(cause)" }
 }
 
 /// The type of a file system entry.
@@ -173,7 +173,7 @@ package enum FileReading {
     static func status(_ path: FilePath, followsLinks: Bool) throws(FileError) -> stat? {
         var info = stat()
         if (followsLinks ? stat(path.string, &info) : lstat(path.string, &info)) == 0 { return info }
-        let error = FileError("look at", path, .last)
+        let error = FileError("stat", path, .last)
         if error.isNotFound { return nil }
         throw error
     }

@@ -45,8 +45,8 @@ package final class JobToken: Sendable {
     /// Returns the reason why the job must not continue, or nil if it may. If `asPrimary` is true, an expired lease is
     /// also a reason.
     package func reasonToAbort(at now: Moment, asPrimary: Bool = false) -> String? {
-        if isCancelled { return "called off" }
-        return asPrimary && isLeaseExpired(at: now) ? "the leader key was lost" : nil
+        if isCancelled { return "the task was cancelled" }
+        return asPrimary && isLeaseExpired(at: now) ? "the leader lock was lost" : nil
     }
 }
 
@@ -57,7 +57,7 @@ package func changeFileUnlessJobCancelled<Value: Sendable>(
 ) async throws(FileError) -> Value {
     let token = JobToken.current
     return try await offPool { () throws(FileError) -> Value in
-        if token.isCancelled { throw FileError("change", path, Errno(ECANCELED)) }
+        if token.isCancelled { throw FileError("modify", path, Errno(ECANCELED)) }
         return try body()
     }
 }

@@ -96,7 +96,9 @@ final class LogWriter: Sendable {
             sink.withLock { sink in
                 if let target { sink.open(target) }
                 for line in lines { sink.write(line) }
-                if lost > 0 { sink.write("\(lost) log lines were lost: they came faster than they could be written") }
+                if lost > 0 {
+                    sink.write("dropped \(lost) log messages: they were produced faster than they could be written")
+                }
             }
             if lines.isEmpty { return }
         }
@@ -124,7 +126,8 @@ private final class LogSink {
         guard let path = target.path else { return }
         let opened = Glibc.open(path.string, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o666)
         guard opened >= 0 else {
-            writeToDescriptor("cannot open \(path): \(String(cString: strerror(errno))); logging to standard error\n")
+            writeToDescriptor(
+                "could not open log file \"\(path)\": \(String(cString: strerror(errno))); logging to standard error\n")
             return
         }
         if let mode = target.fileMode { fchmod(opened, mode_t(mode)) }

@@ -21,7 +21,9 @@ package final class LossDecoderProcess: Sendable {
     /// Starts a decoder and returns its output. The output is read on demand, so a slow reader blocks the decoder.
     package static func stream(_ tail: DivergedWAL) -> AsyncStream<[UInt8]> {
         do throws(Failure) {
-            guard let directory = tail.preservedWALDirectory else { throw Failure(reason: "the WAL was not kept") }
+            guard let directory = tail.preservedWALDirectory else {
+                throw Failure(reason: "the diverged WAL was not preserved")
+            }
             let decoder = try LossDecoderProcess(FilePath(directory))
             return AsyncStream(unfolding: { await offPool { decoder.read() } }, onCancel: { decoder.kill() })
         } catch {
@@ -39,9 +41,10 @@ package final class LossDecoderProcess: Sendable {
     private init(_ directory: FilePath) throws(Failure) {
         guard Self.runningDecoderCount.load(ordering: .relaxed) < Self.maximumConcurrentDecoders else {
             throw Failure(
-                reason: "could not start the decoder: \(Self.maximumConcurrentDecoders) decoders are already running")
+                reason:
+                    "could not start the WAL decoder: \(Self.maximumConcurrentDecoders) decoders are already running")
         }
-        guard let pipe = Pipe() else { throw Failure(reason: "could not start the decoder: \(Errno.last)") }
+        guard let pipe = Pipe() else { throw Failure(reason: "could not start the WAL decoder: \(Errno.last)") }
         let environment = getenv("LD_LIBRARY_PATH").map { ["LD_LIBRARY_PATH": String(cString: $0)] } ?? [:]
         do throws(SpawnError) {
             // /proc/self/exe refers to the running version even after the package has been upgraded.

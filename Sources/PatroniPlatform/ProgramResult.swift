@@ -50,9 +50,9 @@ package enum ProgramError: Error, Sendable, Hashable, CustomStringConvertible {
 
     package var description: String {
         switch self {
-        case .notStarted(let executable, let reason): "could not run \(executable): \(reason)"
-        case .timedOut(let executable): "\(executable) did not end in time and was stopped"
-        case .cancelled(let executable): "\(executable) was cancelled"
+        case .notStarted(let executable, let reason): "could not run \"\(executable)\": \(reason)"
+        case .timedOut(let executable): "\"\(executable)\" timed out and was terminated"
+        case .cancelled(let executable): "\"\(executable)\" was cancelled"
         }
     }
 }

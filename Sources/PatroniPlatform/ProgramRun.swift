@@ -64,7 +64,7 @@ package struct ProgramRun: Sendable {
     private static func locate(_ executable: String) throws(ProgramError) -> FilePath {
         guard let path = SystemInfo.findExecutable(executable) else {
             let isThere = executable.contains("/") && FileReading.exists(FilePath(executable))
-            let reason = isThere ? "\(Errno(EACCES))" : "there is no such program"
+            let reason = isThere ? "\(Errno(EACCES))" : "executable not found"
             throw .notStarted(executable: executable, reason: reason)
         }
         return path

@@ -81,7 +81,9 @@ package final class RotatingLineFile: Sendable {
                 for text in texts {
                     do throws(FileError) { try file.append(text, place) } catch { problem = problem ?? "\(error)" }
                 }
-                if lost > 0 { problem = problem ?? "\(lost) lines came faster than they could be written" }
+                if lost > 0 {
+                    problem = problem ?? "dropped \(lost) lines: they were produced faster than they could be written"
+                }
                 defer { file.hasReportedError = problem != nil }
                 return file.hasReportedError ? nil : problem
             }

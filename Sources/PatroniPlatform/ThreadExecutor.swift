@@ -60,7 +60,7 @@ package final class ThreadExecutor: SerialExecutor {
     /// cooperative thread pool.
     package func preconditionOnThread() {
         let executorThread = currentThreadID.load(ordering: .relaxed)
-        precondition(executorThread == SystemInfo.threadID, "blocking work has left its own thread")
+        precondition(executorThread == SystemInfo.threadID, "blocking work is not running on its dedicated thread")
     }
 
     private func run() {

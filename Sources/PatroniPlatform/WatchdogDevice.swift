@@ -29,8 +29,9 @@ package struct WatchdogDevice: Sendable {
     /// Returns the reason why the device at `path` cannot be opened, or nil if none is found. It checks only existence
     /// and write permission, because opening the device would arm the watchdog.
     package static func reasonCannotOpen(_ path: FilePath) -> String? {
-        if !FileReading.exists(path) { return "\(path) is not there" }
-        return SystemInfo.isWritable(path) ? nil : "this user may not write to \(path)"
+        if !FileReading.exists(path) { return "watchdog device \"\(path)\" does not exist" }
+        return SystemInfo.isWritable(path)
+            ? nil : "this user does not have write permission on watchdog device \"\(path)\""
     }
 
     package init(opening path: FilePath, as driver: Driver) throws(FileError) {
@@ -56,7 +57,7 @@ package struct WatchdogDevice: Sendable {
         switch driver {
         case .linux:
             guard cplatform_watchdog_set_timeout(descriptor, Int32(clamping: seconds)) == 0 else {
-                throw FileError("set the timeout of", path, .last)
+                throw FileError("set the timeout of watchdog device", path, .last)
             }
             timeoutSeconds = try Self.timeout(descriptor, path)
         case .testPipe:
@@ -104,7 +105,7 @@ package struct WatchdogDevice: Sendable {
     private static func timeout(_ descriptor: Int32, _ path: FilePath) throws(FileError) -> Int {
         var seconds: Int32 = 0
         guard cplatform_watchdog_timeout(descriptor, &seconds) == 0 else {
-            throw FileError("ask for the timeout of", path, .last)
+            throw FileError("get the timeout of watchdog device", path, .last)
         }
         return Int(seconds)
     }
@@ -115,7 +116,7 @@ package struct WatchdogDevice: Sendable {
         if driver == .testPipe { return ("Watchdog test harness", true, true) }
         var found = cplatform_watchdog()
         guard cplatform_watchdog_describe(descriptor, &found) == 0 else {
-            throw FileError("find out about", path, .last)
+            throw FileError("get the capabilities of watchdog device", path, .last)
         }
         let name = withUnsafeBytes(of: &found.name) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
         return (name, found.takes_timeout, found.can_be_stopped)

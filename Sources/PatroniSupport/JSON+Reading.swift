@@ -5,7 +5,7 @@ package struct JSONError: Error, Hashable, Sendable, CustomStringConvertible {
     /// Byte offset of the problem.
     package let offset: Int
     package let problem: String
-    package var description: String { "not valid JSON: \(problem) at byte \(offset)" }
+    package var description: String { "invalid JSON: \(problem) at byte \(offset)" }
 }
 
 extension JSON {
@@ -21,7 +21,7 @@ extension JSON {
         var reader = JSONReader(bytes: bytes)
         let value = try reader.readValue(depth: 0)
         reader.skipSpace()
-        if reader.position < bytes.count { throw reader.error("unexpected text behind the value") }
+        if reader.position < bytes.count { throw reader.error("unexpected data after the value") }
         return value
     }
 }
@@ -44,7 +44,7 @@ private struct JSONReader {
         let desired = literal.withUTF8Buffer { Array($0) }
         guard bytes.count - position >= desired.count,
             bytes[position..<position + desired.count].elementsEqual(desired)
-        else { throw error("unknown word") }
+        else { throw error("invalid literal") }
         position += desired.count
         return value
     }
@@ -53,7 +53,7 @@ private struct JSONReader {
         if depth > JSON.maximumDepth { throw error("nested deeper than \(JSON.maximumDepth) levels") }
         skipSpace()
         switch currentByte {
-        case nil: throw error("unexpected end")
+        case nil: throw error("unexpected end of input")
         case UInt8(ascii: "{"): return try readObject(depth: depth)
         case UInt8(ascii: "["): return try readArray(depth: depth)
         case UInt8(ascii: "\""): return .string(try readString())
@@ -74,7 +74,7 @@ private struct JSONReader {
         }
         while true {
             skipSpace()
-            guard currentByte == UInt8(ascii: "\"") else { throw error("expected a key in quotes") }
+            guard currentByte == UInt8(ascii: "\"") else { throw error("expected a quoted key") }
             let key = try readString()
             skipSpace()
             guard currentByte == UInt8(ascii: ":") else { throw error("expected a colon") }
@@ -118,7 +118,7 @@ private struct JSONReader {
             return .double(value)
         }
         position = start
-        throw error(text.isEmpty ? "unexpected character" : "bad number")
+        throw error(text.isEmpty ? "unexpected character" : "invalid number")
     }
 
     /// Parses a short non-negative integer as a fast path. For any other number, it resets the read position and
@@ -152,18 +152,20 @@ private struct JSONReader {
             position += 1
             switch byte {
             case UInt8(ascii: "\""):
-                guard let text = String(validating: out, as: UTF8.self) else { throw error("text is not UTF-8") }
+                guard let text = String(validating: out, as: UTF8.self) else {
+                    throw error("invalid UTF-8 in a string")
+                }
                 return text
             case UInt8(ascii: "\\"): try readEscapeSequence(into: &out)
-            case 0..<0x20: throw error("control character in a text")
+            case 0..<0x20: throw error("unescaped control character in a string")
             default: out.append(byte)
             }
         }
-        throw error("text without a closing quote")
+        throw error("unterminated string")
     }
 
     mutating func readEscapeSequence(into out: inout [UInt8]) throws(JSONError) {
-        guard let byte = currentByte else { throw error("unexpected end") }
+        guard let byte = currentByte else { throw error("unexpected end of input") }
         position += 1
         switch byte {
         case UInt8(ascii: "\""), UInt8(ascii: "\\"), UInt8(ascii: "/"): out.append(byte)
@@ -173,7 +175,7 @@ private struct JSONReader {
         case UInt8(ascii: "r"): out.append(0x0D)
         case UInt8(ascii: "t"): out.append(0x09)
         case UInt8(ascii: "u"): out.append(contentsOf: try readUnicodeEscape())
-        default: throw error("unknown escape")
+        default: throw error("invalid escape sequence")
         }
     }
 
@@ -181,15 +183,15 @@ private struct JSONReader {
         let first = try readFourHexDigits()
         var code = UInt32(first)
         if (0xD800..<0xDC00).contains(first) {
-            guard currentByte == UInt8(ascii: "\\") else { throw error("half of a surrogate pair") }
+            guard currentByte == UInt8(ascii: "\\") else { throw error("unpaired Unicode surrogate") }
             position += 1
-            guard currentByte == UInt8(ascii: "u") else { throw error("half of a surrogate pair") }
+            guard currentByte == UInt8(ascii: "u") else { throw error("unpaired Unicode surrogate") }
             position += 1
             let second = try readFourHexDigits()
-            guard (0xDC00..<0xE000).contains(second) else { throw error("half of a surrogate pair") }
+            guard (0xDC00..<0xE000).contains(second) else { throw error("unpaired Unicode surrogate") }
             code = 0x10000 + ((UInt32(first) - 0xD800) << 10) + (UInt32(second) - 0xDC00)
         }
-        guard let scalar = Unicode.Scalar(code) else { throw error("half of a surrogate pair") }
+        guard let scalar = Unicode.Scalar(code) else { throw error("unpaired Unicode surrogate") }
         return Array(String(Character(scalar)).utf8)
     }
 
@@ -197,7 +199,7 @@ private struct JSONReader {
         guard position + 4 <= bytes.count,
             let value = UInt16(String(decoding: bytes[position..<position + 4], as: UTF8.self), radix: 16),
             bytes[position] != UInt8(ascii: "+")
-        else { throw error("bad \\u escape") }
+        else { throw error("invalid \\u escape sequence") }
         position += 4
         return value
     }

@@ -27,10 +27,11 @@ package struct RecordDecodingError: Error, Sendable, Hashable, CustomStringConve
 extension DecodingError {
     fileprivate var shortText: String {
         switch self {
-        case .keyNotFound(let key, let context): "\(Self.describe(context.codingPath)) lacks \(key.stringValue)"
+        case .keyNotFound(let key, let context):
+            "missing key \"\(key.stringValue)\" in \(Self.describe(context.codingPath))"
         case .typeMismatch(_, let context), .valueNotFound(_, let context), .dataCorrupted(let context):
             "\(Self.describe(context.codingPath)): \(context.debugDescription)"
-        @unknown default: "it can't be understood"
+        @unknown default: "unknown decoding error"
         }
     }
 
@@ -93,7 +94,7 @@ private struct TreeDecoder: Decoder {
     }
 
     func unkeyedContainer() throws -> any UnkeyedDecodingContainer {
-        guard let values = json.array else { throw mismatchError(expected: "a list") }
+        guard let values = json.array else { throw mismatchError(expected: "an array") }
         return ListReader(decoder: self, values: values)
     }
 
@@ -108,7 +109,7 @@ extension TreeDecoder: SingleValueDecodingContainer {
         return value
     }
     func decode(_ type: String.Type) throws -> String {
-        guard let value = json.string else { throw mismatchError(expected: "a text") }
+        guard let value = json.string else { throw mismatchError(expected: "a string") }
         return value
     }
     func decode(_ type: Double.Type) throws -> Double {
@@ -122,7 +123,7 @@ extension TreeDecoder: SingleValueDecodingContainer {
     func decode<Number: FixedWidthInteger & Decodable>(_ type: Number.Type) throws -> Number {
         // A number that does not fit into an `Int64` is stored as a string.
         guard let number = json.int.flatMap(Number.init(exactly:)) ?? json.string.flatMap({ Number($0) }) else {
-            throw mismatchError(expected: "a whole number")
+            throw mismatchError(expected: "an integer")
         }
         return number
     }
@@ -169,7 +170,7 @@ private struct ListReader: UnkeyedDecodingContainer {
     var isAtEnd: Bool { currentIndex >= values.count }
 
     private mutating func nextElementDecoder() throws -> TreeDecoder {
-        guard !isAtEnd else { throw decoder.mismatchError(expected: "a longer list") }
+        guard !isAtEnd else { throw decoder.mismatchError(expected: "more array elements") }
         defer { currentIndex += 1 }
         return TreeDecoder(json: values[currentIndex], codingPath: codingPath + [PathKey(intValue: currentIndex)])
     }

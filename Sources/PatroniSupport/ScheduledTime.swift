@@ -29,7 +29,8 @@ extension ScheduledTime: Codable {
     package init(from decoder: any Decoder) throws {
         let container = try decoder.singleValueContainer()
         guard let time = ScheduledTime(try container.decode(String.self)) else {
-            throw DecodingError.dataCorruptedError(in: container, debugDescription: "expected a date with its zone")
+            throw DecodingError.dataCorruptedError(
+                in: container, debugDescription: "expected a timestamp with a time zone")
         }
         self = time
     }

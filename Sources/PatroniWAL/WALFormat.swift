@@ -71,9 +71,13 @@ package enum WALReadError: Error, Sendable, Hashable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .unknownFormat(let magic):
-            "its format is not known here (0x\(String(magic, radix: 16, uppercase: true))): it is from another major version"
-        case .invalidSegmentHeader: "it does not begin as WAL does: it is encrypted or damaged"
-        case .segmentMissing(let position): "there is none from \(position) on: PostgreSQL has recycled or removed it"
+            """
+            unsupported WAL format (magic number 0x\(String(magic, radix: 16, uppercase: true))), probably from a \
+            different PostgreSQL major version
+            """
+        case .invalidSegmentHeader: "invalid WAL segment header, the file might be encrypted or corrupt"
+        case .segmentMissing(let position):
+            "the WAL segment that contains LSN \(position) has already been recycled or removed"
         }
     }
 }

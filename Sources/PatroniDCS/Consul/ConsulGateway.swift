@@ -80,13 +80,13 @@ actor ConsulGateway: DCSGateway {
             status: response.status, body: response.body,
             consulIndex: response.header("X-Consul-Index").flatMap { Int64($0) }
         )
-        let message = "consul \(settings.endpoint): status \(response.status) \(result.bodyExcerpt)"
+        let message = "consul \(settings.endpoint): HTTP \(response.status) \(result.bodyExcerpt)"
         switch response.status {
         case 200, 404, 409: return result
         // Consul rejected the session TTL as too short. Return the response, so that the caller can parse the minimum
         // TTL from it.
         case 500 where result.bodyExcerpt.contains("Invalid Session TTL"): return result
-        case 401, 403: throw .permanentlyRejected(accessDenied("status \(response.status) \(result.bodyExcerpt)"))
+        case 401, 403: throw .permanentlyRejected(accessDenied("HTTP \(response.status) \(result.bodyExcerpt)"))
         case 400, 405, 413: throw .permanentlyRejected(DCSError(.protocolViolation, message))
         default:
             let failure = DCSError(.unavailable, message)
@@ -95,7 +95,7 @@ actor ConsulGateway: DCSGateway {
     }
 
     func accessDenied(_ reason: String) -> DCSError {
-        DCSError(.denied, "consul \(settings.endpoint): \(reason): check consul.token and what it may do")
+        DCSError(.denied, "consul \(settings.endpoint): \(reason) (check consul.token and its ACL policy)")
     }
 
     private func request(_ call: ConsulRequest) -> HTTPRequest {

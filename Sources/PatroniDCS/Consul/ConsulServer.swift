@@ -75,10 +75,13 @@ final class ConsulServer: KeyServer {
                 return SessionGrant(id: id, validity: sessionTTL * Self.sessionTTLMultiplier, revision: nil)
             }
             guard let minimum = Self.minimumSessionTTL(in: response.bodyExcerpt), minimum > sessionTTL else {
-                throw DCSError(.protocolViolation, "consul: no session: \(response.bodyExcerpt)")
+                throw DCSError(.protocolViolation, "consul: could not create a session: \(response.bodyExcerpt)")
             }
             logger.warning(
-                "consul keeps every session for at least \(minimum): a primary that dies is replaced after up to \(minimum * 2)"
+                """
+                consul: the minimum session TTL is \(minimum), so failover after a primary failure can take up to \
+                \(minimum * 2)
+                """
             )
             minimumSessionTTL.withLock { $0 = minimum }
             sessionTTL = minimum
@@ -98,7 +101,8 @@ final class ConsulServer: KeyServer {
             ConsulRequest(method: .put, path: "session/renew/\(id)"), isUrgent: isUrgent, by: deadline)
         guard response.status == 200, let session = response.json.array?.first else { return nil }
         guard let sessionTTL = session["TTL"]?.string.flatMap(GoDuration.parse) else {
-            throw DCSError(.protocolViolation, "consul: a session without a ttl: \(response.bodyExcerpt)")
+            throw DCSError(
+                .protocolViolation, "consul: invalid response, the session has no TTL: \(response.bodyExcerpt)")
         }
         service?.verifyRegistration()
         return SessionGrant(id: id, validity: sessionTTL * Self.sessionTTLMultiplier, revision: nil)
@@ -120,7 +124,7 @@ final class ConsulServer: KeyServer {
 
     private func snapshot(in response: ConsulResponse) throws(DCSError) -> KeySnapshot {
         guard let index = response.consulIndex else {
-            throw DCSError(.protocolViolation, "consul: an answer without an index")
+            throw DCSError(.protocolViolation, "consul: invalid response, the X-Consul-Index header is missing")
         }
         var keys: [String: StoredKey] = [:]
         for entry in response.status == 404 ? [] : response.json.array ?? [] {
@@ -231,7 +235,7 @@ final class ConsulServer: KeyServer {
             case .committed(let keys) = ConsulTransactionResult(
                 try await sendTransaction(operations, isUrgent: isUrgent, by: deadline).value)
         else {
-            throw DCSError(.unavailable, "consul: \(write.conditionKey) still hangs on a session that has ended")
+            throw DCSError(.unavailable, "consul: key \"\(write.conditionKey)\" is still locked by an expired session")
         }
         return keys
     }
@@ -267,7 +271,7 @@ final class ConsulServer: KeyServer {
             }
             let next = try snapshot(in: response)
             if next.revision < known.revision {
-                _ = take(.ended(reason: "its index went back", isCompacted: true))
+                _ = take(.ended(reason: "the Consul index has decreased", isCompacted: true))
                 return
             }
             guard take(next.revision == known.revision ? .noChangesYet : .fullSnapshot(next)) else { return }

@@ -66,7 +66,7 @@ final class ConsulService: Sendable {
             let response = try? await gateway.call(call, isUrgent: false, by: time.now + .seconds(5))
             // Check the error text too, because a Consul agent that lacks this endpoint also returns 404.
             if let response, response.status == 404, response.bodyExcerpt.contains("unknown service") {
-                logger.info("consul: the agent has lost the service \(id), it is registered again")
+                logger.info("consul: service \"\(id)\" is missing from the Consul agent, registering it again")
                 state.withLock { $0.currentRegistration = nil }
             }
             await reconcile()
@@ -113,12 +113,12 @@ final class ConsulService: Sendable {
                 let response = try await gateway.call(
                     desired.registerOrDeregisterRequest, isUrgent: false, by: time.now + .seconds(10))
                 guard response.status == 200 || !desired.isRegistered else {
-                    throw DCSError(.protocolViolation, "status \(response.status) \(response.bodyExcerpt)")
+                    throw DCSError(.protocolViolation, "HTTP \(response.status) \(response.bodyExcerpt)")
                 }
                 state.withLock { $0.currentRegistration = desired }
                 failures = 0
             } catch {
-                if failures == 0 { logger.warning("consul: the service \(desired.id) can't be registered: \(error)") }
+                if failures == 0 { logger.warning("consul: could not register service \"\(desired.id)\": \(error)") }
                 failures += 1
                 await time.sleep(until: time.now + .seconds(5))
             }

@@ -12,7 +12,7 @@ extension EmbeddedBackend {
     /// Returns the SQLite connection. A new one is opened if there is none or if the database file was replaced.
     func ensureConnection(by deadline: Moment) throws(DCSError) -> SQLiteConnection {
         if let connection, !connection.isStillAtPath {
-            logger.warning("embedded store \(path): the file was removed or replaced, opening it again")
+            logger.warning("embedded DCS \"\(path)\": the file was removed or replaced, reopening it")
             self.connection = nil
             session.markLost()
         }
@@ -22,7 +22,7 @@ extension EmbeddedBackend {
             lastDataVersion = -1
         }
         guard let database = connection?.connection else {
-            throw DCSError(.unreachable, "embedded store \(path) is closed")
+            throw DCSError(.unreachable, "embedded DCS \"\(path)\" is closed")
         }
         database.setBusyTimeout(wait)
         return database
@@ -38,7 +38,7 @@ extension EmbeddedBackend {
         do throws(SQLiteError) {
             try database.execute("BEGIN IMMEDIATE")
             guard time.now < deadline else {
-                throw SQLiteError(code: SQLITE_BUSY, message: "the lock came too late")
+                throw SQLiteError(code: SQLITE_BUSY, message: "timed out waiting for the database lock")
             }
             try removeExpiredSessionsAndKeys(from: database)
             let value = try work(database)

@@ -170,7 +170,7 @@ actor EmbeddedBackend: KeyBackend {
     ) async throws(DCSError) -> Value {
         let result = await withDeadline(deadline, time: time) { await self.runUnlessPastDeadline(deadline, work) }
         guard let result else {
-            throw DCSError(.unreachable, "embedded store \(path): no answer in time, its disk may hang")
+            throw DCSError(.unreachable, "embedded DCS \"\(path)\": request timed out, the disk might be unresponsive")
         }
         return try result.get()
     }
@@ -181,7 +181,7 @@ actor EmbeddedBackend: KeyBackend {
         // Skip the work if its deadline passed while it was queued, because the caller has already received a timeout
         // error.
         guard time.now < deadline else {
-            return .failure(DCSError(.unavailable, "embedded store \(path): no time left"))
+            return .failure(DCSError(.unavailable, "embedded DCS \"\(path)\": request timed out before it could start"))
         }
         do throws(DCSError) { return .success(try work(self)) } catch { return .failure(error) }
     }

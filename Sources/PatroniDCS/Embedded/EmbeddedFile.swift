@@ -32,7 +32,7 @@ struct EmbeddedFile {
         if let problem = Self.createIfMissing(path) {
             let kind: DCSError.Kind = problem == Errno(EACCES) || problem == Errno(EROFS) ? .denied : .unreachable
             throw DCSError(
-                kind, "embedded store \(path) can't be opened: \(problem); its directory must exist and be writable")
+                kind, "could not open embedded DCS \"\(path)\": \(problem) (the directory must exist and be writable)")
         }
         do throws(SQLiteError) {
             connection = try SQLiteConnection(path: path)
@@ -42,7 +42,8 @@ struct EmbeddedFile {
             throw error.asDCSError(path: path)
         }
         guard let identity = Identity(path) else {
-            throw DCSError(.unreachable, "embedded store \(path) vanished while it was opened")
+            throw DCSError(
+                .unreachable, "could not open embedded DCS \"\(path)\": the file was removed while it was being opened")
         }
         self.path = path
         self.identity = identity
@@ -95,7 +96,7 @@ struct EmbeddedFile {
         let version = try connection.query("PRAGMA user_version") { $0.int(0) }.first ?? 0
         if version == formatVersion { return }
         if version > formatVersion {
-            throw SQLiteError(code: SQLITE_ERROR, message: "the file was written by a newer version of this program")
+            throw SQLiteError(code: SQLITE_ERROR, message: "the file was written by a newer version of patroni-swift")
         }
         try connection.execute("BEGIN IMMEDIATE")
         for statement in schemaStatements { try connection.execute(statement) }

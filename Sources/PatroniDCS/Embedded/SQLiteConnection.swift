@@ -19,16 +19,16 @@ struct SQLiteError: Error, Sendable {
     func asDCSError(path: FilePath) -> DCSError {
         let (kind, advice): (DCSError.Kind, String) =
             switch code {
-            case SQLITE_BUSY, SQLITE_LOCKED: (.unavailable, "another process holds its lock")
-            case SQLITE_FULL: (.unavailable, "no space is left on its disk")
-            case SQLITE_READONLY, SQLITE_PERM, SQLITE_AUTH: (.denied, "this user may not write it")
-            case SQLITE_NOTADB: (.protocolViolation, "it is not an SQLite database; choose another embedded.path")
-            case SQLITE_CORRUPT: (.protocolViolation, "the database is damaged")
-            case SQLITE_CANTOPEN: (.unreachable, "it can't be opened")
-            case SQLITE_IOERR: (.unavailable, "reading or writing it failed")
-            default: (.protocolViolation, "unexpected answer")
+            case SQLITE_BUSY, SQLITE_LOCKED: (.unavailable, "the file is locked by another process")
+            case SQLITE_FULL: (.unavailable, "no space left on device")
+            case SQLITE_READONLY, SQLITE_PERM, SQLITE_AUTH: (.denied, "no permission to write to the file")
+            case SQLITE_NOTADB: (.protocolViolation, "the file set in embedded.path is not an SQLite database")
+            case SQLITE_CORRUPT: (.protocolViolation, "the database is corrupt")
+            case SQLITE_CANTOPEN: (.unreachable, "could not open the file")
+            case SQLITE_IOERR: (.unavailable, "could not read or write the file")
+            default: (.protocolViolation, "unexpected SQLite error")
             }
-        return DCSError(kind, "embedded store \(path): \(advice) (\(message))")
+        return DCSError(kind, "embedded DCS \"\(path)\": \(advice) (\(message))")
     }
 }
 

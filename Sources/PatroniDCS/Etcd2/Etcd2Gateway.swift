@@ -83,15 +83,20 @@ actor Etcd2Gateway: EtcdClient {
         let index = response.header("X-Etcd-Index").flatMap { Int64($0) } ?? json["index"]?.int ?? 0
         let result = Etcd2Response(json: json, etcdIndex: index)
         let message =
-            "etcd \(host): status \(response.status) \(response.text.prefix(100).split(separator: "\n").first ?? "")"
+            "etcd \(host): HTTP \(response.status) \(response.text.prefix(100).split(separator: "\n").first ?? "")"
         switch (response.status, result.errorCode) {
         case (200...201, _), (_, 100?), (_, 101?), (_, 105?), (_, 401?): return result
         case (401, _), (_, 110?):
-            throw .permanentlyRejected(DCSError(.denied, "\(message): check etcd.username and etcd.password"))
+            throw .permanentlyRejected(DCSError(.denied, "\(message) (check etcd.username and etcd.password)"))
         case (404, nil):
             throw .permanentlyRejected(
                 DCSError(
-                    .denied, "etcd \(host): it doesn't serve its old API v2 (--enable-v2): use the section etcd3"))
+                    .denied,
+                    """
+                    etcd \(host): the v2 API is not enabled (use the "etcd3" section instead of "etcd", or start \
+                    etcd with --enable-v2)
+                    """
+                ))
         // The etcd servers are electing a leader, or were doing so during the request.
         case (_, 300?), (_, 301?), (500..., _): throw .outcomeUnknown(DCSError(.unavailable, message))
         default: throw .permanentlyRejected(DCSError(.protocolViolation, message))

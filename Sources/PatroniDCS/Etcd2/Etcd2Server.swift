@@ -255,13 +255,13 @@ final class Etcd2Server: KeyServer {
             // The watch has fallen behind: etcd keeps only the last 1000 events, and other clients have written more
             // than that.
             if response.errorCode == 401 {
-                _ = take(.ended(reason: "its history does not reach back", isCompacted: true))
+                _ = take(.ended(reason: "the requested index is no longer in the event history", isCompacted: true))
                 return
             }
             guard let node = response.json["node"], node["dir"]?.bool != true, let (key, found) = parseKey(node),
                 let modified = node["modifiedIndex"]?.int
             else {
-                _ = take(.ended(reason: "the cluster's folder has changed", isCompacted: true))
+                _ = take(.ended(reason: "the cluster's directory in etcd has changed", isCompacted: true))
                 return
             }
             let isGone = ["delete", "expire", "compareAndDelete"].contains(response.json["action"]?.string)

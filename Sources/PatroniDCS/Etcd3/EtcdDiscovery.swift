@@ -25,7 +25,13 @@ struct EtcdDiscovery: Sendable {
 
     /// The error to report when no server is known.
     var noServersFoundError: DCSError {
-        DCSError(.unreachable, "no SRV record of \(domain.name) names an etcd server: check srv and srv_suffix")
+        DCSError(
+            .unreachable,
+            """
+            could not find an etcd server in the SRV records of "\(domain.name)" (check the settings "srv" and \
+            "srv_suffix")
+            """
+        )
     }
 
     /// The SRV service names to look up, in order. The first name that has records is used. The client services and

@@ -113,9 +113,9 @@ actor EtcdGateway: EtcdClient {
     private func makeDCSError(from refusal: EtcdAPIError, host: String) -> DCSError {
         let advice: String? =
             if refusal.message.contains("user name is empty"), settings.credentials == nil {
-                "it wants a user: set etcd3.username and etcd3.password"
+                "authentication is required (set etcd3.username and etcd3.password)"
             } else if refusal.message.contains("invalid user ID or password") {
-                "wrong password or unknown user: check etcd3.username and etcd3.password"
+                "invalid user name or password (check etcd3.username and etcd3.password)"
             } else { nil }
         return DCSError(
             advice != nil || refusal.requiresNewToken ? .denied : .protocolViolation,
@@ -140,7 +140,10 @@ actor EtcdGateway: EtcdClient {
             throw .outcomeUnknown(
                 DCSError(
                     .unavailable,
-                    "etcd3 \(host): its raft term \(header.raftTerm) is older than \(headerWithHighestTerm.raftTerm), it is cut off"
+                    """
+                    etcd3 \(host): stale Raft term \(header.raftTerm) (expected at least \
+                    \(headerWithHighestTerm.raftTerm)), the server is probably isolated from the etcd cluster
+                    """
                 ))
         }
         if let headerWithHighestTerm,
@@ -230,7 +233,7 @@ actor EtcdGateway: EtcdClient {
             return .failure(refusal)
         }
         let text = response.text.prefix(100).split(separator: "\n").first ?? ""
-        let failure = DCSError(.unavailable, "etcd3 \(host): status \(response.status) \(text)")
+        let failure = DCSError(.unavailable, "etcd3 \(host): HTTP \(response.status) \(text)")
         // This is not an etcd response. It comes from a proxy, or from a server with another API prefix.
         guard response.status == 404 else { throw .outcomeUnknown(failure) }
         apiPrefix = nil
@@ -252,7 +255,7 @@ actor EtcdGateway: EtcdClient {
             return prefix
         }
         throw .notApplied(
-            DCSError(.unavailable, "etcd3 \(host): /version names no version of etcd this program works with"))
+            DCSError(.unavailable, "etcd3 \(host): /version did not report a supported etcd version (3.0 or later)"))
     }
 
     static func prefix(forVersion text: String) -> String? {
@@ -306,7 +309,11 @@ actor EtcdGateway: EtcdClient {
             if case .permanentlyRejected(let failure) = error { return "\(failure)" }
         }
         return formerCredentials == nil
-            ? nil : "etcd3 \(hosts.currentURL) does not take the new user or password yet, the old login goes on"
+            ? nil
+            : """
+            etcd3 \(hosts.currentURL): could not authenticate with the new credentials yet, continuing with \
+            the previous credentials
+            """
     }
 }
 

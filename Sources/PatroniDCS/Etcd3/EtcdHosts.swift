@@ -59,7 +59,7 @@ struct EtcdHosts: Sendable {
     /// Returns the address `offset` positions after the current one.
     func host(atOffset offset: Int) throws(RequestFailure) -> String {
         let order = urlsStartingWithCurrent
-        if order.isEmpty { throw .notApplied(DCSError(.unreachable, "etcd: no server is known yet")) }
+        if order.isEmpty { throw .notApplied(DCSError(.unreachable, "etcd: no server has been discovered yet")) }
         return order[offset % order.count]
     }
 

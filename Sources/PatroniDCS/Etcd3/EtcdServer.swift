@@ -27,7 +27,7 @@ struct EtcdServer: KeyServer {
             "lease/grant", ["TTL": .string(String(seconds))], isUrgent: isUrgent, by: deadline
         ).json
         guard let id = json["ID"]?.int64FromNumberOrString else {
-            throw DCSError(.protocolViolation, "etcd3: the answer to a lease request has no ID")
+            throw DCSError(.protocolViolation, "etcd3: invalid response to a lease request, the lease ID is missing")
         }
         return SessionGrant(
             id: String(id), validity: .seconds(json["TTL"]?.int64FromNumberOrString ?? Int64(seconds)), revision: nil)
@@ -48,7 +48,7 @@ struct EtcdServer: KeyServer {
         let request = EtcdRequest.readAllKeys(under: path, isSerializable: !isNewest)
         let json = try await gateway.call("kv/range", request, isUrgent: isUrgent, by: deadline).json
         guard let header = EtcdHeader(json["header"]) else {
-            throw DCSError(.protocolViolation, "etcd3: an answer without header")
+            throw DCSError(.protocolViolation, "etcd3: invalid response, the header is missing")
         }
         var keys: [String: StoredKey] = [:]
         for entry in json["kvs"]?.array ?? [] {
@@ -131,7 +131,8 @@ struct EtcdServer: KeyServer {
         switch message {
         // The server is behind the last known revision, so the watch would report nothing until the server catches up.
         case .created(let reached) where reached > 0 && reached < revision - 1:
-            return .ended(reason: "its revision is \(reached), and was \(revision - 1) before", isCompacted: true)
+            return .ended(
+                reason: "the etcd revision has decreased from \(revision - 1) to \(reached)", isCompacted: true)
         case .created: return .established
         case .noChangesYet: return .noChangesYet
         case .events(let events): return .events(events)
@@ -142,8 +143,8 @@ struct EtcdServer: KeyServer {
             if refusal.requiresNewToken { discardToken() }
             return .ended(reason: refusal.message, isCompacted: refusal.isCompacted)
         case .malformed(let text):
-            logger.warning("etcd3: the watch said something strange: \(text)")
-            return .ended(reason: "it said something strange", isCompacted: false)
+            logger.warning("etcd3: received an invalid watch message: \(text)")
+            return .ended(reason: "received an invalid message", isCompacted: false)
         }
     }
 

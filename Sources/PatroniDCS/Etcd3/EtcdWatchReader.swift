@@ -27,13 +27,16 @@ struct EtcdWatchReader: Sendable {
     mutating func finish() -> [EtcdWatchMessage] { lines.finish().map(message) }
 
     private func message(_ line: [UInt8]) -> EtcdWatchMessage {
-        guard let json = try? JSON.parse(line) else { return .malformed("not JSON") }
+        guard let json = try? JSON.parse(line) else { return .malformed("invalid JSON") }
         guard let result = json["result"] else {
-            return EtcdAPIError(json).map(EtcdWatchMessage.refused) ?? .malformed("neither result nor error")
+            return EtcdAPIError(json).map(EtcdWatchMessage.refused)
+                ?? .malformed("expected a \"result\" or \"error\" field")
         }
         if result["canceled"]?.bool == true {
             let compacted = (result["compact_revision"]?.int64FromNumberOrString ?? 0) > 0
-            let reason = result["cancel_reason"]?.string ?? (compacted ? "its history is compacted" : "no reason given")
+            let reason =
+                result["cancel_reason"]?.string
+                ?? (compacted ? "the requested revision has been compacted" : "no reason given")
             return .ended(reason: reason, isCompacted: compacted)
         }
         if result["created"]?.bool == true { return .created(EtcdHeader(result["header"])?.revision ?? 0) }

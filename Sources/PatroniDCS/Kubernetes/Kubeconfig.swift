@@ -24,12 +24,20 @@ enum Kubeconfig {
         let names = [desired, tree["current-context"]?.string].compactMap { $0 }
         guard let context = names.lazy.compactMap({ entry(named: $0, ofKind: "context", in: tree) }).first else {
             throw DCSError(
-                .denied, "kubernetes: \(file) has no context '\(desired)' and no current one: set kubernetes.context")
+                .denied,
+                """
+                kubernetes: kubeconfig "\(file)" has no context "\(desired)" and no current context (set \
+                kubernetes.context)
+                """
+            )
         }
         guard let cluster = entry(named: context["cluster"]?.string ?? "", ofKind: "cluster", in: tree),
             let url = cluster["server"]?.string,
             let user = entry(named: context["user"]?.string ?? "", ofKind: "user", in: tree)
-        else { throw DCSError(.denied, "kubernetes: the context of \(file) names no cluster or no user") }
+        else {
+            throw DCSError(
+                .denied, "kubernetes: the context in kubeconfig \"\(file)\" does not specify both a cluster and a user")
+        }
         var access = KubernetesConnectionSettings(server: try apiServer(url: url, cluster: cluster, fileName: file))
         access.namespace = context["namespace"]?.string
         if let name = cluster["tls-server-name"]?.string, !name.isEmpty { access.expectedCertificateName = name }
@@ -43,7 +51,11 @@ enum Kubeconfig {
             access.credentials = .password(username: name, password: password)
         } else if user["exec"] != nil || user["auth-provider"] != nil {
             throw DCSError(
-                .denied, "kubernetes: the user of \(file) logs in by a program: a token or a certificate is needed here"
+                .denied,
+                """
+                kubernetes: kubeconfig "\(file)" uses "exec" or "auth-provider" authentication, which is not \
+                supported (use a token or a client certificate)
+                """
             )
         }
         return access
@@ -98,13 +110,13 @@ enum Kubeconfig {
             return KubernetesServer(url: String(url))
         }
         guard let mark = url.firstRange(of: "://") else {
-            throw DCSError(.denied, "kubernetes: \(file): the server '\(text)' is no URL")
+            throw DCSError(.denied, "kubernetes: invalid server URL \"\(text)\" in kubeconfig \"\(file)\"")
         }
         let scheme = String(url[..<mark.lowerBound])
         guard
             let address = Endpoint.splitHostAndPort(
                 String(url[mark.upperBound...]), defaultPort: scheme == "https" ? 443 : 80)
-        else { throw DCSError(.denied, "kubernetes: \(file): the server '\(text)' is no URL") }
+        else { throw DCSError(.denied, "kubernetes: invalid server URL \"\(text)\" in kubeconfig \"\(file)\"") }
         return KubernetesServer(
             url: KubernetesServer.url(scheme, name, String(address.port)), addressOverride: address.host)
     }
@@ -115,7 +127,7 @@ enum Kubeconfig {
         func data(_ json: JSON, _ name: String) throws(DCSError) -> [UInt8]? {
             guard let text = json["\(name)-data"]?.string else { return nil }
             guard let bytes = Base64.decode(text.filter { !$0.isWhitespace }) else {
-                throw DCSError(.denied, "kubernetes: \(file): \(name)-data is no base64")
+                throw DCSError(.denied, "kubernetes: \"\(name)-data\" in kubeconfig \"\(file)\" is not valid base64")
             }
             return bytes
         }

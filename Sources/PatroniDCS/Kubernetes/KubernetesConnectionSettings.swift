@@ -63,8 +63,8 @@ struct KubernetesConnectionSettings: Sendable {
         if files.isEmpty {
             throw DCSError(
                 .denied,
-                "kubernetes: this is no pod (KUBERNETES_SERVICE_HOST, KUBERNETES_SERVICE_PORT and the files in"
-                    + " \(directory) are needed) and there is no kubeconfig either\(problem.map { ": \($0)" } ?? "")")
+                "kubernetes: not running in a pod (KUBERNETES_SERVICE_HOST, KUBERNETES_SERVICE_PORT and the files in"
+                    + " \"\(directory)\" are required), and no kubeconfig was found\(problem.map { ": \($0)" } ?? "")")
         }
         return try Kubeconfig.connectionSettings(from: files, context: settings.kubeconfigContext)
     }

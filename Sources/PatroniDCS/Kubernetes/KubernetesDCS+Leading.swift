@@ -132,7 +132,9 @@ extension KubernetesDCS {
             endpointsLastFoundMisroutedAt.map({ time.now - $0 >= .seconds(1) }) ?? true
         else { return }
         endpointsLastFoundMisroutedAt = time.now
-        logger.warning("somebody else changed where Endpoints \(object.name) lead to; leading them back here")
+        logger.warning(
+            "the addresses of Endpoints \"\(object.name)\" were changed by another client; restoring them"
+        )
         changeContinuation.yield(.leader(member))
     }
 
@@ -185,7 +187,7 @@ extension KubernetesDCS {
 
     /// Always fails, because major upgrades by the agent are not supported on Kubernetes.
     func writeUpgrade(_ plan: MajorUpgrade, over last: MajorUpgrade?, by deadline: Moment) async -> WriteOutcome {
-        .unknown(DCSError(.unavailable, "\(dcsType) keeps no plans of upgrades"))
+        .unknown(DCSError(.unavailable, "\(dcsType): major upgrades are not supported with this DCS"))
     }
 
     func writeFailsafe(_ members: [MemberName: String], by deadline: Moment) async -> WriteOutcome {

@@ -77,8 +77,11 @@ extension KubernetesDCS {
             if response.errorStatus == .notFound {
                 throw DCSError(
                     .protocolViolation,
-                    "kubernetes: there is no pod \(name) in the namespace \(namespace): a member's name must be"
-                        + " its pod's, and kubernetes.namespace the pod's namespace")
+                    """
+                    kubernetes: pod "\(name)" does not exist in namespace "\(namespace)" (the member name must \
+                    match the pod name, and kubernetes.namespace must be the pod's namespace)
+                    """
+                )
             }
             let pod = try decodeObject(response)
             warnIfNotSelected(pod)
@@ -96,7 +99,11 @@ extension KubernetesDCS {
         else { return }
         hasWarnedOfMissingLabel = true
         logger.warning(
-            "the pod \(pod.name) has no label \(missing.name)=\(missing.value): other members can't see it")
+            """
+            pod "\(pod.name)" does not have the label "\(missing.name)=\(missing.value)", so other members cannot \
+            discover it
+            """
+        )
     }
 
     /// Removes the leader label from other pods, so that the Service stops routing clients to a dead former leader. A
@@ -112,13 +119,13 @@ extension KubernetesDCS {
         Task {
             defer { isRemovingStaleLabels = false }
             for pod in stale.sorted(by: { $0.name < $1.name }) where lockHolder == member.text {
-                logger.info("taking the leader's label off the pod \(pod.name), which does not lead any more")
+                logger.info("removing the leader label from pod \"\(pod.name)\", which is no longer the leader")
                 let outcome = await patchPod(
                     pod.name, labels: podLabels.staleLeaderLabels(in: pod.labels), annotations: [],
                     version: pod.version,
                     by: deadline)
                 if case .unknown(let failure) = outcome {
-                    logger.warning("the pod \(pod.name) keeps the leader's label: \(failure)")
+                    logger.warning("could not remove the leader label from pod \"\(pod.name)\": \(failure)")
                 }
             }
         }

@@ -65,7 +65,8 @@ extension KubernetesDCS {
         let call = KubernetesRequest(
             path: resource.path(namespace), query: KubernetesQuery(("labelSelector", names.clusterLabelSelector)))
         guard let list = KubernetesList(try await gateway.call(call, by: deadline).json) else {
-            throw DCSError(.protocolViolation, "kubernetes: the answer to a list is no list")
+            throw DCSError(
+                .protocolViolation, "kubernetes: invalid response to a list request, expected a list of objects")
         }
         let hadNews = caches[resource, default: KubernetesCache()].replace(with: list, changeCountAtRequest: since)
         processCacheChanges()
@@ -78,7 +79,7 @@ extension KubernetesDCS {
         if now.isDisconnected { return restartWatch(resource) }
         guard now.isOpen else { return }
         if hadNews, stream.isOpen, stream.lastActivity != nil {
-            logger.info("kubernetes: the watch of \(resource.rawValue) missed something, starting it anew")
+            logger.info("kubernetes: the watch on \(resource.rawValue) missed an event, restarting it")
             restartWatch(resource)
         } else {
             watches[resource]?.lastActivity = time.now
@@ -106,6 +107,6 @@ extension KubernetesDCS {
 
     func decodeObject(_ response: RetriedResponse<KubernetesResponse>) throws(DCSError) -> KubernetesObject {
         if let object = KubernetesObject(response.json) { return object }
-        throw DCSError(.protocolViolation, "kubernetes: the answer is no object")
+        throw DCSError(.protocolViolation, "kubernetes: invalid response, expected a Kubernetes object")
     }
 }

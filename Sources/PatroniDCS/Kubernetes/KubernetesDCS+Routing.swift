@@ -148,7 +148,7 @@ extension KubernetesDCS {
                 if isRecheck { try await repair(slice, by: deadline) } else { try await write(slice, by: deadline) }
             } catch {
                 isDone = false
-                logger.warning("the EndpointSlice of the leader (\(family.rawValue)) is not written: \(error)")
+                logger.warning("could not write the leader's \(family.rawValue) EndpointSlice: \(error)")
             }
         }
         return isDone
@@ -206,7 +206,8 @@ extension KubernetesDCS {
         call.path = KubernetesResource.endpointslices.path(namespace)
         call.body = slice.requestBody(isNew: true)
         if try await gateway.call(call, by: deadline).errorStatus == .notFound {
-            logger.warning("this API server has no discovery.k8s.io/v1: no EndpointSlice leads to the leader")
+            logger.warning(
+                "could not create the leader's EndpointSlice: the API server does not support discovery.k8s.io/v1")
         }
     }
 }

@@ -121,6 +121,7 @@ extension KubernetesDCS {
         } catch {
             return .unknown(error)
         }
-        return .unknown(DCSError(.unavailable, "kubernetes: \(place.name) changes faster than it can be written"))
+        return .unknown(
+            DCSError(.unavailable, "kubernetes: could not update \"\(place.name)\": too many concurrent modifications"))
     }
 }

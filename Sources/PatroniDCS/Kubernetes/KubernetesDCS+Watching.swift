@@ -53,7 +53,7 @@ enum KubernetesEvent: Sendable {
             self = version.map { .bookmark(KeyVersion($0)) } ?? .malformed
         case "ERROR":
             self = .failed(
-                reason: object["message"]?.string ?? "no reason",
+                reason: object["message"]?.string ?? "no reason given",
                 retryAfter: KubernetesResponse.retryDelay(seconds: object["details"]?["retryAfterSeconds"]?.int))
         default: self = .malformed
         }
@@ -127,7 +127,9 @@ extension KubernetesDCS {
             guard isCurrentWatch(of: resource, streamNumber: number) else { return nil }
             failures += 1
             watches[resource]?.isDisconnected = error.kind == .unreachable
-            if failures == 1, !Task.isCancelled { logger.debug("watch of \(resource.rawValue): \(error)") }
+            if failures == 1, !Task.isCancelled {
+                logger.debug("kubernetes: the watch on \(resource.rawValue) failed: \(error)")
+            }
         }
         guard isCurrentWatch(of: resource, streamNumber: number) else { return nil }
         watches[resource]?.isOpen = false
@@ -146,7 +148,7 @@ extension KubernetesDCS {
                 ("labelSelector", names.clusterLabelSelector), ("watch", "True"), ("resourceVersion", version.text),
                 ("allowWatchBookmarks", "True")))
         let stream = try await gateway.openStream(call, headBy: deadline)
-        let refusal = KubernetesResponse(status: stream.status, reason: "a watch was refused")
+        let refusal = KubernetesResponse(status: stream.status, reason: "the watch request was rejected")
         guard isCurrentWatch(of: resource, streamNumber: number) else { return }
         if stream.status != 200 {
             let delay = KubernetesResponse.retryDelay(seconds: stream.header("retry-after").flatMap { Int64($0) })
@@ -187,12 +189,12 @@ extension KubernetesDCS {
         case .bookmark(let version): caches[resource]?.recordWatchProgress(to: version)
         case .failed(let reason, let retryAfter):
             watches[resource]?.earliestReconnectTime = time.now + retryAfter
-            logger.info("kubernetes: the watch of \(resource.rawValue) ended: \(reason)")
+            logger.info("kubernetes: the watch on \(resource.rawValue) was closed: \(reason)")
             // After any watch error, list the objects again to bring the cache up to date.
             handleLostWatchHistory(of: resource)
             return false
         case .malformed:
-            logger.warning("kubernetes: the watch of \(resource.rawValue) said something strange")
+            logger.warning("kubernetes: received an invalid message from the watch on \(resource.rawValue)")
             handleLostWatchHistory(of: resource)
             return false
         }

@@ -93,8 +93,8 @@ extension KubernetesDCS {
             hasWarnedOfLongHistory = true
             logger.warning(
                 """
-                of the history's \(history.rows.count) timelines the newest \(kept.rows.count) are kept: Kubernetes has no \
-                room for more beside the configuration
+                keeping only the newest \(kept.rows.count) of \(history.rows.count) timeline history entries: \
+                the Kubernetes annotation size limit has been reached
                 """)
         }
         let annotation = KubernetesMetadataEntry("history", kept.json.text())
@@ -142,7 +142,8 @@ extension KubernetesDCS {
                 return .written(found.version)
             }
             guard mayBeOurs, found.annotationsByManager.isEmpty else { return .conflict }
-            return .unknown(DCSError(.unavailable, "kubernetes: nobody can say who claimed the bootstrap"))
+            return .unknown(
+                DCSError(.unavailable, "kubernetes: could not determine which member acquired the \"initialize\" key"))
         }
     }
 
@@ -209,7 +210,7 @@ extension KubernetesDCS {
             _ = try await gateway.call(call, by: deadline)
             isConfigurationServiceSetupDone = true
         } catch {
-            logger.warning("the service \(names.configurationObjectName) could not be made: \(error)")
+            logger.warning("could not create Service \"\(names.configurationObjectName)\": \(error)")
         }
     }
 

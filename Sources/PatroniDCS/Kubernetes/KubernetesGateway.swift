@@ -76,7 +76,7 @@ actor KubernetesGateway: DCSGateway {
     > {
         var mayRenewToken = true
         return try await withRetries(by: deadline) { server, end throws(RequestFailure) in
-            if isClosed { throw .permanentlyRejected(DCSError(.unreachable, "kubernetes: the store is closed")) }
+            if isClosed { throw .permanentlyRejected(DCSError(.unreachable, "kubernetes: the DCS client is closed")) }
             let response = try await sendOnce(call, at: server, by: end)
             if response.isSuccess || response.errorStatus.map(call.errorStatusesHandledByCaller.contains) == true {
                 return response
@@ -207,7 +207,11 @@ actor KubernetesGateway: DCSGateway {
     private func handleCertificateMismatch(_ reason: String) {
         guard servers.suspendBypass(at: time.now) else { return }
         logger.warning(
-            "The API servers behind the Service have no certificate for it, disabling 'bypass_api_service': \(reason)")
+            """
+            disabling "bypass_api_service": the API server certificates do not include the Service name: \
+            \(reason)
+            """
+        )
     }
 
     func makePreferredServer(_ server: KubernetesServer) {

@@ -24,7 +24,7 @@ package struct KubernetesPermission: Sendable, Hashable {
 
     package var displayText: String {
         let shown = apiGroup.isEmpty ? resource : "\(resource).\(apiGroup)"
-        return "\(verb) \(shown)\(objectName.map { "/\($0)" } ?? "") in \(namespace)"
+        return "\(verb) \(shown)\(objectName.map { "/\($0)" } ?? "") in namespace \(namespace)"
     }
 
     /// The body of a SelfSubjectAccessReview for this permission.
@@ -56,11 +56,12 @@ package struct KubernetesPermission: Sendable, Hashable {
         }
         if names.dataObjectResource == .endpoints {
             rights += self.permissions(
-                ["create"], .services, namespace, .onlyForFeature("making the Service \(names.configurationObjectName)")
+                ["create"], .services, namespace,
+                .onlyForFeature("creating Service \"\(names.configurationObjectName)\"")
             )
         }
         if settings.bypassesAPIService {
-            let need = Necessity.onlyForFeature("bypass_api_service, which is switched off")
+            let need = Necessity.onlyForFeature("bypass_api_service, which is disabled without this permission")
             rights += self.permissions(["get"], .endpoints, "default", need, name: "kubernetes")
         }
         return rights

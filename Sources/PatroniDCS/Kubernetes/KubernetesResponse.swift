@@ -28,8 +28,10 @@ struct KubernetesResponse: Sendable {
     var failure: DCSError {
         switch errorStatus {
         case .forbidden: DCSError(.denied, "kubernetes: Permission denied: \(reason)")
-        case .unauthorized: DCSError(.denied, "kubernetes: the token or certificate is not accepted: \(reason)")
-        default: DCSError(.protocolViolation, "kubernetes answered \(status): \(reason)")
+        case .unauthorized:
+            DCSError(
+                .denied, "kubernetes: authentication failed, the token or client certificate was rejected: \(reason)")
+        default: DCSError(.protocolViolation, "kubernetes: HTTP \(status): \(reason)")
         }
     }
 }
@@ -45,15 +47,15 @@ extension KubernetesResponse {
         if isSuccess {
             if json != nil { return }
             throw .outcomeUnknown(
-                DCSError(.protocolViolation, "kubernetes \(server.displayAddress): the answer is no JSON"))
+                DCSError(.protocolViolation, "kubernetes \(server.displayAddress): the response is not valid JSON"))
         }
         let text = json?["message"]?.string ?? response.text
-        reason = String(text.prefix(300).split(separator: "\n").first ?? "status \(status)")
+        reason = String(text.prefix(300).split(separator: "\n").first ?? "HTTP \(status)")
         let wait = response.header("retry-after").map { Self.retryDelay(seconds: Int64($0)) }
         if wait == nil, !retriable.contains(status) { return }
         let failure = DCSError(
             errorStatus == .forbidden ? .denied : .unavailable,
-            "kubernetes \(server.displayAddress): status \(status): \(reason)")
+            "kubernetes \(server.displayAddress): HTTP \(status): \(reason)")
         // Status 403 (forbidden) and 429 (too many requests) guarantee that the request was not applied.
         throw [403, 429].contains(status)
             ? .notApplied(failure, retryAfter: wait) : .outcomeUnknown(failure, retryAfter: wait)

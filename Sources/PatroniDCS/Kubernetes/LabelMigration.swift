@@ -77,21 +77,27 @@ package struct LabelMigration: Sendable {
             case .switchToTemporaryLabel:
                 if let role, temporary == nil {
                     lines.append(
-                        "\(pod.name) has \(roleLabel)=\(role) and no label \(temporaryLabel): restart it with"
-                            + " kubernetes.tmp_role_label: \(temporaryLabel)")
+                        """
+                        pod "\(pod.name)" has the label \(roleLabel)=\(role) but no label "\(temporaryLabel)". \
+                        HINT: Set kubernetes.tmp_role_label to "\(temporaryLabel)" and restart the pod.
+                        """
+                    )
                 }
             case .switchToRoleLabel:
                 let desired = temporary == "primary" ? leaderValue : followerValue
                 if let temporary, ["primary", "replica"].contains(temporary), role != desired {
                     lines.append(
-                        "\(pod.name) has \(roleLabel)=\(role ?? "nothing"), not \(desired): restart it with the new values"
+                        """
+                        pod "\(pod.name)" has the label \(roleLabel)=\(role ?? "(unset)"), expected "\(desired)". \
+                        HINT: Restart the pod with the new label values.
+                        """
                     )
                 }
             }
         }
         let label = step == .switchToTemporaryLabel ? temporaryLabel : roleLabel
         if !ordered.contains(where: { $0.labels[label].flatMap(role) == "primary" }) {
-            lines.append("no pod is labelled as the leader: a Service would lead nowhere")
+            lines.append("no pod has the leader label, so the primary Service would have no endpoints")
         }
         return lines
     }

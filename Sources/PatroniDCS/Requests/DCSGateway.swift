@@ -62,7 +62,7 @@ extension DCSGateway {
                 isFirst = false
             }
             if case .giveUp(let failure) = step {
-                throw failure ?? DCSError(.unreachable, "\(Self.name): no time left to ask")
+                throw failure ?? DCSError(.unreachable, "\(Self.name): timed out before the request could be sent")
             }
         }
     }

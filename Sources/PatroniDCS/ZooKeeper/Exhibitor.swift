@@ -58,7 +58,7 @@ actor Exhibitor {
             nextPoll = time.now + settings.pollInterval
             return
         }
-        logger.warning("exhibitor: no answer from \(hosts.joined(separator: ", ")) on port \(settings.port)")
+        logger.warning("exhibitor: no response from \(hosts.joined(separator: ", ")) on port \(settings.port)")
         nextPoll = time.now + min(Self.retryDelay, settings.pollInterval)
     }
 }

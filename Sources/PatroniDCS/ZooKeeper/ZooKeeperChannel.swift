@@ -56,11 +56,11 @@ final class ZooKeeperChannel: Sendable {
 
     var isClosed: Bool { state.withLock { $0.closeReason != nil } }
     var isIdle: Bool { state.withLock { $0.waitingRequestNumbers.isEmpty } }
-    func close() { closeAndFailPendingRequests(with: .connectionBroken("\(server): closed")) }
+    func close() { closeAndFailPendingRequests(with: .connectionBroken("\(server): the connection was closed")) }
 
     var malformedResponseError: RequestFailure {
         .outcomeUnknown(
-            DCSError(.protocolViolation, "zookeeper \(server): its answer makes no sense: is it ZooKeeper?"))
+            DCSError(.protocolViolation, "zookeeper \(server): invalid response, this might not be a ZooKeeper server"))
     }
 
     /// Sends all messages and waits for one response to each.
@@ -96,7 +96,7 @@ final class ZooKeeperChannel: Sendable {
 
     private func handleTimeout(_ number: Int) {
         guard state.withLock({ $0.waitingRequestNumbers.contains(number) }) else { return }
-        closeAndFailPendingRequests(with: .timedOut("\(server): no answer in time"))
+        closeAndFailPendingRequests(with: .timedOut("\(server): timed out waiting for a response"))
     }
 
     private func receive(_ message: Result<[UInt8], HTTPFailure>) {

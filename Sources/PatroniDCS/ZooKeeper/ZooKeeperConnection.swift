@@ -81,7 +81,13 @@ final class ZooKeeperConnection: Sendable {
             } catch { throw channel.malformedResponseError }
             if error != 0 {
                 throw .permanentlyRejected(
-                    DCSError(.denied, "zookeeper \(channel.server): it refuses auth_data of '\(login.scheme)'"))
+                    DCSError(
+                        .denied,
+                        """
+                        zookeeper \(channel.server): authentication failed for scheme "\(login.scheme)" (check \
+                        zookeeper.auth_data)
+                        """
+                    ))
             }
         }
     }
@@ -107,11 +113,19 @@ final class ZooKeeperConnection: Sendable {
             case .denied, .unknownLogin:
                 throw .permanentlyRejected(
                     DCSError(
-                        .denied, "zookeeper \(channel.server): it refuses us: check auth_data, cert and set_acls"))
+                        .denied,
+                        """
+                        zookeeper \(channel.server): access denied (check the settings "auth_data", "cert" and \
+                        "set_acls")
+                        """
+                    ))
             // Close the connection. The next connection attempt shows whether the session is still valid.
             case .sessionExpired, .sessionMoved, .loginFailed, nil:
                 channel.close()
-                throw .notApplied(DCSError(.unavailable, "zookeeper \(channel.server): error \(response.errorCode)"))
+                throw .notApplied(
+                    DCSError(
+                        .unavailable,
+                        "zookeeper \(channel.server): request failed with error code \(response.errorCode)"))
             }
         }
         return responses

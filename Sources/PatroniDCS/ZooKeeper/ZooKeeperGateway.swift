@@ -133,7 +133,7 @@ actor ZooKeeperGateway: DCSGateway {
     private func acquireConnectionLock(by deadline: Moment) async throws(RequestFailure) {
         while isConnectionLockHeld {
             guard time.now < deadline else {
-                throw .notApplied(DCSError(.unreachable, "zookeeper: no connection in time"))
+                throw .notApplied(DCSError(.unreachable, "zookeeper: connection timed out"))
             }
             await time.sleep(until: time.now + .milliseconds(2))
         }
@@ -154,7 +154,7 @@ actor ZooKeeperGateway: DCSGateway {
                 found = try await connect(server, nil, by: deadline)
             }
             guard let found else {
-                throw .notApplied(DCSError(.unavailable, "zookeeper \(server): it makes no session"))
+                throw .notApplied(DCSError(.unavailable, "zookeeper \(server): could not create a session"))
             }
             if server != currentServer { (currentServer, serverSwitchCount) = (server, serverSwitchCount + 1) }
             (connection, session) = (found, found.session)
@@ -179,12 +179,14 @@ actor ZooKeeperGateway: DCSGateway {
     /// Returns the servers that Exhibitor currently reports, or the configured ones.
     func serversToTry(isRetry: Bool, by deadline: Moment) async throws(RequestFailure) -> [Endpoint] {
         if let exhibitor, let found = await exhibitor.servers(by: deadline), found != servers {
-            logger.info("exhibitor: ZooKeeper's servers are \(found.map(\.description).joined(separator: ", "))")
+            logger.info("exhibitor: discovered ZooKeeper servers \(found.map(\.description).joined(separator: ", "))")
             servers = found
             if let currentServer, !found.contains(currentServer) { connection?.close() }
         }
         guard servers.isEmpty else { return servers }
         throw .notApplied(
-            DCSError(.unreachable, "exhibitor: no host says where ZooKeeper's servers are: check exhibitor.hosts"))
+            DCSError(
+                .unreachable,
+                "exhibitor: could not get the list of ZooKeeper servers from any host (check exhibitor.hosts)"))
     }
 }

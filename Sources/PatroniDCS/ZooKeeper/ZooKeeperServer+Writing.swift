@@ -94,7 +94,8 @@ extension ZooKeeperServer {
                 continue
             }
             guard let slash = path.lastIndex(of: "/"), slash > path.startIndex else {
-                throw DCSError(.denied, "zookeeper: \(path) can't be made: is there a root for this user?")
+                throw DCSError(
+                    .denied, "zookeeper: could not create znode \"\(path)\" (check that the chroot path exists)")
             }
             missing.append(String(path[..<slash]))
         }

@@ -60,7 +60,7 @@ final class ZooKeeperServer: KeyServer {
         _ requests: [ZooKeeperRequest], isUrgent: Bool, by deadline: Moment
     ) async throws(DCSError) -> [ZooKeeperResponse] {
         let responses = try await gateway.send(requests, isUrgent: isUrgent, by: deadline).value
-        guard let responses else { throw DCSError(.unavailable, "zookeeper: the session has ended") }
+        guard let responses else { throw DCSError(.unavailable, "zookeeper: the session has expired") }
         return responses
     }
 
@@ -137,7 +137,7 @@ final class ZooKeeperServer: KeyServer {
         for await _ in connection.watchEvents {
             guard take(.fullSnapshot(try await readAndWatch())) else { return }
         }
-        throw DCSError(.unreachable, "zookeeper: the watch's connection has ended")
+        throw DCSError(.unreachable, "zookeeper: the watch connection was closed")
     }
 
     // MARK: Lifecycle

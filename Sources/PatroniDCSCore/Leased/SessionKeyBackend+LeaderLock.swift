@@ -20,7 +20,7 @@ extension SessionKeyBackend {
         // Calls are serialized, because two concurrent calls would each create a session.
         while isSessionRequestInProgress {
             guard time.now < deadline else {
-                throw DCSError(.unreachable, "\(dcsType): no answer about the session in time")
+                throw DCSError(.unreachable, "\(dcsType): timed out waiting for a session request to complete")
             }
             await time.sleep(until: time.now + .milliseconds(5))
         }
@@ -77,7 +77,9 @@ extension SessionKeyBackend {
             return .unknown(error)
         }
         return .unknown(
-            DCSError(.unavailable, "\(dcsType): its servers change their leader faster than a session is renewed"))
+            DCSError(
+                .unavailable,
+                "\(dcsType): could not confirm the session renewal: the DCS servers keep electing a new leader"))
     }
 
     private static var maximumRenewalAttempts: Int { 5 }
@@ -128,7 +130,8 @@ extension SessionKeyBackend {
         } catch {
             return .unknown(error)
         }
-        return .unknown(DCSError(.unavailable, "\(dcsType): the leader key changes faster than it can be taken"))
+        return .unknown(
+            DCSError(.unavailable, "\(dcsType): could not acquire the leader lock: too many concurrent modifications"))
     }
 
     package func takeOver(
@@ -173,7 +176,7 @@ extension SessionKeyBackend {
         } catch {
             return .unknown(error)
         }
-        return .unknown(DCSError(.unavailable, "\(dcsType): the new session is lost already"))
+        return .unknown(DCSError(.unavailable, "\(dcsType): the session expired immediately after it was created"))
     }
 
     /// Releases the leader lock by deleting the leader key, but only at the expected version. A delayed request might
@@ -203,6 +206,7 @@ extension SessionKeyBackend {
         } catch {
             return .unknown(error)
         }
-        return .unknown(DCSError(.unavailable, "\(dcsType): the leader key changes faster than it can be released"))
+        return .unknown(
+            DCSError(.unavailable, "\(dcsType): could not release the leader lock: too many concurrent modifications"))
     }
 }

@@ -73,7 +73,7 @@ extension SessionKeyBackend {
         Task {
             await time.sleep(until: time.now + Self.maximumWatchEventDelay * 5)
             guard number == watchStreamNumber, heard == receivedWatchMessageCount, !isClosed else { return }
-            logger.info("\(dcsType): the watch has missed something, starting it anew")
+            logger.info("\(dcsType): the watch missed an event, restarting it")
             restartWatch()
         }
     }
@@ -130,7 +130,7 @@ extension SessionKeyBackend {
                 return true
             }
         } catch {
-            if failures == 0, !Task.isCancelled { logger.debug("watch: \(error)") }
+            if failures == 0, !Task.isCancelled { logger.debug("\(dcsType): the watch failed: \(error)") }
         }
         if number == watchStreamNumber {
             isWatchOpen = false
@@ -155,7 +155,7 @@ extension SessionKeyBackend {
                 changeContinuation.yield(change)
             }
         case .ended(let reason, let isCompacted):
-            logger.info("\(dcsType): the watch ended: \(reason)")
+            logger.info("\(dcsType): the watch was closed: \(reason)")
             if isCompacted {
                 cache.invalidate()
                 changeContinuation.yield(.eventsMissed)

@@ -23,7 +23,7 @@ extension SessionKeyBackend {
                 case .sessionLost:
                     self.session.markLost()
                     if hasRenewedSession {
-                        throw DCSError(.unavailable, "\(dcsType): the new session is lost already")
+                        throw DCSError(.unavailable, "\(dcsType): the session expired immediately after it was created")
                     }
                     hasRenewedSession = true
                 }

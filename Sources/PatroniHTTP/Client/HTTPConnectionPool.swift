@@ -55,7 +55,11 @@ final class HTTPConnectionPool: Sendable {
             // during a renewal.
             do { _ = try makeContext() } catch {
                 throw .tlsFailed(
-                    "client certificate \(tls.identity?.certificateFile ?? "") and its key can't be used: \(error)")
+                    """
+                    could not load client certificate "\(tls.identity?.certificateFile ?? "")" and its private \
+                    key: \(error)
+                    """
+                )
             }
         }
     }
@@ -87,7 +91,7 @@ final class HTTPConnectionPool: Sendable {
     ) async throws(HTTPFailure) -> HTTPExchange.Response {
         let target = request.redactedURL
         guard let address = RequestAddress(request.url) else {
-            throw .cannotConnect("\(target): not a valid address")
+            throw .cannotConnect("\(target): invalid URL")
         }
         let origin = address.origin
         let early = ConnectionSetupError()
@@ -117,7 +121,8 @@ final class HTTPConnectionPool: Sendable {
             register(opened.channel)
             return try await run(on: opened.channel, by: opened.deadline)
         } catch {
-            throw Task.isCancelled ? .timedOut("\(target): cancelled") : HTTPFailure(error, target: target)
+            throw Task.isCancelled
+                ? .timedOut("\(target): the request was cancelled") : HTTPFailure(error, target: target)
         }
     }
 

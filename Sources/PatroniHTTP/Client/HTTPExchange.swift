@@ -136,7 +136,8 @@ final class ExchangeHandler: ChannelDuplexHandler {
         guard let target = activeExchange?.exchange.targetDescription else { return }
         fail(
             canSendRequest
-                ? .timedOut("\(target): no answer in time") : .cannotConnect("\(target): no connection in time"),
+                ? .timedOut("\(target): timed out waiting for a response")
+                : .cannotConnect("\(target): connection timed out"),
             context)
     }
 
@@ -150,7 +151,7 @@ final class ExchangeHandler: ChannelDuplexHandler {
 
     func channelInactive(context: ChannelHandlerContext) {
         if let target = activeExchange?.exchange.targetDescription {
-            fail(.connectionBroken("\(target): the connection was closed before the answer was complete"), context)
+            fail(.connectionBroken("\(target): the connection was closed before the response was complete"), context)
         }
         context.fireChannelInactive()
     }

@@ -19,15 +19,15 @@ extension HTTPFailure {
                 ? .cannotConnect("\(target): \(text)") : .connectionBroken("\(target): \(text)")
         case let error as ChannelError:
             if case .connectTimeout = error {
-                self = .cannotConnect("\(target): no connection in time")
+                self = .cannotConnect("\(target): connection timed out")
             } else {
                 self = .connectionBroken("\(target): the connection was closed (\(error))")
             }
         case let error as NIOSSLExtraError: self = .tlsFailed("\(target): \(error.description)")
         // The server closed the connection abruptly, and it might already have read the request.
-        case NIOSSLError.uncleanShutdown: self = .connectionBroken("\(target): the connection broke off")
+        case NIOSSLError.uncleanShutdown: self = .connectionBroken("\(target): the connection was closed unexpectedly")
         case is NIOSSLError, is BoringSSLError: self = .tlsFailed("\(target): \(TLSErrorMessages.explain(error))")
-        case is CancellationError: self = .timedOut("\(target): cancelled")
+        case is CancellationError: self = .timedOut("\(target): the request was cancelled")
         default: self = .connectionBroken("\(target): \(error)")
         }
     }
@@ -35,10 +35,10 @@ extension HTTPFailure {
     private static func reason(_ error: NIOConnectionError) -> String {
         if let failure = error.connectionErrors.last {
             if let io = failure.error as? IOError { return text(errno: io.errnoCode) }
-            if case .connectTimeout? = failure.error as? ChannelError { return "no connection in time" }
+            if case .connectTimeout? = failure.error as? ChannelError { return "connection timed out" }
             return "\(failure.error)"
         }
-        return "the name \(error.host) can't be resolved"
+        return "could not resolve host name \"\(error.host)\""
     }
 
     private static func text(errno number: CInt) -> String {

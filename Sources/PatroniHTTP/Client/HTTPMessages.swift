@@ -81,7 +81,7 @@ package enum HTTPFailure: Error, Sendable, Hashable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .cannotConnect(let text), .timedOut(let text), .tlsFailed(let text), .connectionBroken(let text): text
-        case .responseTooLarge(let limit): "the answer is larger than \(limit) bytes"
+        case .responseTooLarge(let limit): "the response exceeds the limit of \(limit) bytes"
         }
     }
 

@@ -80,7 +80,8 @@ package final class HTTPTransport: Sendable {
                 // Do not overwrite settings that changed in the meantime.
                 pools.withLock { if let newer, $0.poolForNextRequest === before { $0.setRenewedPool(newer) } }
             } catch {
-                logger?.warning("renewed certificates can't be used yet, the old ones stay: \(error)")
+                logger?.warning(
+                    "could not load the renewed TLS certificates, keeping the previous certificates: \(error)")
             }
         }
     }
@@ -127,7 +128,9 @@ package final class HTTPTransport: Sendable {
             return result
         }
         guard let older = pools.withLock({ $0.recordFailure(connections) }) else { return result }
-        logger?.warning("renewed certificates don't get through, the old ones are used for now: \(failure)")
+        logger?.warning(
+            "could not connect with the renewed TLS certificates, falling back to the previous certificates: \(failure)"
+        )
         return failure.wasNotSent ? await attempt(older) : result
     }
 
@@ -178,7 +181,7 @@ package struct HTTPStream: Sendable {
                 if !(await handle(piece)) { return }
             }
         } catch { throw HTTPFailure(error, target: target) }
-        if Task.isCancelled { throw .timedOut("\(target): cancelled") }
+        if Task.isCancelled { throw .timedOut("\(target): the request was cancelled") }
     }
 }
 

@@ -63,7 +63,7 @@ package final class MessageConnector: Sendable {
         } catch {
             // The files are probably being replaced, so keep using the previous certificate.
             if let last { return last.context }
-            throw (error as? HTTPFailure) ?? .tlsFailed("certificate and key can't be used: \(error)")
+            throw (error as? HTTPFailure) ?? .tlsFailed("could not load the TLS certificate and private key: \(error)")
         }
     }
 }
@@ -104,7 +104,7 @@ private final class MessageReader: ChannelInboundHandler {
         buffer.writeBuffer(&arrived)
         while let length = buffer.getInteger(at: buffer.readerIndex, as: UInt32.self) {
             if length > Self.maximumMessageSize {
-                failure = .connectionBroken("\(endpoint): what it sends is no message")
+                failure = .connectionBroken("\(endpoint): received an invalid message (the length exceeds the limit)")
                 return context.close(promise: nil)
             }
             guard buffer.readableBytes >= 4 + Int(length) else { break }

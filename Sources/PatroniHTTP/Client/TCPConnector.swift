@@ -36,8 +36,8 @@ struct TCPConnector: Sendable {
         let addresses = found ?? []
         if let previousFailure, Set(addresses).isSubset(of: lookup.previousAddresses) { throw previousFailure }
         if addresses.isEmpty {
-            let reason = found == nil ? "could not be resolved in time" : "can't be resolved"
-            throw HTTPFailure.cannotConnect("\(targetDescription): the name \(host) \(reason)")
+            let reason = found == nil ? ": the lookup timed out" : ""
+            throw HTTPFailure.cannotConnect("\(targetDescription): could not resolve host name \"\(host)\"\(reason)")
         }
         let end = extended
         return (try await open(addresses, by: end), end)

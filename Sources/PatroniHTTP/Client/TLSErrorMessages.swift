@@ -12,12 +12,15 @@ import PatroniSupport
 enum TLSErrorMessages {
     /// Substrings of NIOSSL error messages, with their explanations.
     private static let explanations = [
-        (verificationFailedErrorCode, "its certificate is not accepted"),
-        ("ALERT_CERTIFICATE_EXPIRED", "it refuses our certificate, which has expired"),
-        ("ALERT_UNKNOWN_CA", "it refuses our certificate, and does not know who signed it"),
-        ("ALERT_BAD_CERTIFICATE", "it refuses our certificate"),
-        ("ALERT_CERTIFICATE_REQUIRED", "it wants a certificate of ours, and we have none"),
-        ("WRONG_VERSION_NUMBER", "it does not speak TLS there: is it http instead of https?"),
+        (verificationFailedErrorCode, "could not verify the server certificate"),
+        ("ALERT_CERTIFICATE_EXPIRED", "the server rejected the client certificate because it has expired"),
+        ("ALERT_UNKNOWN_CA", "the server rejected the client certificate because it does not trust the issuing CA"),
+        ("ALERT_BAD_CERTIFICATE", "the server rejected the client certificate"),
+        ("ALERT_CERTIFICATE_REQUIRED", "the server requires a client certificate, but none was sent"),
+        (
+            "WRONG_VERSION_NUMBER",
+            "the server does not use TLS on this port, so the protocol might have to be http instead of https"
+        ),
     ]
     static let verificationFailedErrorCode = "CERTIFICATE_VERIFY_FAILED"
 
@@ -25,7 +28,7 @@ enum TLSErrorMessages {
     static func explain(_ error: any Error) -> String {
         let text = "\(error)"
         guard let (word, meaning) = explanations.first(where: { text.contains($0.0) }) else {
-            return "TLS failed: \(text)"
+            return "TLS error: \(text)"
         }
         return "\(meaning) (\(word))"
     }
@@ -43,9 +46,9 @@ enum ServerCertificateInspector {
         if let problem = CertificateValidity(certificate).validityWarning(at: now),
             !CertificateValidity(certificate).isValid(at: now)
         {
-            return "its certificate \(problem)"
+            return "the server certificate \(problem)"
         }
-        return "its certificate is not signed by a trusted authority: is the CA certificate the right one?"
+        return "the server certificate is not signed by a trusted CA; check the configured CA certificate"
     }
 
     private static func fetchCertificate(from host: String, _ port: Int, name: String) async -> NIOSSLCertificate? {

@@ -88,7 +88,7 @@ package actor HTTPServer {
             settings.tls = try ServerTLS(tls)
             state.setSettings(settings)
         } catch {
-            log.warning("the renewed certificate can't be used yet, the old one stays: \(error)")
+            log.warning("could not load the renewed REST API certificate, keeping the previous certificate: \(error)")
         }
         return current
     }
@@ -138,19 +138,22 @@ package actor HTTPServer {
         let isAny = place.host.isEmpty || place.host == "*"
         let hosts =
             isAny ? ["::", "0.0.0.0"] : await HostResolver.addresses(of: place.host, by: time.now + .seconds(5))
-        var problem = "the host name has no address"
+        var problem = "could not resolve the host name"
         for host in hosts {
             do {
                 let channel = try await makeNIOBootstrap(options).bind(host: host, port: place.port).get()
                 return channel
             } catch let error as IOError where error.errnoCode == EADDRINUSE {
                 problem =
-                    "another process already listens there; stop it (`ss -ltnp` shows who it is) or choose another port"
+                    """
+                    address already in use. HINT: Find the process that uses the port with "ss -ltnp" and stop it, \
+                    or choose another port.
+                    """
                 break
             } catch let error as IOError where error.errnoCode == EADDRNOTAVAIL {
-                problem = "this machine has no such address"
+                problem = "the address is not assigned to this host"
             } catch let error as IOError where error.errnoCode == EACCES {
-                problem = "no permission: ports below 1024 need privileges"
+                problem = "permission denied (ports below 1024 require root or CAP_NET_BIND_SERVICE)"
             } catch {
                 problem = "\(error)"
             }

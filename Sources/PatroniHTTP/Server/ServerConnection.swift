@@ -101,7 +101,7 @@ final class ServerConnection: ChannelDuplexHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         guard let error = error as? HTTPParserError else {
-            settings.log.debug("REST API: connection of \(clientAddress) ends: \(error)")
+            settings.log.debug("REST API: closing the connection from \(clientAddress): \(error)")
             context.close(promise: nil)
             return
         }

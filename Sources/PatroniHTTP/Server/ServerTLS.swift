@@ -13,15 +13,15 @@ struct ServerTLS: Sendable {
         let identity = settings.identity
         var configuration: TLSConfiguration
         do throws(TLSFileError) {
-            let chain = try TLSFiles.certificates(identity.certificateFile, "restapi.certfile:")
-            let key = try TLSFiles.key(identity, "restapi.keyfile, restapi.keyfile_password:")
+            let chain = try TLSFiles.certificates(identity.certificateFile, "restapi.certfile")
+            let key = try TLSFiles.key(identity, "private key (restapi.keyfile, restapi.keyfile_password)")
             configuration = .makeServerConfiguration(
                 certificateChain: chain.map { .certificate($0) }, privateKey: .privateKey(key))
             // Without a configured CA, no client certificate is trusted. The system CAs are meant for servers, not for
             // clients of this API.
             configuration.trustRoots = .certificates(
                 try settings.clientCAFile.map { file throws(TLSFileError) in
-                    try TLSFiles.certificates(file, "restapi.cafile:")
+                    try TLSFiles.certificates(file, "restapi.cafile")
                 } ?? [])
         } catch { throw .invalidTLSSettings(error.explanation) }
         configuration.minimumTLSVersion = .tlsv12
@@ -35,8 +35,11 @@ struct ServerTLS: Sendable {
             context = try NIOSSLContext(configuration: configuration)
         } catch {
             throw .invalidTLSSettings(
-                "REST API: the TLS settings can't be used: certificate \(identity.certificateFile) and its key must "
-                    + "belong together, restapi.ciphers must be valid (\(error))")
+                """
+                could not set up TLS for the REST API: certificate "\(identity.certificateFile)" does not match \
+                its private key, or restapi.ciphers is invalid (\(error))
+                """
+            )
         }
     }
 }

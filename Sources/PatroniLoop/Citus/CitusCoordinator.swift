@@ -59,7 +59,7 @@ final class CitusCoordinator {
                 let coordinator = CitusTopology(group: citus.group, own, leader: me)
                 await nodes.reconcile(
                     (coordinator.map { [$0] } ?? []) + CitusTopology.runningWorkers(groups), observedAt: start)
-            } catch { log.warning("Citus: the workers' keys could not be read: \(error)") }
+            } catch { log.warning("Citus: could not read the worker groups from the DCS: \(error)") }
         }
     }
 
@@ -72,7 +72,11 @@ final class CitusCoordinator {
             let topology = CitusTopology(group: notice.group, worker, leader: notice.leader)
         else {
             return log.info(
-                "Citus: \(notice.kind.rawValue) of \(notice.leader) is passed over, it doesn't lead its group")
+                """
+                Citus: ignoring event "\(notice.kind.rawValue)" from member "\(notice.leader)": it is not the \
+                leader of its group
+                """
+            )
         }
         await nodes.handle(notice, topology: topology)
     }

@@ -51,11 +51,12 @@ final class CitusWorker {
             let deadline = time.now + timeout
             let coordinator = try? await citus.groupReader.readGroups(by: deadline)[CitusGroup.coordinator]
             guard let leader = coordinator?.leaderMember else {
-                log.warning("Citus: the store knows no coordinator that could be told of \(kind.rawValue)")
+                log.warning(
+                    "Citus: could not send event \"\(kind.rawValue)\": no coordinator leader was found in the DCS")
                 return
             }
             if await !peers.send(notice, to: leader, by: deadline) {
-                log.warning("Citus: the coordinator's leader \(leader.name) could not be told of \(kind.rawValue)")
+                log.warning("Citus: could not send event \"\(kind.rawValue)\" to coordinator leader \"\(leader.name)\"")
             }
         }
         return lastNotification

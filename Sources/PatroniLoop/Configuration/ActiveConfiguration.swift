@@ -31,7 +31,7 @@ final class ActiveConfiguration {
     /// (HA-020, CFG-019).
     func adopt(_ stored: StoredConfiguration) -> Bool {
         do throws(ConfigurationError) { return try layered.adopt(stored) } catch {
-            log.error("the dynamic configuration in the store is refused, the last good one stays: \(error)")
+            log.error("invalid dynamic configuration in the DCS, keeping the last valid configuration: \(error)")
             return false
         }
     }
@@ -49,7 +49,7 @@ final class ActiveConfiguration {
                 log.info("No local configuration items changed.")
             }
         } catch {
-            log.error("the configuration file is refused, the old configuration stays: \(error)")
+            log.error("could not reload the configuration file, keeping the current configuration: \(error)")
         }
         if !wasOpen, let warning = layered.unprotectedAPIWarning { log.warning("\(warning)") }
         return previous ?? settings

@@ -87,7 +87,7 @@ final class ConfigurationApplier {
             case .written: log.warning("\(reversal.summaryMessage)")
             // A concurrent write has confirmed, reverted or replaced the change. The next cycle reads the result.
             case .conflict: break
-            case .unknown(let failure): log.warning("an unconfirmed change could not be undone: \(failure)")
+            case .unknown(let failure): log.warning("could not revert an unconfirmed configuration change: \(failure)")
             }
             return .seconds(1)
         }
@@ -112,7 +112,8 @@ final class ConfigurationApplier {
             await configurator.apply(local, cluster: settings, force: force)
         }
         if await withDeadline(now + Self.postgresTimeout, time: time, { await work.value }) == nil {
-            log.warning("PostgreSQL takes its time with the new settings")
+            log.warning(
+                "applying the new settings to PostgreSQL is taking longer than expected, continuing in the background")
         }
     }
 
@@ -121,7 +122,7 @@ final class ConfigurationApplier {
         host.updateCredentials(config.local)
         notifier.apply(config.local.notifications)
         if let problem = await statusHolder.reconfigure(config.local.restAPI) {
-            log.error("the REST API keeps its old settings: \(problem)")
+            log.error("could not reconfigure the REST API, keeping its current settings: \(problem)")
         }
     }
 }

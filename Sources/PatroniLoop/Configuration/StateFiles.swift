@@ -58,7 +58,9 @@ final class StateFiles {
             let error = await host.recordClusterHasHadOtherMembers(
                 in: config.local.postgres.dataDirectory, by: now + .seconds(1), time: time)
             isOtherMembersMarkerSaved = error == nil
-            if let error { log.warning("that there are other members could not be noted: \(error)") }
+            if let error {
+                log.warning("could not write the marker file that records that the cluster has other members: \(error)")
+            }
         }
     }
 

@@ -92,7 +92,8 @@ final class ActionExecutor {
         case .sealAgainstLeader(let seal): await seals.seal(seal)
         case .disconnectUpstream:
             do throws(JobFailure) { try await replication.stopWALReceiver(by: now + .seconds(1)) } catch {
-                log.error("the WAL receiver could not be ended, so this member's vote doesn't count: \(error)")
+                log.error(
+                    "could not stop the WAL receiver, so this member cannot vote in the leader election: \(error)")
             }
         case .recordTimelineHistory: await publisher.publishHistory()
         case .announceRole(let role): await callbacks.didChangeRole(to: role)

@@ -44,8 +44,12 @@ final class CycleRateLimiter {
         guard idleCycles.count == Self.maximumIdleCycles + 1 else { return nil }
         let causes = idleCycles.countsByCause.sorted { ($0.value, $1.key.rawValue) > ($1.value, $0.key.rawValue) }
             .map { "\($0.key.rawValue) (\($0.value) times)" }
+        let triggers = causes.joined(separator: ", ")
+        let seconds = (start - (idleCycles.countingSince ?? start)).wholeSeconds + 1
         return
-            "the loop has turned \(idleCycles.count) times within \((start - (idleCycles.countingSince ?? start)).wholeSeconds + 1) s though nothing "
-            + "changes, and slows down; it was woken by \(causes.joined(separator: ", ")). This is a fault of patroni: please report it"
+            """
+            throttling the HA loop: it ran \(idleCycles.count) cycles in \(seconds) s without a state change, \
+            triggered by \(triggers). HINT: This is a bug in patroni-swift. Please report it.
+            """
     }
 }

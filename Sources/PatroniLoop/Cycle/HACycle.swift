@@ -85,7 +85,7 @@ final class HACycle {
             where !jobs.isIdle && jobs.current?.job != job && cycle.observation.job == nil:
                 // This case should be unreachable, because jobs start only here and between cycles. End the cycle as a
                 // precaution, so that the rules do not assume that the job has started.
-                log.error("\(job.name) can't begin beside another task")
+                log.error("could not start task \"\(job.name)\": another task is running")
                 ruleState.saveRuleState(from: cycle)
                 return .completed(rerunAfter: .zero)
             case .act(let action, let reason): stepResult = await actions.perform(action, because: reason)

@@ -110,6 +110,11 @@ final class Startup {
         ruleState.recordPreviousAgentWasLeader()
         guard postgres.latest.mayBeWritable, let remaining = leaseKeeper.inherit(savedLease) else { return }
         if let members = savedLease.failsafePeers { failsafe.restore(members) }
-        log.warning("the agent before this one has led, and nobody else can for \(remaining.wholeSeconds) s: going on")
+        log.warning(
+            """
+            resuming as leader after an agent restart: the lease of the previous agent process is valid for \
+            another \(remaining.wholeSeconds) s
+            """
+        )
     }
 }

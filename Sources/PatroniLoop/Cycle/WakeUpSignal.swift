@@ -9,19 +9,19 @@ import Synchronization
 final class WakeUpSignal: Sendable {
     /// The kind of event. The raw value is logged when cycles run too often.
     enum Cause: String, Sendable, Hashable {
-        case leaderKeyChanged = "the leader key"
-        case dcsChanged = "news in the store"
-        case memberKeyChanged = "a member's news"
-        case postgresChanged = "PostgreSQL"
-        case walReceiver = "the WAL receiver"
+        case leaderKeyChanged = "leader lock change"
+        case dcsChanged = "DCS change"
+        case memberKeyChanged = "member key change"
+        case postgresChanged = "PostgreSQL state change"
+        case walReceiver = "WAL receiver"
         case synchronousReplication = "synchronous replication"
-        case heartbeatStatusChanged = "the leader's silence"
-        case checkpointFinished = "a checkpoint's end"
-        case jobFinished = "a task's end"
-        case apiRequest = "an operator's request"
-        case processSignal = "a signal"
+        case heartbeatStatusChanged = "heartbeat status change"
+        case checkpointFinished = "checkpoint completion"
+        case jobFinished = "task completion"
+        case apiRequest = "REST API request"
+        case processSignal = "signal"
         /// The rules requested another cycle immediately.
-        case requestedByRules = "the rules"
+        case requestedByRules = "decision rules"
     }
 
     private struct State {

@@ -90,7 +90,7 @@ final class FailsafeMembership {
         let members = map.mapToPublish(
             members: state.members, me: me, apiURL: config.local.restAPI.apiURL, at: now, ttl: settings.ttl)
         if members == map.confirmedMembers { return nil }
-        map.recordWrite(members, .unknown(DCSError(.unreachable, "it is being written")))
+        map.recordWrite(members, .unknown(DCSError(.unreachable, "the write is still in progress")))
         return members
     }
 

@@ -162,24 +162,29 @@ final class HeartbeatService {
         guard lease.allowsWrites, takeoverLists.recordRefusal(by: name, sentAt: sent) else { return }
         wakeUp.wake(.heartbeatStatusChanged)
         await suspendOrResumeAsPromisesRequire()
-        log.warning("member \"\(name)\" refused a heartbeat: checking whether another member has taken over")
+        log.warning("member \"\(name)\" rejected a heartbeat: checking whether another member has taken over")
     }
 
     private func trackAndLogResponse(_ response: HeartbeatResponse?, from name: MemberName) {
         let reason: String
         switch response {
         case .promisedNoTakeover:
-            if heartbeatFailures.recordSuccess(of: name) { log.info("member \"\(name)\" accepts heartbeats again") }
+            if heartbeatFailures.recordSuccess(of: name) {
+                log.info("member \"\(name)\" is accepting heartbeats again")
+            }
             return
         case .sealed: return
-        case .refusedBecauseOfOtherLeader: reason = "refused, the member does not recognize this leader"
+        case .refusedBecauseOfOtherLeader: reason = "the recipient does not recognize this member as the leader"
         case .failed(let text): reason = text
         case nil: reason = "no response"
         }
         guard lease.allowsWrites, heartbeatFailures.recordFailure(of: name, at: now) else { return }
         board.publishSnapshot()
         log.warning(
-            "could not send heartbeats to member \"\(name)\": \(reason). The member cannot take part in sealed failover. HINT: If it is running, check its restapi.allowlist, restapi.authentication and TLS settings."
+            """
+            could not send heartbeats to member "\(name)": \(reason). The member cannot take part in sealed \
+            failover. HINT: If it is running, check its restapi.allowlist, restapi.authentication and TLS settings.
+            """
         )
     }
 
@@ -263,7 +268,7 @@ final class HeartbeatService {
             case .written(let version):
                 if cluster.current?.sync == sync, let version { cluster.recordWrite(state, version: version) }
             case .conflict: wakeUp.wake(.synchronousReplication)
-            case .unknown(let failure): log.debug("/sync could not be written anew: \(failure)")
+            case .unknown(let failure): log.debug("could not rewrite the /sync key: \(failure)")
             }
             await handleTakeoverListWrite(TakeoverList(state), outcome: outcome, isolation: isolation)
         }

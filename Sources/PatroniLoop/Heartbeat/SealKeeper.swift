@@ -95,10 +95,12 @@ final class SealKeeper {
         (current, completedAt) = (seal, nil)
         let directory = config.local.postgres.dataDirectory
         if let problem = await host.save(seal, of: me, in: directory, by: now + .seconds(1), time: time) {
-            return log.error("the seal could not be kept, so it doesn't count: \(problem)")
+            return log.error(
+                "this member cannot take part in sealed failover: could not save the seal to disk: \(problem)")
         }
         do throws(JobFailure) { try await replication.stopWALReceiver(by: now + .seconds(1)) } catch {
-            return log.error("the WAL receiver could not be ended, so the seal doesn't count: \(error)")
+            return log.error(
+                "this member cannot take part in sealed failover: could not stop the WAL receiver: \(error)")
         }
         completedAt = now
     }

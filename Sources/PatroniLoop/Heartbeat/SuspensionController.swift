@@ -85,7 +85,10 @@ final class SuspensionController {
             await time.sleep(until: start + Self.reportingThreshold)
             guard state.requiredSince == start else { return }
             log.error(
-                "neither enough standbys nor the store answer, so another member may lead soon: PostgreSQL stands still until they do"
+                """
+                suspending PostgreSQL to prevent split-brain: the DCS is unreachable and too few standbys are \
+                responding
+                """
             )
             board.countSuspension()
             flightRecord.record(.primarySuspended)
@@ -101,7 +104,7 @@ final class SuspensionController {
         guard let start, !state.isRequiredOrInEffect else { return }
         let duration = now - start
         if duration < Self.reportingThreshold { return }
-        log.warning("PostgreSQL goes on after \(duration.preciseDescription)")
+        log.warning("resumed PostgreSQL after a suspension of \(duration.preciseDescription)")
         flightRecord.record(.primaryResumed(after: duration))
     }
 
@@ -115,14 +118,14 @@ final class SuspensionController {
         else { return }
         state.markSignalLost()
         await sendPendingSignals()
-        log.error("a process of the suspended PostgreSQL was running, probably after a SIGCONT: suspended it again")
+        log.error("suspended PostgreSQL again: one of its processes was running, probably because it received SIGCONT")
     }
 
     /// Starts PostgreSQL as a primary. A new postmaster would accept writes, so the start waits while a suspension is required.
     func startPrimary(timeout: Duration) async throws(JobFailure) {
         while lease.isValid, !settings.isPaused, !JobToken.current.isCancelled, takeoverLists.requiresSuspension {
             if takeoverLists.writeDeadlines.forSuccessorsKey.isReplacedAsLeader(me) {
-                throw JobFailure("another member has taken over")
+                throw JobFailure("another member has taken over as leader")
             }
             await time.sleep(until: now + .milliseconds(50))
         }
@@ -151,9 +154,10 @@ final class SuspensionController {
     private func abortPromotion() async {
         guard !isAbortingPromotion else { return }
         isAbortingPromotion = true
-        log.error("neither enough standbys nor the store answer, so another member may lead soon: ending the promotion")
+        log.error(
+            "aborting the promotion to prevent split-brain: the DCS is unreachable and too few standbys are responding")
         do throws(JobFailure) { try await postmaster.stop(.immediate, by: now + Timeouts.immediateStop) } catch {
-            log.error("PostgreSQL could not be stopped: \(error)")
+            log.error("could not stop PostgreSQL: \(error)")
         }
         isAbortingPromotion = false
     }

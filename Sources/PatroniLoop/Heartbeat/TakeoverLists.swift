@@ -103,10 +103,17 @@ final class TakeoverLists {
             let names = new.standbys.map(\.text).joined(separator: ", ")
             log.info(
                 names.isEmpty
-                    ? "no standby may take over before the lease ends"
-                    : "\(names) may take over after a silence of \(new.heartbeatSilenceTimeout.wholeSeconds) s")
+                    ? """
+                    sealed failover is unavailable: no replica is eligible to take over before the leader lock \
+                    expires
+                    """
+                    : """
+                    sealed failover is available: \(names) can take over after \
+                    \(new.heartbeatSilenceTimeout.wholeSeconds) s without a heartbeat from the leader
+                    """
+            )
         case .conflict: break
-        case .unknown(let failure): log.debug("the key successors could not be written: \(failure)")
+        case .unknown(let failure): log.debug("could not write the /successors key: \(failure)")
         }
         return outcome
     }

@@ -71,9 +71,11 @@ final class Checkpointer {
             guard let failure = await withDeadline(nextCheck, time: time, { await checkpoint.value }) else {
                 continue
             }
-            if let failure { log.warning("checkpoint before stopping failed, the stop takes longer: \(failure)") }
+            if let failure {
+                log.warning("checkpoint before shutdown failed, so the shutdown might take longer: \(failure)")
+            }
             return
         }
-        log.warning("no time left for a checkpoint before stopping")
+        log.warning("timed out waiting for the checkpoint before shutdown, stopping PostgreSQL anyway")
     }
 }

@@ -30,7 +30,7 @@ final class DataDeletionCheck {
 
     /// Returns nil if the data can be deleted and cloned from `source`, or the reason why it must be kept.
     func reasonToKeepData(cloningFrom source: CloneSource) async -> String? {
-        await deletionObstacle(cloningFrom: source).map { "nothing is thrown away, as \($0)" }
+        await deletionObstacle(cloningFrom: source).map { "not removing the data directory: \($0)" }
     }
 
     /// Returns why the data must not be deleted for a clone from `source`, or nil. The DCS is read again, because the
@@ -42,19 +42,23 @@ final class DataDeletionCheck {
         case .remote:
             do throws(JobFailure) { _ = try settings.requireRemoteSource() } catch { return error.explanation }
             return nil
-        case .backup: return "nobody leads"
+        case .backup: return "the cluster has no leader"
         case .leader(let name), .replica(let name): sourceName = name
         }
-        if lease.current.hasPendingLockRequest { return "this member has asked for the leader key" }
+        if lease.current.hasPendingLockRequest { return "this member is trying to acquire the leader lock" }
         let state: Cluster
         do throws(DCSError) { state = try await dcs.readLatestCluster(by: lease.dcsRequestDeadline()) } catch {
-            return "the store doesn't say who leads: \(error)"
+            return "could not read the current leader from the DCS: \(error)"
         }
-        guard let leader = state.leader?.name else { return "nobody leads" }
-        if leader == me { return "this member leads" }
-        if state.sync.leader?.matches(me) == true { return "\(leader) has not taken over in /sync yet" }
-        guard let member = state.member(sourceName) else { return "\(sourceName) is not in the store any more" }
+        guard let leader = state.leader?.name else { return "the cluster has no leader" }
+        if leader == me { return "this member is the leader" }
+        if state.sync.leader?.matches(me) == true {
+            return "the new leader \"\(leader)\" has not updated the /sync key yet"
+        }
+        guard let member = state.member(sourceName) else {
+            return "source member \"\(sourceName)\" is no longer registered in the DCS"
+        }
         let isAlive = await monitor.isReachable(member, by: now + Timeouts.query)
-        return isAlive ? nil : "\(sourceName) gives no sign of life"
+        return isAlive ? nil : "source member \"\(sourceName)\" is not responding"
     }
 }

@@ -47,7 +47,9 @@ final class DataProvisioner {
     private var now: Moment { time.now }
 
     func bootstrap() async throws(JobFailure) {
-        guard let section = config.local.bootstrap else { throw JobFailure("there is no bootstrap section") }
+        guard let section = config.local.bootstrap else {
+            throw JobFailure("the local configuration has no \"bootstrap\" section")
+        }
         try await bootstrapper.bootstrap(section)
     }
 

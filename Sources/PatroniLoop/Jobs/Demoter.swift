@@ -68,7 +68,7 @@ final class Demoter {
         do throws(JobFailure) {
             try await postmaster.stop(mode, by: escalation)
         } catch {
-            log.error("PostgreSQL did not stop in time, stopping it the hard way: \(error)")
+            log.error("could not stop PostgreSQL in time, escalating to an immediate shutdown: \(error)")
             try await postmaster.stop(.immediate, by: max(deadline, now + .milliseconds(500)))
         }
     }

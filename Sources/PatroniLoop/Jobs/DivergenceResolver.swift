@@ -54,7 +54,10 @@ final class DivergenceResolver {
         case .none, .comparisonFailed: return
         case .unchecked, .diverged, .rewindFailed, .needsReinit:
             throw JobFailure(
-                "\(leader.name) leads and has another history: end maintenance mode, then this member is rewound or copied"
+                """
+                the timeline of this member has diverged from leader "\(leader.name)". HINT: Run "patronictl \
+                resume" to leave maintenance mode, so that this member can be rewound or reinitialized.
+                """
             )
         }
     }
@@ -64,18 +67,18 @@ final class DivergenceResolver {
     func rewind(from source: HistorySource) async throws(JobFailure) -> JobOutcome {
         let upstream = cluster.upstream(for: source.member.map(FollowTarget.member) ?? .remote, settings)
         if upstream == .nobody {
-            log.warning("pg_rewind will be tried again: \(source) is not in the store just now")
+            log.warning("could not run pg_rewind, will retry: source member \"\(source)\" is not registered in the DCS")
             return .cancelled
         }
         do throws(JobFailure) { try await postmaster.stop(.fast, by: now + .seconds(60)) } catch {
-            log.warning("no pg_rewind yet: \(error)")
+            log.warning("postponing pg_rewind: could not stop PostgreSQL: \(error)")
             return .cancelled
         }
         switch await runRewind(from: upstream) {
         case .rewound: return .succeeded
         case .failed(let reason, isFinal: true): throw JobFailure(reason)
         case .failed(let reason, isFinal: false), .postponed(let reason):
-            log.warning("pg_rewind will be tried again: \(reason)")
+            log.warning("could not rewind with pg_rewind, will retry: \(reason)")
             return .cancelled
         case .cancelled: return .cancelled
         }

@@ -15,14 +15,18 @@ extension JobToken {
 extension ClusterSettings {
     /// Returns the remote primary of a standby cluster.
     func requireRemoteSource() throws(JobFailure) -> StandbyClusterSource {
-        guard let standbyCluster else { throw JobFailure("standby_cluster is not configured any more") }
+        guard let standbyCluster else {
+            throw JobFailure("\"standby_cluster\" is no longer set in the dynamic configuration")
+        }
         return standbyCluster
     }
 }
 
 extension ClusterCache {
     func requireMember(_ name: MemberName) throws(JobFailure) -> Member {
-        guard let member = lastKnownMember(name) else { throw JobFailure("\(name) is not in the store any more") }
+        guard let member = lastKnownMember(name) else {
+            throw JobFailure("member \"\(name)\" is no longer registered in the DCS")
+        }
         return member
     }
 }

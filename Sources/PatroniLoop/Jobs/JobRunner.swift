@@ -121,7 +121,9 @@ final class JobRunner {
             running.task.cancel()
             let deadline = now + Self.cancellationTimeout(for: running.job)
             if await withDeadline(deadline, time: time, { [task = running.task] in await task.value }) == nil {
-                log.error("\(running.job.name) was called off and does not end; going on without waiting for it")
+                log.error(
+                    "task \"\(running.job.name)\" was cancelled but is still running, continuing without waiting for it"
+                )
                 finish(running.id, with: .cancelled)
             }
         }

@@ -129,7 +129,7 @@ final class PostgresLifecycle {
     /// Copies logical slots from the leader, which requires a restart.
     func copySlots(_ names: [String], from leader: MemberName) async throws(JobFailure) {
         guard let member = cluster.current?.member(leader) else {
-            throw JobFailure("\(leader) is not in the store any more")
+            throw JobFailure("leader \"\(leader)\" is no longer registered in the DCS")
         }
         let upstream = observations.desiredUpstream()
         await publisher.beginSyncStandbyOptOut()

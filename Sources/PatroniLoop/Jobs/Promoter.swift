@@ -108,7 +108,7 @@ final class Promoter {
         case .promote(let claim): return await promoteServer(claim)
         case .stopServer:
             do throws(JobFailure) { try await postmaster.stop(.immediate, by: now + Timeouts.immediateStop) } catch {
-                log.error("PostgreSQL was not promoted in time, and could not be stopped: \(error)")
+                log.error("could not stop PostgreSQL after the promotion timed out: \(error)")
                 return .serverNotStopped(error.explanation)
             }
             return .serverStopped
@@ -164,7 +164,9 @@ final class Promoter {
             {
                 return nil
             }
-            guard state?.leader?.name == me else { return .interveningLeader("the leader key has changed hands") }
+            guard state?.leader?.name == me else {
+                return .interveningLeader("this member no longer holds the leader lock")
+            }
             let own = takeoverLists.desiredSuccessors
             let outcome = await takeoverLists.writeSuccessors(own, replacing: list, by: lease.dcsRequestDeadline())
             await heartbeats.handleTakeoverListWrite(own, outcome: outcome)
@@ -177,7 +179,7 @@ final class Promoter {
                 }
             }
         }
-        return .interveningLeader("the key successors keeps changing")
+        return .interveningLeader("the /successors key was repeatedly modified by another member")
     }
 
     private func claimSyncKey(
@@ -199,7 +201,7 @@ final class Promoter {
     private func setInitialSynchronousStandbyNames(_ names: SynchronousNames?) async -> Promotion.Event {
         guard let names else {
             return await syncReplication.restoreConfiguredStandbyNames()
-                ? .standbyNamesSet : .standbyNamesNotSet("they stay as they were")
+                ? .standbyNamesSet : .standbyNamesNotSet("could not restore the configured value")
         }
         do throws(JobFailure) { try await syncReplication.applyForPromotion(names) } catch {
             // Set the upstream so that a retry can succeed. If the standby was already running when the agent started,
@@ -232,7 +234,7 @@ final class Promoter {
                 }
             }
         }
-        return .timelineIDNotReserved("others claim timelines faster")
+        return .timelineIDNotReserved("other members repeatedly reserved timeline IDs at the same time")
     }
 
     private func promoteServer(_ claim: TimelineIDReservation, isolation: isolated any Actor = #isolation) async
@@ -245,7 +247,7 @@ final class Promoter {
             try await postmaster.promote(claim, by: now + Self.promotionTimeout, onSignalled: onSignalled)
         } catch {
             // The error is logged here, because the next step releases the lock, which cancels this job.
-            if !JobToken.current.isCancelled { log.error("PostgreSQL was not promoted: \(error)") }
+            if !JobToken.current.isCancelled { log.error("could not promote PostgreSQL: \(error)") }
             let wasSignalled = lease.current.isPromotionRequested && !JobToken.current.isCancelled
             return .promotionFailed(error.explanation, wasTold: wasSignalled)
         }

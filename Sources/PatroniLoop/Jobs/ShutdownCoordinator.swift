@@ -180,7 +180,12 @@ final class ShutdownCoordinator {
             if let deadline, now >= deadline { return .timedOut }
             if wasLeader, !hasCheckpoint, !isEscalated, lease.isAboutToExpire {
                 isEscalated = true
-                log.error("the lease ends and PostgreSQL has not stopped, stopping it the hard way")
+                log.error(
+                    """
+                    the leader lock is about to expire and PostgreSQL is still running, escalating to an immediate \
+                    shutdown
+                    """
+                )
                 stopInBackground(
                     .immediate, timeout: Timeouts.stopMarginBeforeLeaseExpiry - .seconds(1), reportingTo: stopResult)
             }

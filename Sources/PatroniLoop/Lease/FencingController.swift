@@ -64,7 +64,10 @@ final class FencingController {
         guard let fencing = leaseGuard.takeFencingEvent() else { return }
         let age = now - fencing.at
         log.error(
-            "the fencer ended PostgreSQL \(age.preciseDescription) ago (\(fencing.terminatedProcessCount) processes): another member could lead and this agent had not stopped it"
+            """
+            the fencer killed PostgreSQL (\(fencing.terminatedProcessCount) processes) \(age.preciseDescription) \
+            ago to prevent split-brain: the agent had not stopped it by the time another member could become leader
+            """
         )
         flightRecord.record(.fenced(processes: fencing.terminatedProcessCount, ago: age))
     }

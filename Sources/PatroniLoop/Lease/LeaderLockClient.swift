@@ -74,7 +74,9 @@ final class LeaderLockClient {
                 cluster.current, me: me, settings: settings, hasStandbyNames: syncPlanner.hasStandbyNamesForPromotion)
             : nil
         if let takeover {
-            log.warning("replacing \(cluster.current?.leader?.name.text ?? "nobody") by \(takeover.keyContentAsJSON)")
+            let leader = cluster.current?.leader?.name.text ?? "None"
+            log.warning(
+                "sealed failover: taking over the leader lock from \"\(leader)\", writing \(takeover.keyContentAsJSON)")
         }
         let request = Task { [dcs, state = cluster.current, me] in
             if kind == .reclaimAfterDCSRollback { return await dcs.reclaimLeaderLock(in: state, as: me, by: deadline) }

@@ -130,10 +130,11 @@ final class LeaseKeeper {
             lockClient.recordSuccess(of: attempt, takeover: takeover)
             board.publishSnapshot()
         case .lostTo(let other):
-            log.warning("the leader key is not ours\(other.map { ", \($0) holds it" } ?? "")")
+            let holder = other.map { ": it is held by \"\($0)\"" } ?? ""
+            log.warning("this member does not hold the leader lock\(holder)")
             board.publishSnapshot()
         case .unknown(let failure):
-            log.warning("the store did not confirm the leader key: \(failure)")
+            log.warning("could not acquire or renew the leader lock: \(failure)")
         }
         return (outcome, lease.current.currentLease)
     }
@@ -166,7 +167,7 @@ final class LeaseKeeper {
         update { $0.endRelease(outcome) }
         cluster.recordLockReleased(by: me)
         if case .unknown(let failure) = outcome {
-            log.error("the leader key could not be released, it will expire: \(failure)")
+            log.error("could not release the leader lock, leaving it to expire: \(failure)")
         }
         // Wait until the other members have been notified, because the agent might exit right after this call.
         await notification

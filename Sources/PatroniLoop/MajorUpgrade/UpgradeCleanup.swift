@@ -64,7 +64,7 @@ final class UpgradeCleanup {
         Task {
             _ = isolation
             do throws(JobFailure) { try await analyze(plan) } catch {
-                log.warning("the upgrade's end could not be noted yet: \(error)")
+                log.warning("could not mark the major upgrade as complete in the DCS, will retry: \(error)")
             }
             isAnalyzing = false
         }
@@ -76,7 +76,8 @@ final class UpgradeCleanup {
         let plan = plan.step == .analyze ? plan : try await upgradePlan.advance(plan, to: plan.advanced(to: .analyze))
         var done = plan.advanced(to: .done)
         do throws(JobFailure) { try await upgrader.analyze(by: now + UpgradePlanClient.stepTimeout) } catch {
-            let advice = "could not collect statistics: \(error). Run vacuumdb --all --analyze-in-stages"
+            let advice =
+                "could not collect optimizer statistics: \(error). HINT: Run \"vacuumdb --all --analyze-in-stages\"."
             log.error("\(advice)")
             done.postUpgradeAdvice = (done.postUpgradeAdvice ?? []) + [advice]
         }

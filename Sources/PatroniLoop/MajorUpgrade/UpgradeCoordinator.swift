@@ -110,8 +110,11 @@ final class UpgradeCoordinator {
         if let obstacle = cluster.current?.outdatedAgentsMessage { return obstacle }
         do throws(ConfigurationError) {
             guard try await config.hasUnloadedPostgresChanges() else { return nil }
-            return "the section \"postgresql\" of the configuration file has changed since it was loaded. "
-                + "Run patronictl reload, or undo the change. Change bin_dir only after the upgrade"
+            return
+                """
+                the "postgresql" section of the configuration file has changed since it was loaded. HINT: Run \
+                "patronictl reload" or undo the change. Do not change "bin_dir" until the upgrade is complete.
+                """
         } catch { return "the configuration file is invalid: \(error)" }
     }
 
@@ -174,7 +177,7 @@ final class UpgradeCoordinator {
             do throws(JobFailure) { try await upgrader.rollBackUpgrade() } catch { return error.explanation }
             return nil
         }
-        if let reason = await withdrawal.value { log.error("the upgrade can't be withdrawn: \(reason)") }
+        if let reason = await withdrawal.value { log.error("could not roll back the major upgrade: \(reason)") }
         await upgradePlan.reportFailure(failure.explanation)
     }
 
@@ -184,7 +187,7 @@ final class UpgradeCoordinator {
         guard let request = (try? await dcs.readLatestCluster(by: lease.dcsRequestDeadline()))?.failover,
             request.scheduledAt.map({ $0.time <= time.wallTime + settings.loopWait }) ?? true
         else { return }
-        log.warning("cancelling the pending \(request.operationName): no other member has the upgraded cluster yet")
+        log.warning("cancelling the pending \(request.operationName): no other member has been upgraded yet")
         _ = await dcs.writeFailover(nil, ifVersion: request.version, by: lease.dcsRequestDeadline())
     }
 }

@@ -34,7 +34,7 @@ final class UpgradePlanClient {
 
     func read() async throws(JobFailure) -> MajorUpgrade? {
         do throws(DCSError) { return try await dcs.readLatestCluster(by: lease.dcsRequestDeadline()).upgrade } catch {
-            throw JobFailure("the store doesn't tell the plan: \(error)")
+            throw JobFailure("could not read the upgrade plan from the DCS: \(error)")
         }
     }
 
@@ -49,7 +49,7 @@ final class UpgradePlanClient {
             if let state = try? await dcs.readLatestCluster(by: lease.dcsRequestDeadline()) {
                 if state.upgrade == next { break }
                 if state.upgrade != current {
-                    throw JobFailure("another member or the operator has changed the plan of the upgrade")
+                    throw JobFailure("the upgrade plan in the DCS was changed by another member or an administrator")
                 }
             }
             await time.sleep(until: now + .milliseconds(200))
@@ -83,6 +83,7 @@ final class UpgradePlanClient {
     func takeOverPendingUpgrade() async -> String? {
         guard let plan = cluster.current?.upgrade, plan.needsConversion else { return nil }
         let outcome = await dcs.writeUpgrade(plan.startingAttempt(by: me), over: plan, by: lease.dcsRequestDeadline())
-        return outcome.isWritten ? nil : "the plan of the major upgrade has changed, or the store doesn't tell"
+        return outcome.isWritten
+            ? nil : "could not update the major upgrade plan: it has changed, or the DCS did not respond"
     }
 }

@@ -100,7 +100,7 @@ final class ClusterObserver {
         async
     {
         if state.warnings != cluster.current?.warnings {
-            for problem in state.warnings { log.warning("In the store: \(problem)") }
+            for problem in state.warnings { log.warning("invalid data in the DCS: \(problem)") }
         }
         cluster.recordRead(state, at: time.wallTime)
         leaseKeeper.observe(state)

@@ -54,7 +54,7 @@ final class ObservationBuilder {
 
     /// Returns an observation of the cached state.
     func current(ignoringJob: Bool = false) -> Observation {
-        let unread = DCSError(.unreachable, "the store has not been read yet")
+        let unread = DCSError(.unreachable, "the DCS has not been read yet")
         return observation(of: cluster.current.map(DCSView.cluster) ?? .unreachable(unread), ignoringJob: ignoringJob)
     }
 

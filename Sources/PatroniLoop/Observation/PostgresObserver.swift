@@ -48,7 +48,7 @@ final class PostgresObserver {
     func query(startedAt start: Moment, isolation: isolated any Actor = #isolation) async -> ServerObservation {
         let deadline = start + Timeouts.query
         let timedOut = ServerObservation(
-            directory: postgres.latest.directory, status: .unresponsive("PostgreSQL could not be looked at in time"),
+            directory: postgres.latest.directory, status: .unresponsive("the PostgreSQL status check timed out"),
             slotLSNs: postgres.latest.slotLSNs, parametersPendingRestart: postgres.latest.parametersPendingRestart)
         // If a query from an earlier cycle is still running, wait for it to finish. Its result is stale, so a new query
         // follows.

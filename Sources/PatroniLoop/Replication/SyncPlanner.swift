@@ -43,12 +43,18 @@ final class SyncPlanner {
             guard !stream.isOtherClientUsingMemberName, !previous.stallDetector.isStalled(stream.name) else { continue }
             let timeout = StalledStandbyDetector.timeout(settings).wholeSeconds
             log.warning(
-                "\(stream.name) is connected but has confirmed nothing for \(timeout) s: commits shall not wait for it until it has caught up"
+                """
+                standby "\(stream.name)" is connected but has not acknowledged any WAL for \(timeout) s: excluding \
+                it from synchronous replication until it catches up
+                """
             )
         }
         for name in plan.namesUsedByOtherClients where !previous.namesUsedByOtherClients.contains(name) {
             log.warning(
-                "something that is not \(name) streams under its name: commits wait for both, as PostgreSQL can't tell them apart. Give it an application_name of its own"
+                """
+                a replication client other than member "\(name)" is using that name as its application_name, so \
+                commits wait for both. HINT: Give that client a different application_name.
+                """
             )
         }
         return step

@@ -114,7 +114,7 @@ final class SyncReplicationManager {
         // Refuse the write while an asynchronous standby could still take over through `successors`. Such a takeover
         // would break the guarantee of `/sync` that no acknowledged commit is lost.
         if !state.isEmpty, takeoverLists.writeDeadlines.forSuccessorsKey.isEarlyTakeoverPossible {
-            return .unknown(DCSError(.unavailable, "standbys that commits don't wait for may still take over"))
+            return .unknown(DCSError(.unavailable, "an asynchronous replica can still take over by sealed failover"))
         }
         let outcome = await dcs.writeSync(state, ifVersion: version, by: lease.dcsRequestDeadline())
         syncPlanner.recordWrite(outcome)
@@ -152,7 +152,7 @@ final class SyncReplicationManager {
             syncPlanner.reset()
             return true
         } catch {
-            log.error("synchronous_standby_names could not be given back: \(error)")
+            log.error("could not restore the configured value of synchronous_standby_names: \(error)")
             return false
         }
     }
@@ -165,7 +165,7 @@ final class SyncReplicationManager {
         do throws(JobFailure) {
             try await synchronous.setSynchronousNames(.managedByAgent(names.settingValue), by: now + timeout)
         } catch {
-            log.error("synchronous_standby_names could not be set: \(error)")
+            log.error("could not set synchronous_standby_names: \(error)")
             syncPlanner.recordStandbyNamesNotApplied()
             throw error
         }
@@ -181,7 +181,9 @@ final class SyncReplicationManager {
             try await synchronous.setSynchronousNames(.managedByAgent(names.settingValue), by: now + Timeouts.query)
         } catch {
             syncPlanner.recordStandbyNamesNotApplied()
-            log.log(level: isNew ? .warning : .debug, "synchronous_standby_names is not in force yet: \(error)")
+            log.log(
+                level: isNew ? .warning : .debug,
+                "the new value of synchronous_standby_names has not taken effect yet: \(error)")
             return false
         }
         syncPlanner.recordStandbyNamesApplied(names)
@@ -192,7 +194,10 @@ final class SyncReplicationManager {
         let list = names.names.map(\.text)
         if settings.synchronousMode == .quorum {
             log.info(
-                "Setting synchronous replication to \(names.hasWildcard ? 0 : names.requiredConfirmations) of \(list.count) (\(list.joined(separator: ", ")))"
+                """
+                Setting synchronous replication to \(names.hasWildcard ? 0 : names.requiredConfirmations) of \
+                \(list.count) (\(list.joined(separator: ", ")))
+                """
             )
             if names.hasWildcard {
                 log.warning(
@@ -226,7 +231,9 @@ final class SyncReplicationManager {
         do throws(JobFailure) {
             try await synchronous.setSynchronousNames(names, by: now + Timeouts.query)
             syncPlanner.recordStandbyNamesForPromotion(names)
-        } catch { log.debug("this standby is not ready to let commits wait: \(error)") }
+        } catch {
+            log.debug("could not set synchronous_standby_names on this replica in preparation for promotion: \(error)")
+        }
     }
 
     // MARK: Starting a primary
@@ -239,7 +246,7 @@ final class SyncReplicationManager {
         let names = await rewriteSyncKeyToBlockDelayedWrites().map(requiredStandbyNames) ?? standbyNamesOfAllCandidates
         do throws(JobFailure) {
             try await synchronous.setSynchronousNames(.managedByAgent(names.settingValue), by: now + Timeouts.query)
-        } catch { log.error("synchronous_standby_names could not be prepared: \(error)") }
+        } catch { log.error("could not set synchronous_standby_names before starting as primary: \(error)") }
     }
 
     /// Rewrites `/sync` to change its version, so that any delayed write from this or a previous agent process fails.
@@ -294,7 +301,7 @@ extension SynchronousReplication.SyncWriteReason {
             return "Inconsistent state between synchronous_standby_names = \(list(new)) and /sync = \(list(old)) key "
                 + "detected, updating synchronous replication key..."
         case .invalidatingPendingWrite where old.standbys == new.standbys && old.quorum == new.quorum:
-            return "Writing the synchronous replication key anew: an earlier write may still be on its way"
+            return "rewriting the /sync key: an earlier write with an unknown outcome might still reach the DCS"
         case .quorumTransition:
             return "Setting leader to \(me), quorum to \(new.quorum) of \(new.standbys.count) "
                 + "(\(new.standbys.map(\.text).joined(separator: ", ")))"

@@ -47,15 +47,22 @@ final class SyncStandbyOptOut {
         else { return }
         isRequested = true
         let deadline = now + settings.loopWait * 2
-        log.info("asking the leader to choose another synchronous standby")
+        log.info("waiting for the leader to choose another synchronous standby before stopping PostgreSQL")
         while now < deadline {
             let outcome = await publishMember(now + settings.retryTimeout)
             guard outcome.isWritten, let state = try? await dcs.readCluster(by: now + settings.retryTimeout)
-            else { return log.warning("the store does not answer, stopping without being released") }
+            else {
+                return log.warning(
+                    """
+                    the DCS is not responding, stopping PostgreSQL although this member might still be a \
+                    synchronous standby
+                    """
+                )
+            }
             if !isSynchronousStandby(in: state) { return }
             await time.sleep(until: now + .milliseconds(500))
         }
-        log.warning("the leader has not chosen another synchronous standby, stopping anyway")
+        log.warning("the leader has not chosen another synchronous standby, stopping PostgreSQL anyway")
     }
 
     /// Makes this member eligible as a synchronous standby again.

@@ -58,15 +58,19 @@ final class FailoverDrill {
     /// Stops PostgreSQL without a checkpoint. The leader lock is neither renewed nor released, and no member is notified, so the
     /// replicas must detect the failure themselves. Returns nil on success, or the reason for the failure.
     func start(isolation: isolated any Actor = #isolation) async -> String? {
-        if settings.isPaused { return "in maintenance mode nobody would take over" }
+        if settings.isPaused { return "the cluster is in maintenance mode, so automatic failover is disabled" }
         guard lease.isValid, postgres.status.isPrimary else { return "this member is not the primary" }
-        if let running = jobs.current { return "\(running.job.name) is under way" }
+        if let running = jobs.current { return "task \"\(running.job.name)\" is in progress" }
         log.warning(
-            "failover drill: PostgreSQL is ended as in a crash, and this member is silent until another one leads")
+            """
+            failover drill: stopping PostgreSQL to simulate a crash; this member will not respond until another \
+            member is the leader
+            """
+        )
         flightRecord.record(.jobRequested(.demote(.immediateWithoutLock)))
         leaseKeeper.endLeaseWithoutReleasingLock()
         do throws(JobFailure) { try await postmaster.stop(.immediate, by: now + .seconds(1)) } catch {
-            return "PostgreSQL could not be ended: \(error)"
+            return "could not stop PostgreSQL: \(error)"
         }
         deadline = now + settings.ttl + Self.takeoverTimeout
         let state = await postgresObserver.query(startedAt: now)
@@ -85,6 +89,6 @@ final class FailoverDrill {
             await time.sleep(until: now + .milliseconds(500))
         }
         self.deadline = nil
-        log.warning("failover drill: this member comes back")
+        log.warning("failover drill: this member is rejoining the cluster")
     }
 }

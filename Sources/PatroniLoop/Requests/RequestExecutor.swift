@@ -9,7 +9,7 @@ import PatroniPorts
 import PatroniSupport
 
 final class RequestExecutor {
-    private static let busyMessage = "another task has just begun"
+    private static let busyMessage = "another task has just started"
 
     private let postgres: PostgresStateCache
     private let jobs: JobStatus
@@ -118,7 +118,7 @@ final class RequestExecutor {
             case .startJob(let job, _):
                 jobDispatcher.start(job, isolation: isolation)
                 flightRecord.record(.jobRequested(job))
-            case .refused(let refusal): log.info("the scheduled restart is dropped: \(refusal.text)")
+            case .refused(let refusal): log.info("skipping the scheduled restart: \(refusal.text)")
             }
         }
     }

@@ -115,8 +115,9 @@ final class RequestQueue {
             // No timer is needed during a job or in maintenance mode, because the end of either starts a cycle.
             if observation.settings.isPaused || observation.job != nil { return nil }
             return max(scheduled.at.time - time.wallTime, .milliseconds(100))
-        case .alreadyRestarted: log.info("the scheduled restart is dropped: PostgreSQL was restarted meanwhile")
-        case .missed: log.warning("the scheduled restart is dropped: its time has passed")
+        case .alreadyRestarted:
+            log.info("skipping the scheduled restart: PostgreSQL has been restarted since it was scheduled")
+        case .missed: log.warning("skipping the scheduled restart: the scheduled time was missed")
         case .dueNow: start(scheduled.request)
         }
         scheduledRestart = nil

@@ -80,12 +80,12 @@ final class StatusPublisher {
         async let memberOutcome = writeMemberKey()
         if lease.isValid, let status = makeLeaderStatus() {
             if case .unknown(let failure) = await dcs.writeStatus(status, by: deadline) {
-                log.warning("the leader's position could not be written: \(failure)")
+                log.warning("could not write the leader's LSN to the DCS: \(failure)")
             }
             await publishFailsafeKey(by: deadline)
         }
         if case .unknown(let failure) = await memberOutcome {
-            log.warning("this member's key could not be written: \(failure)")
+            log.warning("could not update this member's key in the DCS: \(failure)")
         } else {
             citusWorker.memberWasPublished(member)
         }
@@ -147,7 +147,12 @@ final class StatusPublisher {
         let retained = retainedSlots.update(
             existing: slots.keys, cluster: state, me: me, ttl: settings.memberSlotsTTL, at: now)
         for name in retained.expired {
-            log.info("the slot \(name) is not retained any more, its member has been away too long")
+            log.info(
+                """
+                no longer retaining replication slot "\(name)": its member has been absent for longer than \
+                member_slots_ttl
+                """
+            )
         }
         return ClusterStatus(leaderLSN: position, slots: slots, retainedSlots: retained.kept)
     }
@@ -193,13 +198,13 @@ final class StatusPublisher {
         // Save the member list in the lease file first. If the agent restarts, it must request consent from every
         // member that the `failsafe` key might list.
         guard await leaseFile.save() else {
-            return log.warning("the failsafe key has to wait: the data directory can't be written to")
+            return log.warning("postponing the update of the /failsafe key: could not write to the data directory")
         }
         let outcome = await dcs.writeFailsafe(members, by: deadline)
         failsafe.finishKeyUpdate(members: members, outcome: outcome)
         switch outcome {
         case .written: board.publishSnapshot()
-        case .unknown(let failure): log.warning("the failsafe key could not be written: \(failure)")
+        case .unknown(let failure): log.warning("could not write the /failsafe key: \(failure)")
         case .conflict: break
         }
     }
