@@ -1,2 +1,2 @@
-# Rendered by scripts/render-charts from chart 58b93ca53f38ffce
-# Refused: tls.from is chart, and rendering without a Kubernetes cluster (helm template, Argo CD, --dry-run=client) would make a new certificate each time: set tls.from to secret (with tls.secretName), to cert-manager (with tls.issuer), or to none
+# Rendered by scripts/render-charts from chart f10b2ae00825a046
+# Refused: cannot generate the TLS certificate (tls.from: chart) without access to Kubernetes (helm template, Argo CD, --dry-run=client): each rendering would produce a new certificate. HINT: Set tls.from to secret (with tls.secretName), to cert-manager (with tls.issuer), or to none.

@@ -35,7 +35,7 @@ belongs to this release: Helm would then delete it, with the user's keys.
       keep_data: true
 {{- with .Values.backups.restore }}
 {{- if .stanza }}
-  # Asked only while there is no cluster yet.
+  # Used only to bootstrap a new cluster.
   bootstrap:
     method: pgbackrest
     pgbackrest:
@@ -82,7 +82,7 @@ belongs to this release: Helm would then delete it, with the user's keys.
   command:
   - sh
   - -c
-  # The first backup is made at once. What failed is tried again ten minutes later.
+  # The first backup starts immediately. A failed backup is retried after ten minutes.
   - |
     trap exit TERM
     while :; do
@@ -97,7 +97,7 @@ belongs to this release: Helm would then delete it, with the user's keys.
     value: primary
   - name: PGBACKREST_STANZA
     value: {{ include "patroni.stanza" . | quote }}
-  # As patroni itself connects: pg_hba may have no line for sockets.
+  # Connect over TCP, as the agent does, because pg_hba might have no rule for Unix sockets.
   - name: PGHOST
     value: localhost
   - name: PGUSER

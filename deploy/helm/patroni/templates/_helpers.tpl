@@ -5,7 +5,7 @@
 {{- /* Up to chart 2.0.0 a longer name was cut, and a cluster that runs goes on with that. */ -}}
 {{- if ne $scope $cut -}}
 {{- if not (or (lookup "apps/v1" "StatefulSet" .Release.Namespace $cut) (lookup "v1" "Service" .Release.Namespace $cut)) -}}
-{{- printf "%s is too long for a cluster's name: set scope to one of at most 50 characters. Charts up to 2.0.0 truncated the name, so for an existing cluster set scope to %s" $scope $cut | fail -}}
+{{- printf "cluster name %q is too long. HINT: Set scope to a name of at most 50 characters. Charts up to 2.0.0 truncated the name, so for an existing cluster set scope to %s" $scope $cut | fail -}}
 {{- end -}}
 {{- end -}}
 {{- $cut -}}
@@ -22,7 +22,7 @@
 {{/* The Secret with the certificate, whoever makes it. */}}
 {{- define "patroni.certificates" -}}
 {{- if eq (include "patroni.tls" .) "secret" -}}
-{{- required "tls.from is secret: set tls.secretName to the name of a Secret with tls.crt, tls.key and ca.crt" .Values.tls.secretName -}}
+{{- required "tls.secretName is required if tls.from is secret. HINT: Set it to the name of a Secret with tls.crt, tls.key and ca.crt." .Values.tls.secretName -}}
 {{- else -}}
 {{- include "patroni.scope" . }}-tls
 {{- end -}}
@@ -86,7 +86,7 @@ yes
 {{- else if include "patroni.isOnline" .root -}}
 {{- randAlphaNum 24 -}}
 {{- else -}}
-{{- printf "passwords.%s is empty, and rendering without a Kubernetes cluster (helm template, Argo CD, --dry-run=client) would make a new password each time, with which members cannot authenticate: set existingSecret to the name of a Secret, or passwords.%s" .name .name | fail -}}
+{{- printf "passwords.%s is empty, and the chart cannot generate it without access to Kubernetes (helm template, Argo CD, --dry-run=client): each rendering would produce a new password, and the members could not authenticate. HINT: Either set existingSecret to the name of a Secret, or passwords.%s to a password." .name .name | fail -}}
 {{- end -}}
 {{- end -}}
 

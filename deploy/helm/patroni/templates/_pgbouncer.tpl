@@ -43,7 +43,7 @@ pgbouncer.ini: |
   - name: pgbouncer
     containerPort: 6432
     protocol: TCP
-  # No probes: a pod that is not ready has no primary for anybody.
+  # This container has no probes, because a failed probe would also remove the pod's PostgreSQL server from the Services.
   env:
   - name: PGBOUNCER_AUTH_USER
     value: {{ .Values.superuser | quote }}

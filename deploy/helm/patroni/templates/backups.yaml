@@ -27,7 +27,7 @@ stringData:
     repo1-type=s3
     repo1-path=/pgbackrest
     repo1-s3-bucket={{ .s3.bucket }}
-    repo1-s3-endpoint={{ required "set backups.s3.endpoint, without https://" .s3.endpoint }}
+    repo1-s3-endpoint={{ required "backups.s3.endpoint is required. HINT: Set it to the host name, without https://." .s3.endpoint }}
     repo1-s3-region={{ .s3.region }}
     repo1-s3-uri-style={{ .s3.uriStyle }}
     {{- end }}

@@ -22,7 +22,7 @@ data:
   tls.crt: {{ $certificate.Cert | b64enc | quote }}
   tls.key: {{ $certificate.Key | b64enc | quote }}
   {{- else }}
-  {{- fail "tls.from is chart, and rendering without a Kubernetes cluster (helm template, Argo CD, --dry-run=client) would make a new certificate each time: set tls.from to secret (with tls.secretName), to cert-manager (with tls.issuer), or to none" }}
+  {{- fail "cannot generate the TLS certificate (tls.from: chart) without access to Kubernetes (helm template, Argo CD, --dry-run=client): each rendering would produce a new certificate. HINT: Set tls.from to secret (with tls.secretName), to cert-manager (with tls.issuer), or to none." }}
   {{- end }}
 {{- else if eq (include "patroni.tls" .) "cert-manager" }}
 apiVersion: cert-manager.io/v1
@@ -36,6 +36,6 @@ spec:
   # Members also use the certificate as clients of each other.
   usages: [digital signature, key encipherment, server auth, client auth]
   issuerRef:
-    name: {{ required "tls.from is cert-manager: set tls.issuer.name" .Values.tls.issuer.name | quote }}
+    name: {{ required "tls.issuer.name is required if tls.from is cert-manager" .Values.tls.issuer.name | quote }}
     kind: {{ .Values.tls.issuer.kind | quote }}
 {{- end }}
