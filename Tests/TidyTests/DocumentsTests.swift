@@ -52,11 +52,12 @@ import Testing
         }
     }
 
+    /// The rule tables, without the spec IDs, which are of use only to developers.
     static var rules: String {
         Rules.tables.map { table in
             "## \(table.name)\n\n\(table.explanation)\n\n"
                 + table.rules.map { "- **\($0.name)**: \($0.explanation)\n" }.joined()
-        }.joined(separator: "\n")
+        }.joined(separator: "\n").replacing(#/ \(HA-[^)]*\)/#, with: "")
     }
 
     static var settings: String {

@@ -75,7 +75,7 @@ package struct IncrementalClusterParser: Sendable {
         case ClusterKey.initialize:
             cluster.initialize = InitializeKey(stored: stored?.value)
             if case .invalid(let text) = cluster.initialize {
-                warnings[key] = "initialize key holds no system identifier: \(text.prefix(40))"
+                warnings[key] = "the initialize key does not contain a valid system identifier: \(text.prefix(40))"
             }
         case ClusterKey.configuration: applyConfiguration(stored)
         case ClusterKey.leader:
@@ -102,7 +102,7 @@ package struct IncrementalClusterParser: Sendable {
         cluster.status =
             (stored ?? keys[ClusterKey.leaderOptime]).map { ClusterStatus(stored: $0.value) } ?? ClusterStatus()
         let isUnreadable = stored != nil && stored?.value != "{}" && cluster.status == ClusterStatus()
-        warnings[ClusterKey.status] = isUnreadable ? "status key can't be read" : nil
+        warnings[ClusterKey.status] = isUnreadable ? "could not parse the status key" : nil
     }
 
     private mutating func applyMember(_ key: String, _ stored: StoredKey?) {
@@ -117,7 +117,7 @@ package struct IncrementalClusterParser: Sendable {
         }
         let member = Member(name: name, stored: stored.value)
         if isKnown { cluster.members[index] = member } else { cluster.members.insert(member, at: index) }
-        if member.connectionURL == nil { warnings[key] = "members/\(name) has no readable conn_url" }
+        if member.connectionURL == nil { warnings[key] = "key \"members/\(name)\" does not contain a valid conn_url" }
     }
 
     private mutating func applyConfiguration(_ stored: StoredKey?) {
@@ -128,11 +128,11 @@ package struct IncrementalClusterParser: Sendable {
                 cluster.configuration = StoredConfiguration(values: values, version: stored.version)
             } else {
                 warnings[ClusterKey.configuration] =
-                    "config key is not a JSON object: the last good configuration stays in force"
+                    "the config key is not a JSON object; keeping the last valid dynamic configuration"
             }
         } catch {
             warnings[ClusterKey.configuration] =
-                "config key is \(error): the last good configuration stays in force"
+                "the config key is \(error); keeping the last valid dynamic configuration"
         }
     }
 

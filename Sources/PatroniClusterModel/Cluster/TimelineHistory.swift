@@ -41,7 +41,7 @@ package struct TimelineHistory: Sendable, Hashable, Codable {
     package mutating func addPlaceholderForSkippedTimelines(before timeline: Timeline) {
         guard let last = rows.last, last.timeline.next < timeline else { return }
         let before = Timeline(timeline.rawValue - 1)
-        let reason = "up to timeline \(before) no part of this history"
+        let reason = "timeline IDs up to \(before) were skipped"
         rows.append(
             Row(
                 timeline: before, switchpoint: last.switchpoint, reason: reason, time: last.time,

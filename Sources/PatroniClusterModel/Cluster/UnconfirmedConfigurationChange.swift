@@ -104,10 +104,11 @@ extension UnconfirmedConfigurationChange {
         /// A summary for the agent's log and for the operator who made the change.
         package var summaryMessage: String {
             let stays =
-                supersededChanges.isEmpty ? "" : "; changed again since, so left as it is: \(supersededChanges.names)"
+                supersededChanges.isEmpty
+                ? "" : "; not rolled back because of a later change: \(supersededChanges.names)"
             return revertedChanges.isEmpty
-                ? "nobody confirmed a change of the configuration, and nothing of it was left to undo\(stays)"
-                : "nobody confirmed a change of the configuration, the old values are back: \(revertedChanges.names)\(stays)"
+                ? "a configuration change was not confirmed in time, but there was nothing to roll back\(stays)"
+                : "rolled back a configuration change that was not confirmed in time: \(revertedChanges.names)\(stays)"
         }
     }
 

@@ -53,7 +53,9 @@ package struct LostTransaction: Sendable, Hashable {
         reasonsNotToExecute = json["reasons"]?.array?.compactMap(\.string) ?? []
         schemaChecks = json["checks"]?.array?.compactMap(\.string) ?? []
         if json["exact"] != true, reasonsNotToExecute.isEmpty {
-            reasonsNotToExecute = ["the member runs an earlier version, which does not verify its statements"]
+            reasonsNotToExecute = [
+                "the member runs an older patroni-swift release that does not verify the generated statements"
+            ]
         }
     }
 }
@@ -127,7 +129,7 @@ package struct LostChangesCollector {
     package func collectedChanges(problemIfInterrupted: String) -> LostChanges {
         var all = problems + (hasReceivedEndMarker ? [] : [problemIfInterrupted])
         if !changes.transactions.allSatisfy(\.isDecodedExactly) {
-            all.append("some transactions are shown as comments")
+            all.append("some transactions could not be decoded exactly and are commented out")
         }
         let problem = all.isEmpty ? nil : ("INCOMPLETE: " + all.joined(separator: "; ")).escapedForDisplay
         return LostChanges(changes.divergedWAL, changes.transactions, incompletenessReason: problem)

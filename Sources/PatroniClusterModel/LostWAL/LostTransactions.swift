@@ -187,10 +187,18 @@ extension DivergedWAL {
     /// A one-sentence summary without a full stop.
     package var summary: String {
         guard let lossSummary else {
-            return "what \(member) had alone is not known: \(problems.first ?? "its WAL could not be read")"
+            return
+                """
+                could not determine which transactions were lost on \(member): \
+                \(problems.first ?? "could not read its WAL")
+                """
         }
-        if lossSummary.isEmpty { return "nothing was lost: \(member) had no transaction that the cluster lacks" }
-        return "\(member) had \(isReadToEnd == false ? "at least " : "")\(lossSummary.summary) that the cluster lacks"
+        if lossSummary.isEmpty { return "nothing was lost: all transactions on \(member) were replicated" }
+        return
+            """
+            \(member) had \(isReadToEnd == false ? "at least " : "")\(lossSummary.summary) that did not reach the \
+            new primary
+            """
     }
 }
 
@@ -214,11 +222,14 @@ extension LossSummary {
         var parts: [String] = []
         if transactionCount > 0 {
             parts.append(
-                "\(Self.pluralized(count: transactionCount, noun: "transaction")) with \(Self.pluralized(count: rowCount, noun: "row"))"
+                """
+                \(Self.pluralized(count: transactionCount, noun: "transaction")) with \
+                \(Self.pluralized(count: rowCount, noun: "row"))
+                """
             )
         }
         if catalogChangeCount > 0 {
-            parts.append(Self.pluralized(count: catalogChangeCount, noun: "change") + " of the catalogue")
+            parts.append(Self.pluralized(count: catalogChangeCount, noun: "system catalog change"))
         }
         if preparedTransactionCount > 0 {
             parts.append(Self.pluralized(count: preparedTransactionCount, noun: "prepared transaction"))

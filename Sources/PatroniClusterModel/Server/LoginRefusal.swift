@@ -29,18 +29,29 @@ package struct LoginRefusal: Sendable, Hashable, Codable, CustomStringConvertibl
     package var advice: String {
         switch cause {
         case .hostBasedAuthentication:
-            "add a rule for the agent to postgresql.pg_hba in the local configuration file and reload patroni, or use patronictl edit-config if that file has no pg_hba"
+            """
+            Add a rule for the agent to postgresql.pg_hba in the local configuration file and reload patroni. If \
+            that file has no pg_hba setting, use "patronictl edit-config".
+            """
         case .credentials:
-            "set the password of postgresql.authentication.superuser in this member's file and reload patroni, or give the role that password and LOGIN"
+            """
+            Correct the password under postgresql.authentication.superuser in the local configuration file and \
+            reload patroni, or give the role the configured password and the LOGIN attribute.
+            """
         case .connectionLimit:
-            "end some connections, or raise max_connections or superuser_reserved_connections"
+            "Close some connections, or increase max_connections or superuser_reserved_connections."
         case .notListeningAtAgentAddress:
-            "a socket file that was removed comes back when PostgreSQL restarts; postgresql.use_unix_socket: false does without it"
-        case .other: "see to it that the agent's user can log in to its database"
+            """
+            If the Unix socket file was removed, restart PostgreSQL to re-create it, or set \
+            postgresql.use_unix_socket to false.
+            """
+        case .other: "Check that the agent's database user can connect to the configured database."
         }
     }
 
-    package var description: String { "PostgreSQL runs, but this agent can't log in: \(message); \(advice)" }
+    package var description: String {
+        "PostgreSQL is running, but the agent could not connect: \(message). HINT: \(advice)"
+    }
 }
 
 extension ServerStatus {

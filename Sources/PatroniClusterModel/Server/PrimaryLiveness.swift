@@ -20,6 +20,8 @@ package enum SignOfLife: String, Sendable, Hashable, Codable {
     case agentSessionWaitingForLock = "lockWait"
     case loginInProgress = "slowLogin"
 
+    /// This text becomes part of a decision, which a replay compares with the flight record. Rewording it would make
+    /// the records of older releases report a difference.
     package var text: String {
         switch self {
         case .querySucceeded: "a repeated status query succeeded"

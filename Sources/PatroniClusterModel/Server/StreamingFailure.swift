@@ -13,7 +13,7 @@ package enum StreamingFailure: Sendable, Hashable, Codable, CustomStringConverti
     package var description: String {
         switch self {
         case .recoverable(let why): why
-        case .walRemoved(let why): "\(why); only a new copy helps \(ReinitAdvice.marker)"
+        case .walRemoved(let why): "\(why); the replica must be reinitialized \(ReinitAdvice.marker)"
         }
     }
 }

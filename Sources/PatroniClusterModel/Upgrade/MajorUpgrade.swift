@@ -94,11 +94,11 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
         case .stopOldPrimary: "\(who) is stopping; writes are unavailable"
         case .runPgUpgrade: "pg_upgrade is running on \(who); writes are unavailable"
         case .activateNewDatabase:
-            problem.map { "\(who) could not start the new version and keeps trying: \($0)" }
+            problem.map { "\(who) could not start the new version and is retrying: \($0)" }
                 ?? "\(who) is starting the new version"
-        case .analyze: "\(who) is running the new version and collecting statistics; replicas are copying it"
+        case .analyze: "\(who) is running the new version and collecting statistics; replicas are being reinitialized"
         case .done: "done"
-        case .failed: "failed, and the cluster keeps its old version: \(problem ?? "no reason")"
+        case .failed: "failed, and the cluster keeps its old version: \(problem ?? "unknown error")"
         case .cancelled: "cancelled, and the cluster keeps its old version"
         }
     }
@@ -111,7 +111,7 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
         (next.step, next.leader, next.attempts) = (.prepare, me, attempts + 1)
         if next.attempts > Self.maximumAttempts {
             next.step = .failed
-            next.problem = "it was interrupted \(attempts) times"
+            next.problem = "the upgrade was interrupted \(attempts) times"
         }
         return next
     }
@@ -224,7 +224,10 @@ extension Cluster {
         let names = members.filter { ($0.upgradeProtocolVersion ?? 1) < MajorUpgrade.protocolVersion }.map(\.name.text)
         if names.isEmpty { return nil }
         return
-            "the agent on \(names.joinedAsList("and")) is too old for a safe upgrade. Install this release there and restart it"
+            """
+            the agent on \(names.joinedAsList("and")) is too old for a safe major upgrade. HINT: Install the current \
+            patroni-swift release on every node and restart the agents.
+            """
     }
 
     /// The system identifier of the cluster's database. Once a major upgrade has replaced the old database, this is the

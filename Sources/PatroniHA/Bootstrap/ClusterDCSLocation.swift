@@ -102,8 +102,11 @@ package enum ClusterDCSLocation: Sendable, Hashable {
             cluster.members.allSatisfy({ $0.name == me || $0.role == .uninitialized || $0.role == nil })
         else { return nil }
         return
-            "the store says that the cluster \(clusterName) exists (initialize key: \(identifier)), and no member has its data: this one "
-            + "waits for one that has. If the data are gone for good, \"patronictl remove \(clusterName)\" lets a new cluster begin"
+            """
+            cluster "\(clusterName)" exists in the DCS (initialize key: \(identifier)), but no member has its data; \
+            waiting for a member with data. HINT: If the data is permanently lost, run "patronictl remove \
+            \(clusterName)" so that a new cluster can be bootstrapped.
+            """
     }
 }
 
@@ -115,42 +118,54 @@ extension ClusterDCSLocation {
         case .atConfiguredLocation: return nil
         case .moved(let location):
             return
-                "the cluster moves from \(location.name) to \(configuredLocation), in maintenance mode; members that are started with the old "
-                + "configuration would not see it"
+                """
+                moving the cluster from \(location.name) to \(configuredLocation) in maintenance mode; members that \
+                are started with the old configuration will not find the moved cluster
+                """
         case .alternateLocationUnreachable(let location, let failure):
             return
-                "there is no cluster yet in \(configuredLocation), and \(location.name) can't say whether it is there: \(failure). Waiting for an "
-                + "answer, as each place would have a primary of its own; \(Self.adviceIfUnreachable(for: location.kind))"
+                """
+                waiting to prevent split-brain: the cluster was not found in \(configuredLocation), and the agent \
+                could not check whether it exists in \(location.name): \(failure). HINT: \
+                \(Self.adviceIfUnreachable(for: location.kind))
+                """
         case .atAlternateLocation(let location):
             let what =
                 if case .initialized(let control) = directory {
-                    "this server's data belong to a cluster (system \(control.systemIdentifier)) that is in \(location.name)"
+                    """
+                    the data directory belongs to a cluster (system identifier \(control.systemIdentifier)) that is \
+                    registered in \(location.name)
+                    """
                 } else {
-                    "a cluster of this name is in \(location.name)"
+                    "a cluster with this name is registered in \(location.name)"
                 }
             return
-                "\(what). The configuration names \(configuredLocation), where there is none: with one there, too, there would be two "
-                + "primaries. To stay in the cluster, \(Self.adviceToStayInCluster(location.kind)). To move it, do so in maintenance mode (patronictl "
-                + "pause), with all its members stopped; what is left of an old one goes by \"patronictl remove\""
+                """
+                \(what), but the configuration specifies \(configuredLocation); creating a second cluster there \
+                would cause split-brain. HINT: To stay in the existing cluster, \
+                \(Self.adviceToStayInCluster(location.kind)). To move the cluster, first run "patronictl pause" and \
+                stop the agents of all members. To delete an obsolete cluster from the DCS, run "patronictl remove".
+                """
         }
     }
 
     private static func adviceToStayInCluster(_ kind: AlternateDCSLocation.Kind) -> String {
         switch kind {
         case .withoutCitusGroup:
-            "take citus.group and citus.database out of the configuration (earlier versions took no notice of them)"
-        case .citusGroup(let number): "set citus.group (\(number)?) and citus.database as its other members have them"
-        case .otherUseEndpointsValue: "set kubernetes.use_endpoints as its other members have it"
+            "remove citus.group and citus.database from the configuration (earlier versions ignored them)"
+        case .citusGroup(let number):
+            "set citus.group (probably \(number)) and citus.database to the same values as on the other members"
+        case .otherUseEndpointsValue: "set kubernetes.use_endpoints to the same value as on the other members"
         case .otherDCSSection(let other, let used):
-            "take the section \(used) out of the configuration, so that \(other) is used"
+            "remove the \"\(used)\" section from the configuration so that \(other) is used"
         }
     }
 
     private static func adviceIfUnreachable(for kind: AlternateDCSLocation.Kind) -> String {
         if case .otherDCSSection(let other, _) = kind {
-            "if \(other) is not the cluster's store, take that section out of the configuration"
+            "If the cluster does not use \(other) as its DCS, remove that section from the configuration."
         } else {
-            "it is the same store"
+            "Both locations are in the same DCS. Check that the DCS is reachable and allows reading both."
         }
     }
 }

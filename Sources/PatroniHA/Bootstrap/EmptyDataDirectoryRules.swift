@@ -4,47 +4,92 @@ import PatroniClusterModel
 
 enum EmptyDataDirectoryRules {
     static let table = RuleTable(
-        "empty-data-directory", "The data directory is empty, unreadable or out of reach.",
+        "empty-data-directory",
+        "The data directory is empty, invalid or inaccessible.",
         when: { $0.controlData == nil && ($0.server == .stopped || $0.observation.dataDirectory == .empty) },
         [
-            Rule("vanished-paused", "In maintenance mode nothing is stopped, whatever happens to its files.") {
+            Rule(
+                "vanished-paused",
+                """
+                If the data directory is empty while PostgreSQL is running in maintenance mode, the agent logs a \
+                warning and leaves PostgreSQL running.
+                """
+            ) {
                 situation in
                 situation.isPaused && situation.server != .stopped
                     ? .endCycle(.dataDirectoryVanished, again: .seconds(1)) : nil
             },
-            Rule("vanished", "The files are gone under a running server: nothing it accepts now will survive (HA-028).")
-            { situation in
+            Rule(
+                "vanished",
+                """
+                If the data directory is empty while PostgreSQL is running, the agent stops PostgreSQL, because any \
+                further writes would be lost (HA-028).
+                """
+            ) { situation in
                 guard situation.server != .stopped else { return nil }
                 let mode: DemotionMode = situation.holdsLeaderLock ? .immediate : .immediateWithoutLock
                 return .act(.startJob(.demote(mode)), because: .dataDirectoryVanished)
             },
-            Rule("leader-without-data", "A leader without data must let a member with data lead (HA-028).") {
+            Rule(
+                "leader-without-data",
+                """
+                If the leader has no usable data directory, the agent releases the leader lock so that a member with \
+                data can take over (HA-028).
+                """
+            ) {
                 situation in
                 guard situation.holdsLeaderLock, !situation.hasPerformed(.releaseLeaderLock) else { return nil }
                 return .act(.releaseLeaderLock, because: .releasedLockWithoutData(situation.observation.dataDirectory))
             },
-            Rule("released", "The next turn sees who leads.") { situation in
+            Rule(
+                "released",
+                """
+                After releasing the leader lock because the data directory is unusable, the agent waits for the next \
+                HA loop cycle to find the new leader.
+                """
+            ) { situation in
                 situation.hasPerformed(.releaseLeaderLock)
                     ? .endCycle(.releasedLockWithoutData(situation.observation.dataDirectory), again: .seconds(1)) : nil
             },
-            Rule("inaccessible", "A disk that can't be read is not an empty one: touch nothing (HA-391).") {
+            Rule(
+                "inaccessible",
+                """
+                If the data directory cannot be accessed, the agent logs a warning and changes nothing, because the \
+                directory might still contain data (HA-391).
+                """
+            ) {
                 situation in
                 guard case .inaccessible(let why) = situation.observation.dataDirectory else { return nil }
                 return .endCycle(.dataDirectoryInaccessible(why))
             },
             Rule(
                 "unreadable",
-                "Files are there, and may be data: only the operator may throw them away (HA-029)."
+                """
+                If the data directory contains files but no readable system identifier, the agent logs a warning and \
+                leaves the files in place. An operator must repair or reinitialize the member (HA-029).
+                """
             ) { situation in
                 guard case .systemIdentifierUnreadable(let why) = situation.observation.dataDirectory else {
                     return nil
                 }
                 return .endCycle(.systemIdentifierUnreadable(why))
             },
-            Rule("paused", "In maintenance mode nothing is created.") { situation in
+            Rule(
+                "paused",
+                """
+                If the data directory is empty in maintenance mode, the agent neither bootstraps a cluster nor takes \
+                a base backup.
+                """
+            ) { situation in
                 situation.isPaused ? .endCycle(.dataDirectoryEmptyWhilePaused) : nil
             },
-            Rule("claim-answered", "The race for the initialize key is decided (HA-046).") { situation in
+            Rule(
+                "claim-answered",
+                """
+                If this member has created the initialize key, the agent bootstraps the cluster. If another member \
+                was first or the DCS did not respond, the agent waits (HA-046).
+                """
+            ) { situation in
                 switch situation.facts.initializeKeyCreation {
                 case nil: nil
                 case .written where situation.isStandbyCluster:
@@ -54,8 +99,13 @@ enum EmptyDataDirectoryRules {
                 case .unknown(let failure): .endCycle(.initializeKeyOutcomeUnknown(failure), again: .seconds(1))
                 }
             },
-            Rule("create-without-watchdog", "Who may not lead creates no cluster: its first member leads it (HA-298).")
-            {
+            Rule(
+                "create-without-watchdog",
+                """
+                If a watchdog is required but unusable, the agent does not bootstrap the cluster, because the member \
+                that bootstraps becomes the leader (HA-298).
+                """
+            ) {
                 situation in
                 guard situation.isLeaderLockFree, situation.cluster?.initialize == .absent,
                     situation.observation.mayBootstrap,
@@ -63,20 +113,35 @@ enum EmptyDataDirectoryRules {
                 else { return nil }
                 return .endCycle(.watchdogUnusable(why), again: .seconds(1))
             },
-            Rule("create-the-cluster", "No member has ever created this cluster: race for it (HA-045).") { situation in
+            Rule(
+                "create-the-cluster",
+                """
+                If the cluster has not been initialized and this member is eligible to be the leader, the agent \
+                tries to create the initialize key. The member that creates the key bootstraps the cluster (HA-045).
+                """
+            ) { situation in
                 guard situation.isLeaderLockFree, situation.cluster?.initialize == .absent,
                     situation.isEligibleForPromotion,
                     situation.observation.mayBootstrap
                 else { return nil }
                 return .act(.createInitializeKey, because: .bootstrapping)
             },
-            Rule("retry-later", "A clone just failed; the same a moment later would fail again (HA-072).") {
+            Rule(
+                "retry-later",
+                "If a base backup has just failed, the agent waits before it retries (HA-072)."
+            ) {
                 situation in
                 guard let failure = situation.ruleState.cloneFailure, let left = situation.remainingBackoff(failure)
                 else { return nil }
                 return .endCycle(.cloneFailed(failure.reason), again: left)
             },
-            Rule("clone", "Copy from a replica marked for it, else from the leader (HA-064).") { situation in
+            Rule(
+                "clone",
+                """
+                If the data directory is empty and the cluster has a leader, the agent takes a base backup from a \
+                replica tagged clonefrom, or otherwise from the leader (HA-064).
+                """
+            ) { situation in
                 guard let leader = situation.cluster?.leaderMember, leader.name != situation.me,
                     leader.connectionURL != nil
                 else {
@@ -88,14 +153,23 @@ enum EmptyDataDirectoryRules {
                     ? cloneSource(situation, leader: leader.name) : .leader(leader.name)
                 return .act(.startJob(.clone(from: source)), because: .cloning(source))
             },
-            Rule("clone-without-leader", "A backup will do, unless a member is creating the cluster (HA-065).") {
+            Rule(
+                "clone-without-leader",
+                """
+                If there is no leader to clone and a replica creation method works without one, the agent restores \
+                from a backup, unless another member is bootstrapping the cluster (HA-065).
+                """
+            ) {
                 situation in
                 guard situation.observation.mayCloneWithoutLeader, situation.cluster?.initialize != .inProgress else {
                     return nil
                 }
                 return .act(.startJob(.clone(from: .backup)), because: .cloning(.backup))
             },
-            Rule("wait-for-a-leader", "There will be a leader to copy from.") { situation in
+            Rule(
+                "wait-for-a-leader",
+                "If the data directory is empty and there is no source for a base backup, the agent waits for a leader."
+            ) { situation in
                 let reason: Reason =
                     situation.isStandbyCluster ? .waitingForStandbyLeaderToBootstrap : .waitingForLeaderToBootstrap
                 return .endCycle(reason, again: .seconds(1))

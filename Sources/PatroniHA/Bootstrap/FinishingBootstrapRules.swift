@@ -4,10 +4,17 @@ import PatroniClusterModel
 
 enum FinishingBootstrapRules {
     static let table = RuleTable(
-        "finishing-bootstrap", "Our own attempt to create the cluster has ended.",
+        "finishing-bootstrap",
+        "This member's attempt to bootstrap the cluster has finished.",
         when: { $0.ruleState.bootstrap != .inactive && $0.job == nil },
         [
-            Rule("failed", "Others may try; this member stops so that an operator looks at it (HA-055).") { situation in
+            Rule(
+                "failed",
+                """
+                If the bootstrap failed, the agent removes the initialize key so that another member can try, and \
+                exits so that an operator can investigate (HA-055).
+                """
+            ) { situation in
                 guard case .failed(let why) = situation.ruleState.bootstrap else { return nil }
                 let isOurs = situation.cluster?.initialize == .inProgress
                 if isOurs, !situation.hasPerformed(.removeInitializeKey) {
@@ -17,7 +24,10 @@ enum FinishingBootstrapRules {
             },
             Rule(
                 "another-cluster",
-                "Another member's data has become the cluster while we created ours: theirs counts (HA-030)."
+                """
+                If another member initialized the cluster with a different system identifier while this member was \
+                bootstrapping, the agent exits (HA-030).
+                """
             ) { situation in
                 guard let own = situation.systemIdentifier,
                     let cluster = situation.cluster?.initialize.systemIdentifier,
@@ -25,8 +35,13 @@ enum FinishingBootstrapRules {
                 else { return nil }
                 return .exitAgent(.foreignSystemIdentifier(own: own, cluster: cluster))
             },
-            Rule("identify", "The cluster's identity comes first: from now on no other member initialises it (HA-054).")
-            {
+            Rule(
+                "identify",
+                """
+                After a successful bootstrap, the agent first writes the system identifier to the initialize key, so \
+                that no other member bootstraps the cluster (HA-054).
+                """
+            ) {
                 situation in
                 guard situation.ruleState.bootstrap == .awaitingPublicationInDCS, let own = situation.systemIdentifier,
                     situation.cluster?.initialize.systemIdentifier != own,
@@ -34,14 +49,26 @@ enum FinishingBootstrapRules {
                 else { return nil }
                 return .act(.writeInitializeKey(own), because: .finishingBootstrap)
             },
-            Rule("configure", "Members that come later find their settings in the store.") { situation in
+            Rule(
+                "configure",
+                """
+                After a successful bootstrap, the agent writes the initial dynamic configuration to the DCS for the \
+                members that join later.
+                """
+            ) { situation in
                 guard situation.ruleState.bootstrap == .awaitingPublicationInDCS,
                     situation.cluster?.configuration == nil,
                     !situation.hasPerformed(.writeMissingDynamicConfiguration)
                 else { return nil }
                 return .act(.writeMissingDynamicConfiguration, because: .finishingBootstrap)
             },
-            Rule("lead", "The key is taken only at the very end (HA-058).") { situation in
+            Rule(
+                "lead",
+                """
+                After a successful bootstrap, the agent acquires the leader lock once the initialize key and the \
+                dynamic configuration are written (HA-058).
+                """
+            ) { situation in
                 guard situation.ruleState.bootstrap == .awaitingPublicationInDCS, !situation.holdsLeaderLock,
                     situation.facts.lockAcquisition == nil
                 else {
@@ -49,7 +76,13 @@ enum FinishingBootstrapRules {
                 }
                 return .act(.acquireLeaderLock, because: .finishingBootstrap)
             },
-            Rule("unknown", "Whether the key is ours shows at the next turn.") { situation in
+            Rule(
+                "unknown",
+                """
+                If the DCS does not respond to the request for the leader lock after a bootstrap, the agent checks \
+                the result in the next HA loop cycle.
+                """
+            ) { situation in
                 guard situation.ruleState.bootstrap == .awaitingPublicationInDCS,
                     case .unknown(let failure)? = situation.facts.lockAcquisition
                 else {
@@ -57,7 +90,13 @@ enum FinishingBootstrapRules {
                 }
                 return .endCycle(.lockAcquisitionOutcomeUnknown(failure), again: .milliseconds(200))
             },
-            Rule("lost", "Another member leads the cluster: our database must not accept writes beside theirs.") {
+            Rule(
+                "lost",
+                """
+                If another member acquired the leader lock during this member's bootstrap, the agent demotes the \
+                local server to prevent split-brain.
+                """
+            ) {
                 situation in
                 guard situation.ruleState.bootstrap == .awaitingPublicationInDCS,
                     case .lostTo? = situation.facts.lockAcquisition
@@ -66,14 +105,23 @@ enum FinishingBootstrapRules {
                 }
                 return .act(.startJob(.demote(.immediateWithoutLock)), because: .demotedByLosingRace)
             },
-            Rule("announce", "A primary from now on, or a standby leader.") { situation in
+            Rule(
+                "announce",
+                """
+                After bootstrapping the cluster and acquiring the leader lock, the agent sets this member's role to \
+                primary, or to standby leader in a standby cluster.
+                """
+            ) { situation in
                 let role: MemberRole = situation.isStandbyCluster ? .standbyLeader : .primary
                 guard situation.ruleState.bootstrap == .awaitingPublicationInDCS,
                     !situation.hasPerformed(.setRoleAfterBootstrap(role))
                 else { return nil }
                 return .act(.setRoleAfterBootstrap(role), because: .initializedCluster)
             },
-            Rule("done", "The cluster exists.") { situation in
+            Rule(
+                "done",
+                "If all bootstrap steps are complete, the agent logs that it has initialized a new cluster."
+            ) { situation in
                 situation.ruleState.bootstrap == .awaitingPublicationInDCS
                     ? .endCycle(.initializedCluster, again: .zero) : nil
             },

@@ -16,7 +16,7 @@ package struct ElectionReport: Sendable, Hashable, Codable {
             self.obstacle = obstacle
         }
 
-        package var text: String { "\(name) \(obstacle?.description ?? "is free to take the leader key")" }
+        package var text: String { "\(name) \(obstacle?.description ?? "is eligible for promotion")" }
     }
 
     package var me: MemberName
@@ -36,7 +36,7 @@ package struct ElectionReport: Sendable, Hashable, Codable {
 
     /// The line for the agent's log.
     package var text: String {
-        "nobody leads" + (formerLeader.map { " (it was \($0))" } ?? "") + ": "
+        "the cluster has no leader" + (formerLeader.map { " (previous leader: \($0))" } ?? "") + ": "
             + candidates.map { $0.name == me ? "\($0.text) (this member)" : $0.text }.joined(separator: "; ")
     }
 

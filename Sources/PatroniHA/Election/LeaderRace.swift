@@ -6,7 +6,11 @@ import PatroniSupport
 
 enum LeaderRace {
     static let table = RuleTable(
-        "leader-race", "No member holds the leader key, and PostgreSQL answers.",
+        "leader-race",
+        """
+        No member holds the leader lock, and the local PostgreSQL server is running. These rules are the leader \
+        election.
+        """,
         when: { $0.isLeaderLockFree && $0.runningServer != nil },
         [
             lockOutcomeRules, eligibilityRules, RaceUnderFailsafe.rules, RestoredDCSRules.electionRules,
@@ -18,7 +22,10 @@ enum LeaderRace {
     private static let lockOutcomeRules: [Rule] = [
         Rule(
             "won-clear-request",
-            "The operator's request has led to a new leader (HA-121); in maintenance mode it stays until the promotion is through (HA-392)."
+            """
+            If this member has acquired the leader lock, the agent removes the pending switchover or failover \
+            request. In maintenance mode, the request is kept until the promotion has finished (HA-121, HA-392).
+            """
         ) { situation in
             guard situation.facts.lockAcquisition == .held, situation.failoverRequest != nil,
                 !situation.hasPerformed(.clearFailoverRequest),
@@ -26,13 +33,22 @@ enum LeaderRace {
             else { return nil }
             return .act(.clearFailoverRequest, because: .failoverRequestFulfilled)
         },
-        Rule("won-as-primary", "Already a primary: nothing to promote.") { situation in
+        Rule(
+            "won-as-primary",
+            """
+            If this member has acquired the leader lock and is already a primary, it keeps running without a \
+            promotion.
+            """
+        ) { situation in
             situation.facts.lockAcquisition == .held && situation.isPrimary
                 ? .endCycle(.acquiredLockAsPrimary, again: .zero) : nil
         },
         Rule(
             "won-standby-cluster",
-            "The leader of a standby cluster stays a standby; it follows the remote from the next turn on (HA-349)."
+            """
+            If this member has acquired the leader lock of a standby cluster, it becomes the standby leader. \
+            PostgreSQL is not promoted and replicates from the remote primary (HA-349).
+            """
         ) { situation in
             guard situation.facts.lockAcquisition == .held, situation.isStandbyCluster else { return nil }
             if situation.ruleState.role != .standbyLeader {
@@ -40,13 +56,19 @@ enum LeaderRace {
             }
             return .endCycle(.becameStandbyLeaderByAcquiringLock, again: .zero)
         },
-        Rule("won", "The key is ours: become what it says (HA-103).") { situation in
+        Rule(
+            "won",
+            "If this member has acquired the leader lock, the agent promotes PostgreSQL (HA-103)."
+        ) { situation in
             situation.facts.lockAcquisition == .held
                 ? .act(.startJob(.promote), because: .promotedAfterAcquiringLock) : nil
         },
         Rule(
             "undecided-primary",
-            "The answer was lost, and no lease protects us any more: another member may have won (HA-041)."
+            """
+            If the DCS does not respond to a primary's request for the leader lock and its previous lock has \
+            expired, the agent demotes the primary, because another member might have won the election (HA-041).
+            """
         ) { situation in
             guard case .unknown? = situation.facts.lockAcquisition, situation.isPrimary, !situation.isPaused,
                 situation.remainingLease == .zero
@@ -55,17 +77,35 @@ enum LeaderRace {
             }
             return .act(.startJob(.demote(.withoutDCS)), because: .demotedDCSUnreachable)
         },
-        Rule("undecided", "The answer was lost; the next look shows whose the key is.") { situation in
+        Rule(
+            "undecided",
+            """
+            If the DCS does not respond to the request for the leader lock, the agent checks the result in the next \
+            HA loop cycle.
+            """
+        ) { situation in
             guard case .unknown(let failure)? = situation.facts.lockAcquisition else { return nil }
             return .endCycle(.lockAcquisitionOutcomeUnknown(failure), again: .milliseconds(200))
         },
-        Rule("lost-as-primary", "Another member leads now (HA-104).") { situation in
+        Rule(
+            "lost-as-primary",
+            """
+            If another member acquired the leader lock first and this member is a primary, the agent demotes it to \
+            prevent split-brain (HA-104).
+            """
+        ) { situation in
             guard case .lostTo? = situation.facts.lockAcquisition, situation.isPrimary, !situation.isPaused else {
                 return nil
             }
             return .act(.startJob(.demote(.immediateWithoutLock)), because: .demotedByLosingRace)
         },
-        Rule("lost", "Another member leads now; the next turn follows (HA-104).") { situation in
+        Rule(
+            "lost",
+            """
+            If another member acquired the leader lock first, this member follows the new leader from the next HA \
+            loop cycle (HA-104).
+            """
+        ) { situation in
             if case .lostTo? = situation.facts.lockAcquisition {
                 .endCycle(.lostRace, again: .milliseconds(100))
             } else {
@@ -80,7 +120,11 @@ enum LeaderRace {
         // ineligible member votes with its LSN, so that LSN must stop changing.
         Rule(
             "leave-the-former-leader",
-            "Its machine may have slept, and wake up for a moment: what this standby confirmed then would be in no vote (HA-102)."
+            """
+            With quorum commit, the agent disconnects from the former leader before the election. If that leader was \
+            only frozen and resumed, this standby could otherwise confirm commits that the election does not take \
+            into account (HA-102).
+            """
         ) { situation in
             guard QuorumVoterDisconnection.mustDisconnectFromFormerLeader(situation) else { return nil }
             // After disconnecting, start a new HA cycle at once to read this member's final LSN.
@@ -88,21 +132,38 @@ enum LeaderRace {
                 ? .endCycle(.disconnectingFromFormerLeader, again: .zero)
                 : .act(.disconnectUpstream, because: .disconnectingFromFormerLeader)
         },
-        Rule("backing-off", "Our own promotion was just called off; let others have their turn (HA-085).") {
+        Rule(
+            "backing-off",
+            """
+            If this member's last promotion has just failed, it stays out of the election for a short time so that \
+            another member can take over (HA-085).
+            """
+        ) {
             situation in
             guard let until = situation.ruleState.raceBackoffUntil, situation.observation.now < until,
                 !situation.isPrimary
             else { return nil }
             return .endCycle(.backingOffAfterFailedPromotion, again: until - situation.observation.now)
         },
-        Rule("paused-standby", "In maintenance mode no standby is promoted on its own (HA-088).") { situation in
+        Rule(
+            "paused-standby",
+            """
+            In maintenance mode, a replica is not promoted unless it is the candidate of an immediate switchover or \
+            manual failover (HA-088).
+            """
+        ) { situation in
             guard situation.isPaused, !situation.isPrimary,
                 situation.failoverRequest?.candidate != situation.me || situation.failoverRequest?.scheduledAt != nil
             else { return nil }
             return .endCycle(.notPromotingInMaintenanceMode)
         },
-        Rule("paused-foreign-primary", "In maintenance mode only a primary of this cluster may keep leading (HA-088).")
-        { situation in
+        Rule(
+            "paused-foreign-primary",
+            """
+            If a primary's system identifier differs from the cluster's in maintenance mode, it keeps running but \
+            does not acquire the leader lock (HA-088).
+            """
+        ) { situation in
             guard situation.isPaused, situation.isPrimary, let cluster = situation.cluster?.initialize.systemIdentifier,
                 cluster != situation.systemIdentifier
             else { return nil }
@@ -110,7 +171,10 @@ enum LeaderRace {
         },
         Rule(
             "paused-older-primary",
-            "In maintenance mode it goes on, but the key would make the past the cluster's future (HA-087)."
+            """
+            If a primary is on an outdated timeline in maintenance mode, it keeps running but does not acquire the \
+            leader lock, because another member has been promoted since (HA-087).
+            """
         ) { situation in
             guard situation.isPaused, situation.isPrimary, let (own, recorded) = timelineMismatch(situation), own != nil
             else { return nil }
@@ -118,12 +182,21 @@ enum LeaderRace {
         },
         Rule(
             "paused-replaced-primary",
-            "The standbys have given it up and one of them has led since: in maintenance mode it stands still, and doesn't get the key."
+            """
+            If a primary was replaced in a sealed failover and the cluster is in maintenance mode, the primary stays \
+            suspended and does not acquire the leader lock.
+            """
         ) { situation in
             situation.isPaused && situation.isPrimary && situation.observation.sealedFailover.isReplacedAsLeader
                 ? .endCycle(.primaryWithoutLockWhilePaused) : nil
         },
-        Rule("older-primary", "Another member led a newer timeline: this primary is the past (HA-087).") { situation in
+        Rule(
+            "older-primary",
+            """
+            If a primary without the leader lock is on an outdated timeline, the agent demotes it, because another \
+            member has been promoted since (HA-087).
+            """
+        ) { situation in
             guard situation.isPrimary, !situation.isPaused, let (own, _) = timelineMismatch(situation), own != nil
             else { return nil }
             let reason: Reason =
@@ -132,29 +205,53 @@ enum LeaderRace {
         },
         Rule(
             "not-synchronous-primary",
-            "A member that is to be a primary puts itself into /sync first: another member has been one since (HA-093)."
+            """
+            If synchronous replication is enabled and /sync does not list this primary, the agent demotes it, \
+            because another member has been the primary since (HA-093).
+            """
         ) { situation in
             guard situation.isPrimary, !situation.isPaused, situation.isMissingFromSyncKey else { return nil }
             return .act(.startJob(.demote(.immediateWithoutLock)), because: .demotedNotHealthiest)
         },
-        Rule("primary-without-watchdog", "A watchdog is required, and nothing would reset this machine (HA-091).") {
+        Rule(
+            "primary-without-watchdog",
+            """
+            If a watchdog is required but unusable on a primary without the leader lock, the agent demotes the \
+            primary (HA-091).
+            """
+        ) {
             situation in
             guard situation.isPrimary, let why = situation.watchdogProblem else { return nil }
             return .act(.startJob(.demote(.immediateWithoutLock)), because: .demotedWithoutWatchdog(why))
         },
-        Rule("running-primary", "It accepts writes already: any other leader would lose them (HA-087).") { situation in
+        Rule(
+            "running-primary",
+            """
+            If the cluster has no leader and this member is already a primary, it tries to acquire the leader lock. \
+            Promoting another member could lose its latest writes (HA-087).
+            """
+        ) { situation in
             situation.isPrimary ? .act(.acquireLeaderLock, because: .healthiestInLeaderRace) : nil
         },
-        Rule("not-allowed", "A member tagged nofailover is never promoted, whatever it knows (HA-089).") { situation in
+        Rule(
+            "not-allowed",
+            "If this member is tagged nofailover, it does not take part in the election (HA-089)."
+        ) { situation in
             situation.isEligibleForPromotion ? nil : .endCycle(.taggedNoFailover, again: .seconds(1))
         },
-        Rule("without-watchdog", "A watchdog is required, and this member has none that works (HA-091, HA-298).") {
+        Rule(
+            "without-watchdog",
+            "If a watchdog is required but unusable, this member does not take part in the election (HA-091, HA-298)."
+        ) {
             situation in
             situation.watchdogProblem.map { .endCycle(.watchdogUnusable($0), again: .seconds(1)) }
         },
         Rule(
             "log-still-grows",
-            "primary_race_backoff: the old primary has lost the key, not us, and still writes; it may come back (HA-084)."
+            """
+            If primary_race_backoff is set and this replica might still be receiving WAL, the agent delays the \
+            election by up to that time, because the primary might reacquire the leader lock (HA-084).
+            """
         ) { situation in
             let window = situation.settings.primaryRaceBackoff
             guard window > .zero, !situation.isPaused, !situation.settings.isStandbyCluster,
@@ -166,7 +263,13 @@ enum LeaderRace {
             guard left > .zero && grows || left > window - situation.settings.loopWait else { return nil }
             return .endCycle(.raceBackoff(left: left), again: min(left, .seconds(1)))
         },
-        Rule("not-synchronous", "Only synchronous standbys are known to have every acknowledged commit (HA-093).") {
+        Rule(
+            "not-synchronous",
+            """
+            If synchronous_mode is on and this member is not a synchronous standby, it is not promoted \
+            automatically, because it might lack acknowledged commits (HA-093).
+            """
+        ) {
             situation in
             // Skip this rule after a DCS restore, because the `unconfirmed-after-restore` rule applies instead.
             guard situation.isMissingFromSyncKey, situation.settings.synchronousMode == .on,

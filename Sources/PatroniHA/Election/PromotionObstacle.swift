@@ -67,35 +67,45 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
 
     package var description: String {
         switch self {
-        case .unreachable: "does not answer"
+        case .unreachable: "is not responding"
         case .taggedNoFailover: "is tagged nofailover"
         case .watchdogUnusable: "has no working watchdog"
-        case .notRunning: "has no running PostgreSQL"
+        case .notRunning: "is not running PostgreSQL"
         case .starting: "is still starting PostgreSQL"
-        case .withoutData: "has no data yet"
-        case .tooFarBehind(let lag): "is \(lag.humanReadable) behind"
+        case .withoutData: "has an empty data directory"
+        case .tooFarBehind(let lag):
+            "has a replication lag of \(lag.humanReadable), which exceeds maximum_lag_on_failover"
         case .behindOtherMember(let other, let lag): "is \(lag.humanReadable) behind \(other)"
-        case .olderTimeline(let timeline): "is on the older timeline \(timeline)"
+        case .olderTimeline(let timeline): "is on outdated timeline \(timeline)"
         case .unknownTimeline: "is on an unknown timeline"
-        case .conflictingTimeline(let timeline): "is on another timeline \(timeline) than the recorded one"
-        case .notSynchronous: "is not in the synchronous set"
-        case .tooFewVotes(let votes, let needed): "has \(votes) of \(needed) votes"
+        case .conflictingTimeline(let timeline):
+            "is on a timeline that has the same ID (\(timeline)) as the cluster's but has diverged from it"
+        case .notSynchronous: "is not a synchronous standby"
+        case .tooFewVotes(let votes, let needed):
+            "has only \(votes) of the \(needed) votes required from synchronous standbys"
         case .lowerPriority(let other, let theirs, let ours):
-            "has priority \(ours), less than \(other) with \(theirs)"
-        case .maintenanceMode: "waits: maintenance mode is on"
-        case .otherCandidateRequested(let other): "waits for \(other), whom an operator chose"
-        case .otherMemberStillPrimary(let other): "waits because \(other) is still a primary"
-        case .primaryWithoutLock: "is a primary without the leader key"
-        case .backingOffAfterFailedPromotion: "waits, its own promotion was just called off"
+            "has a lower failover priority (\(ours)) than \(other) (\(theirs))"
+        case .maintenanceMode: "is not promoted because the cluster is in maintenance mode"
+        case .otherCandidateRequested(let other): "is waiting for the requested candidate \(other)"
+        case .otherMemberStillPrimary(let other): "is waiting because \(other) is still running as a primary"
+        case .primaryWithoutLock: "is running as a primary without the leader lock"
+        case .backingOffAfterFailedPromotion: "is backing off after a failed promotion"
         case .raceBackoff(let left):
-            "has received something just now and waits \(left.wholeSeconds) s for the leader to come back"
-        case .notInFailsafeMap: "is not listed in /failsafe: if all listed members are down, set failsafe_mode=false"
+            """
+            received WAL recently and is waiting \(left.wholeSeconds) s for the leader to return \
+            (primary_race_backoff)
+            """
+        case .notInFailsafeMap:
+            "is not listed in the /failsafe key (if all listed members are down, set failsafe_mode=false)"
         case .boundByFailsafePromise(let others):
-            "waits because it lets \(others.map(\.text).joined(separator: " or ")) go on without the store"
-        case .lockOutcomeUnknown: "does not know yet whether the leader key is its own"
-        case .lostRace: "tried to take the leader key, another member was faster"
+            """
+            is waiting because \(others.map(\.text).joined(separator: " or ")) might still be the primary in \
+            failsafe mode
+            """
+        case .lockOutcomeUnknown: "requested the leader lock, but the DCS has not confirmed the result"
+        case .lostRace: "lost the race for the leader lock to another member"
         case .busyWithJob(let task): "is busy: \(task)"
-        case .notQueried: "was not asked"
+        case .notQueried: "has not been queried"
         case .other(let text): text
         }
     }

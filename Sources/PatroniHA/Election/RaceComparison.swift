@@ -8,7 +8,10 @@ enum RaceComparison {
     private static let timelineAndLagRules: [Rule] = [
         Rule(
             "older-timeline",
-            "The recorded timeline has had a leader; a second one of its number could never be told from it (HA-097)."
+            """
+            If this member's timeline is older than or different from the cluster's, the member is not promoted. Its \
+            promotion could create a second timeline with an ID that is already in use (HA-097).
+            """
         ) { situation in
             guard let (own, recorded) = LeaderRace.timelineMismatch(situation),
                 own != nil || situation.settings.checkTimeline
@@ -19,7 +22,10 @@ enum RaceComparison {
         },
         Rule(
             "too-far-behind",
-            "More than maximum_lag_on_failover is missing: losing that much is the operator's choice (HA-096, HA-119)."
+            """
+            If this member's replication lag exceeds maximum_lag_on_failover, it is not promoted automatically. An \
+            operator can accept the data loss with a manual failover (HA-096, HA-119).
+            """
         ) { situation in
             let lag = situation.ownLSN.lag(behind: situation.cluster?.status.leaderLSN ?? .zero)
             // An operator who chose this member has accepted the loss.
@@ -34,18 +40,30 @@ enum RaceComparison {
     static let peerComparisonRules: [Rule] = [
         Rule(
             "ask-the-others",
-            "Positions in the store are a loop old; only the members themselves know where they are (HA-095)."
+            """
+            Before trying to acquire the leader lock, the agent queries the other members for their current LSNs, \
+            because the values in the DCS can be up to loop_wait old (HA-095).
+            """
         ) { situation in
             situation.facts.peers == nil && !situation.otherMembers.isEmpty ? .fetch(.statusOfPeers) : nil
         },
-        Rule("primary-alive", "It lost the key but goes on writing; promoting now would fork history (HA-098).") {
+        Rule(
+            "primary-alive",
+            """
+            If another member is still running as a primary without the leader lock, this member is not promoted, to \
+            prevent split-brain (HA-098).
+            """
+        ) {
             situation in
             competingPeers(situation).first { $0.response?.isInRecovery == false }
                 .map { .endCycle(.primaryStillAlive($0.name), again: .seconds(1)) }
         },
         Rule(
             "peer-is-ahead",
-            "A reachable member has more; it will take the key when its turn comes (HA-099). While both go on receiving that may be never, so after a loop maximum_lag_on_failover decides."
+            """
+            If a reachable, eligible member has more WAL, this member lets it win the election. If both are still \
+            receiving WAL after loop_wait, a difference of up to maximum_lag_on_failover is ignored (HA-099).
+            """
         ) { situation in
             competingPeers(situation).first {
                 isPeerAhead($0, situation) && !isFormerSyncLeader($0, situation) && canJoinRace($0, situation)
@@ -54,7 +72,10 @@ enum RaceComparison {
         },
         Rule(
             "peer-has-priority",
-            "Equally far, and the operator prefers the other one; the former leader's wish counts for nothing (HA-100, HA-405)."
+            """
+            If another member has the same LSN and a higher failover_priority, this member lets it win the election. \
+            The priority of the former leader is ignored (HA-100, HA-405).
+            """
         ) { situation in
             let ours = situation.observation.tags.failoverPriority
             let former = usesSynchronousReplication(situation) ? situation.cluster?.sync.leader : lastLeader(situation)
@@ -74,11 +95,20 @@ enum RaceComparison {
     private static let quorumAndLockAcquisitionRules: [Rule] = [
         Rule(
             "too-few-votes",
-            "With quorum commit, only enough voters that are not ahead prove that no commit is missing (HA-102)."
+            """
+            With quorum commit, this member is not promoted until enough synchronous standbys respond and are not \
+            ahead of it. Otherwise it might lack acknowledged commits (HA-102).
+            """
         ) { situation in
             waitDecisionIfTooFewVotes(situation)
         },
-        Rule("healthiest", "No member that answers is ahead of this one (HA-103).") { _ in
+        Rule(
+            "healthiest",
+            """
+            If the cluster has no leader and no reachable member is a better candidate, this member tries to acquire \
+            the leader lock (HA-103).
+            """
+        ) { _ in
             .act(.acquireLeaderLock, because: .healthiestInLeaderRace)
         },
     ]

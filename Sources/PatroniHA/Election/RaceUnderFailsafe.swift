@@ -7,14 +7,22 @@ enum RaceUnderFailsafe {
     static let rules: [Rule] = [
         Rule(
             "not-in-failsafe-map",
-            "A primary without the store would go on without asking this member, so not even a manual failover promotes it (HA-092)."
+            """
+            If failsafe mode is enabled and /failsafe does not list this member, it is not promoted, even by a \
+            manual failover. A primary could still be running in failsafe mode without this member's consent \
+            (HA-092).
+            """
         ) { situation in
             situation.promotionEligibility.isMissingFromFailsafeKey(situation.me)
                 ? .endCycle(.notInFailsafeMap, again: .seconds(1)) : nil
         },
         Rule(
             "promised-to-this-name",
-            "A member allows a primary of this name to continue, but this agent never asked: it might run on a clone."
+            """
+            If another member reports that a primary with this member's name is running in failsafe mode, and this \
+            agent has never held the leader lock, the agent waits. This node might be a clone of that primary's \
+            node.
+            """
         ) { situation in
             guard situation.ruleState.hasHeldLease != true,
                 situation.facts.peers?.contains(where: { $0.response?.failsafePromiseRecipient == situation.me })
@@ -24,7 +32,10 @@ enum RaceUnderFailsafe {
         },
         Rule(
             "may-have-promised",
-            "An agent that has just started may have given a promise to a primary that it can't see now; that ends within a ttl."
+            """
+            If the agent has just started in failsafe mode and another member might be a primary, the agent waits up \
+            to ttl. Before its restart, it might have promised that primary not to take over.
+            """
         ) { situation in
             guard situation.settings.isFailsafeModeEnabled, let started = situation.observation.failsafe.startedAt,
                 situation.hasElapsed(lessThan: situation.settings.ttl, since: started),

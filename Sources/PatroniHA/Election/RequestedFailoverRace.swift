@@ -8,7 +8,10 @@ enum RequestedFailoverRace {
     static let rules: [Rule] = [
         Rule(
             "candidate-needs-votes",
-            "With quorum commit a switchover may not lose anything, even if the old leader died on the way (HA-102); a manual failover may (HA-196)."
+            """
+            With quorum commit, the candidate of a switchover waits until enough synchronous standbys confirm that \
+            it has every acknowledged commit. A manual failover skips this check (HA-102, HA-196).
+            """
         ) { situation in
             guard isRequestDue(situation), situation.failoverRequest?.candidate == situation.me,
                 situation.failoverRequest?.isSwitchover == true,
@@ -19,7 +22,10 @@ enum RequestedFailoverRace {
         },
         Rule(
             "candidate-is-behind",
-            "The leader died before it looked at its candidate: a switchover may not fork history, a manual failover may (HA-097)."
+            """
+            If the candidate of a switchover is on an outdated timeline, it is not promoted. This can happen if the \
+            leader failed before it checked the candidate. A manual failover skips this check (HA-097).
+            """
         ) { situation in
             guard isRequestDue(situation), situation.failoverRequest?.candidate == situation.me,
                 situation.failoverRequest?.isSwitchover == true,
@@ -29,14 +35,20 @@ enum RequestedFailoverRace {
         },
         Rule(
             "we-are-the-candidate",
-            "The operator chose this member; lag and timelines were looked at when the old leader let go (HA-115)."
+            """
+            If this member is the candidate of a switchover or manual failover, it tries to acquire the leader lock \
+            without comparing its LSN with the other members (HA-115).
+            """
         ) { situation in
             guard isRequestDue(situation), situation.failoverRequest?.candidate == situation.me else { return nil }
             return .act(.acquireLeaderLock, because: .healthiestInLeaderRace)
         },
         Rule(
             "yield-to-the-candidate",
-            "The operator chose another member, and it is able (HA-116); if not, all others race (HA-117)."
+            """
+            If another member is the requested candidate and can be promoted, this member waits up to ttl for it to \
+            acquire the leader lock. Otherwise a normal election takes place (HA-116, HA-117).
+            """
         ) { situation in
             guard isRequestDue(situation), let candidate = situation.failoverRequest?.candidate,
                 isStillWaitingForCandidate(situation),
@@ -46,7 +58,10 @@ enum RequestedFailoverRace {
         },
         Rule(
             "former-leader-waits",
-            "A leader that was told to let go takes the key back only if no other member can (HA-118)."
+            """
+            If this member has stepped down for a switchover and another member can be promoted, the agent waits up \
+            to ttl before it tries to reacquire the leader lock (HA-118).
+            """
         ) {
             situation in
             guard isRequestDue(situation), situation.failoverRequest?.leader == situation.me,

@@ -15,10 +15,20 @@ import PatroniClusterModel
 enum UnsupervisedPromotionRules {
     static let table = RuleTable(
         "inherited-promotion",
-        "A promotion request is pending, or this agent has just begun and the one before it held the leader key.",
+        """
+        PostgreSQL has a pending promotion request, or the agent has just started and the previous agent process \
+        held the leader lock.
+        """,
         when: { $0.ruleState.mayHavePromotionRequestFromPreviousAgent == true || hasUnsupervisedPromotionRequest($0) },
         [
-            Rule("stop", "A standby may have an order to promote that this agent knows nothing of: stop it first.") {
+            Rule(
+                "stop",
+                """
+                If a replica might have a promotion request that no agent is supervising, the agent restarts \
+                PostgreSQL to discard the request. Otherwise the replica could become a primary without the leader \
+                lock.
+                """
+            ) {
                 situation in
                 guard situation.job == nil, situation.runningServer?.isPrimary == false else { return nil }
                 return .act(.startJob(.demote(.withoutDCS)), because: .restartingToDiscardPromotionRequest)

@@ -17,7 +17,7 @@ package struct Situation: Sendable {
 /// rule matches.
 package struct Rule: Sendable {
     package let name: String
-    /// Explains in one sentence why the rule exists. It is included in the generated documentation.
+    /// States the condition and what the agent does. `docs/rules.md` and `patronictl why` show it without context.
     package let explanation: String
     let decide: @Sendable (Situation) -> Decision?
 
@@ -31,7 +31,7 @@ package struct Rule: Sendable {
 /// An ordered list of rules for one kind of situation.
 package struct RuleTable: Sendable {
     package let name: String
-    /// Describes in one sentence when this table applies.
+    /// Describes when this table applies.
     package let explanation: String
     let applies: @Sendable (Situation) -> Bool
     package let rules: [Rule]

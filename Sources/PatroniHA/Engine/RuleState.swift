@@ -278,9 +278,9 @@ extension RuleState {
         let failureRecord = failure.map { FailedAttempt(reason: $0, at: now) }
         switch job {
         case .bootstrap:
-            bootstrap = outcome == .succeeded ? .awaitingPublicationInDCS : .failed(failure ?? "it was called off")
+            bootstrap = outcome == .succeeded ? .awaitingPublicationInDCS : .failed(failure ?? "the job was cancelled")
         case .bootstrapStandbyLeader:
-            bootstrap = outcome == .succeeded ? .awaitingPublicationInDCS : .failed(failure ?? "it was called off")
+            bootstrap = outcome == .succeeded ? .awaitingPublicationInDCS : .failed(failure ?? "the job was cancelled")
             divergence = .none
             if outcome == .succeeded { role = .standbyLeader }
         case .clone, .reinitialize, .reinitializeFromLeader:

@@ -146,6 +146,6 @@ extension DuplicateAgentDetector.OtherAgent {
     package func conflictMessage(for me: MemberName) -> String {
         let other = instance.map { "instance \($0.id)" } ?? "Patroni or an older version"
         return "another agent (\(other)) is using the member name \"\(me)\". "
-            + "If a host was cloned, stop patroni on the clone or give it a different name"
+            + "HINT: If a node was cloned, stop patroni on the clone or give it a different member name."
     }
 }

@@ -5,28 +5,60 @@ import PatroniClusterModel
 
 enum DuplicateMemberRules {
     static let table = RuleTable(
-        "duplicate-member", "Another agent uses this member's name, or holds the leader lock under it.",
+        "duplicate-member",
+        "Another agent is using this member's name, or holds the leader lock under that name.",
         when: { $0.observation.nameConflict != nil },
         [
-            Rule("exit", "The other agent is running and is the original, so this one stops PostgreSQL and exits.") {
+            Rule(
+                "exit",
+                """
+                If the original agent with this member name is still running, the duplicate agent stops PostgreSQL \
+                and exits.
+                """
+            ) {
                 situation in
                 situation.observation.nameConflict == .originalAgentIsRunning ? .exitAgent(.memberNameIsTaken) : nil
             },
-            Rule("job", "Without a lease no job can start a primary, so a running job may finish.") { situation in
+            Rule(
+                "job",
+                """
+                If another agent is using this member's name, a job that is already running is allowed to finish. \
+                The job cannot start a primary without the leader lock.
+                """
+            ) { situation in
                 situation.job.map { .endCycle(.jobInProgress($0), again: .seconds(1)) }
             },
-            Rule("stop-primary", "The holder of the lock might accept writes, so this server must not.") { situation in
+            Rule(
+                "stop-primary",
+                """
+                If another agent holds the leader lock under this member's name, the agent demotes the local primary \
+                to prevent split-brain.
+                """
+            ) { situation in
                 guard situation.mayBeWritable, !situation.isPaused else { return nil }
                 return .act(.startJob(.demote(.immediateWithoutLock)), because: .lockHeldByOtherAgent)
             },
-            Rule("start-read-only", "After a reboot the lock expires, and a running replica can win the election.") {
+            Rule(
+                "start-read-only",
+                """
+                If PostgreSQL is stopped and another agent acquired the leader lock under this member's name, for \
+                example before a reboot, the agent starts PostgreSQL read-only. The member can then take part in the \
+                election when the lock expires.
+                """
+            ) {
                 situation in
                 guard situation.server == .stopped, situation.controlData != nil, !situation.isPaused,
                     situation.ruleState.startFailure.flatMap(situation.remainingBackoff) == nil
                 else { return nil }
                 return .act(.startJob(.start(.standby(.nobody))), because: .lockHeldByOtherAgent)
             },
-            Rule("wait", "The lock is not renewed here: it expires unless its holder is running.") { _ in
+            Rule(
+                "wait",
+                """
+                If another agent acquired the leader lock under this member's name, this agent waits and does not \
+                renew the lock. The lock expires unless the other agent is still running.
+                """
+            ) { _ in
                 .endCycle(.lockHeldByOtherAgent, again: .seconds(1))
             },
         ])

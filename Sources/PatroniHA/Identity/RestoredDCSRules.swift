@@ -6,12 +6,19 @@ import PatroniSupport
 
 enum RestoredDCSRules {
     static let table = RuleTable(
-        "restored-dcs", "The DCS has lost changes that this member has seen, and no leader has rewritten the keys.",
+        "restored-dcs",
+        """
+        The DCS has lost recent changes, for example because it was restored from a backup, and no leader has \
+        rewritten the keys yet.
+        """,
         when: { $0.observation.dcsRollback != nil && $0.cluster != nil && $0.job?.isDemotion != true },
         [
             Rule(
                 "reclaim",
-                "No other member is promoted while this leader's lease is valid, so the restored lock is out of date."
+                """
+                If the DCS has lost the leader lock that this member held, the agent reclaims the lock. No other \
+                member can have been promoted while the lock was valid.
+                """
             ) { situation in
                 guard !situation.holdsLeaderLock, situation.facts.lockAcquisition == nil,
                     situation.remainingLease > .zero || situation.isPrimary,
@@ -21,7 +28,13 @@ enum RestoredDCSRules {
                 else { return nil }
                 return .act(.reclaimLockAfterDCSRestore, because: .reclaimingLockAfterDCSRestore)
             },
-            Rule("repair", "The restored /sync can list replicas that lack acknowledged commits.") { situation in
+            Rule(
+                "repair",
+                """
+                If the DCS has lost recent changes, the leader rewrites the cluster's keys, because the restored \
+                /sync key might list replicas that lack acknowledged commits.
+                """
+            ) { situation in
                 let leads =
                     situation.facts.lockRenewal == .held && situation.ruleState.hasLockWithoutProofOfElection != true
                 guard leads || situation.facts.lockAcquisition == .held,
@@ -29,7 +42,13 @@ enum RestoredDCSRules {
                 else { return nil }
                 return .act(.rewriteKeysAfterDCSRestore, because: .rewritingKeysAfterDCSRestore)
             },
-            Rule("read-again", "This cycle's view is out of date, and a promotion must wait for the repair.") {
+            Rule(
+                "read-again",
+                """
+                After reclaiming the leader lock or rewriting the keys of a restored DCS, the agent reads the DCS \
+                again so that it does not promote on outdated information.
+                """
+            ) {
                 situation in
                 let mightPromote =
                     situation.hasPerformed(.rewriteKeysAfterDCSRestore) && !situation.isPrimary && situation.job == nil
@@ -43,7 +62,10 @@ enum RestoredDCSRules {
     static let electionRules: [Rule] = [
         Rule(
             "empty-dcs",
-            "No leader has written to this DCS yet, so a replica waits one ttl for a primary that has a lease from the former one."
+            """
+            If no leader has written to this DCS yet, a replica waits for ttl seconds before the election. A running \
+            primary might still hold a valid leader lock from the previous DCS.
+            """
         ) { situation in
             guard situation.observation.dcsRollback == nil, situation.cluster?.configuration == nil,
                 situation.ruleState.ownTimeline == nil,
@@ -57,13 +79,22 @@ enum RestoredDCSRules {
             )
         },
         ruleAfterRollback(
-            "ask-after-restore", "After a restore of the DCS, only the members know which of them is current."
+            "ask-after-restore",
+            """
+            If the DCS was restored, the agent queries the other members before the election, because the state in \
+            the DCS is out of date.
+            """
         ) {
             now, _ in
             now.facts.peers == nil && !now.otherMembers.isEmpty ? .fetch(.statusOfPeers) : nil
         },
-        ruleAfterRollback("former-lease", "The leader from before the restore accepts writes until its lease expires.")
-        {
+        ruleAfterRollback(
+            "former-lease",
+            """
+            If the DCS was restored and the previous leader might still be a primary, the agent postpones the \
+            election until that leader's lock has expired.
+            """
+        ) {
             now, rollback in
             guard let leader = rollback.leaderBeforeRollback, leader != now.me, let end = rollback.formerLeaderLeaseEnd,
                 now.observation.now < end,
@@ -72,14 +103,26 @@ enum RestoredDCSRules {
             return .endCycle(
                 .waitingForOldLeaseAfterDCSRestore(leader, left: end - now.observation.now), again: .seconds(1))
         },
-        ruleAfterRollback("former-timeline", "The history recorded a newer timeline before the restore.") {
+        ruleAfterRollback(
+            "former-timeline",
+            """
+            If the DCS was restored and this member is on an older timeline than the one recorded before the \
+            restore, the member is not promoted.
+            """
+        ) {
             now, rollback in
             guard !now.isStandbyCluster, let recorded = rollback.historyTimelineBeforeRollback, let own = now.timeline,
                 own < recorded
             else { return nil }
             return .endCycle(.olderTimeline(own: own, recorded: recorded), again: .seconds(1))
         },
-        ruleAfterRollback("ahead-after-restore", "Every member that is ahead counts, whether or not /sync lists it.") {
+        ruleAfterRollback(
+            "ahead-after-restore",
+            """
+            If the DCS was restored and another member is a primary, or is eligible and has more WAL, this member is \
+            not promoted. This applies even if /sync does not list the other member.
+            """
+        ) {
             now, _ in
             let better = now.facts.peers?.first { peer in
                 isPeerAhead(peer, now)
@@ -90,7 +133,11 @@ enum RestoredDCSRules {
         },
         ruleAfterRollback(
             "unconfirmed-after-restore",
-            "Enough members of the last /sync that this member saw must respond and not be ahead of it."
+            """
+            If the DCS was restored and synchronous replication is enabled, this member is not promoted until enough \
+            members from the last known /sync key respond and are not ahead of it. Otherwise it might lack \
+            acknowledged commits.
+            """
         ) { now, rollback in
             guard now.settings.isSynchronous, let cluster = now.cluster else { return nil }
             // Check the current `/sync` as well, because a leader might have written it after the restore. Skip that

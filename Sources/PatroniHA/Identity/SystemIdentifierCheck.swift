@@ -4,32 +4,51 @@ import PatroniClusterModel
 
 enum SystemIdentifierCheck {
     static let table = RuleTable(
-        "identity", "There is a database, and the cluster has an identity or none.",
+        "identity",
+        "The data directory has a system identifier, which the agent compares with the cluster's initialize key.",
         when: { $0.systemIdentifier != nil && $0.ruleState.bootstrap == .inactive },
         [
             Rule(
                 "foreign-paused-leader",
-                "In maintenance mode the data may be exchanged, but not led under the old name (HA-173)."
+                """
+                If the leader's system identifier differs from the cluster's in maintenance mode, the agent releases \
+                the leader lock (HA-173).
+                """
             ) { situation in
                 guard mismatch(situation) != nil, situation.isPaused, situation.holdsLeaderLock else { return nil }
                 return situation.hasPerformed(.releaseLeaderLock)
                     ? .endCycle(.releasedLockOnSystemIdentifierMismatch)
                     : .act(.releaseLeaderLock, because: .releasedLockOnSystemIdentifierMismatch)
             },
-            Rule("foreign-paused", "In maintenance mode a mismatch is only told.") { situation in
+            Rule(
+                "foreign-paused",
+                """
+                If the local system identifier differs from the cluster's in maintenance mode and PostgreSQL is \
+                stopped, the agent only logs the mismatch.
+                """
+            ) { situation in
                 guard let (own, cluster) = mismatch(situation), situation.isPaused, situation.server == .stopped else {
                     return nil
                 }
                 return .endCycle(.systemIdentifierChangedWhilePaused(own: own, cluster: cluster))
             },
-            Rule("foreign", "Replicating between different databases would destroy one of them (HA-030).") {
+            Rule(
+                "foreign",
+                """
+                If the local system identifier differs from the cluster's, the agent exits, because the data \
+                directory belongs to a different cluster (HA-030).
+                """
+            ) {
                 situation in
                 guard let (own, cluster) = mismatch(situation), !situation.isPaused else { return nil }
                 return .exitAgent(.foreignSystemIdentifier(own: own, cluster: cluster))
             },
             Rule(
                 "replica-without-cluster",
-                "A replica can't tell what cluster this is to be; starting one from it may lose data (HA-031)."
+                """
+                If the DCS has no initialize key and PostgreSQL is already running as a replica, the agent exits and \
+                leaves PostgreSQL running. Initializing the cluster from a replica could cause data loss (HA-031).
+                """
             ) { situation in
                 guard situation.isLeaderLockFree, !situation.isPaused, situation.cluster?.initialize == .absent,
                     situation.runningServer?.standby != nil,
@@ -41,7 +60,13 @@ enum SystemIdentifierCheck {
                 else { return nil }
                 return .exitLeavingPostgresUntouched(.replicaWithoutInitializeKey)
             },
-            Rule("name-the-cluster", "A database without a cluster becomes the cluster's first (HA-031).") {
+            Rule(
+                "name-the-cluster",
+                """
+                If the DCS has no initialize key and no leader, the agent writes the system identifier of the \
+                existing data directory to the initialize key (HA-031).
+                """
+            ) {
                 situation in
                 guard situation.isLeaderLockFree, !situation.isPaused, situation.cluster?.initialize == .absent,
                     let own = situation.systemIdentifier,

@@ -5,22 +5,38 @@ import PatroniClusterModel
 
 enum DCSOutageRules {
     static let table = RuleTable(
-        "store-silent", "The store could not be read this turn.", when: { $0.cluster == nil },
+        "store-silent",
+        "The agent could not read the DCS in this HA loop cycle.", when: { $0.cluster == nil },
         [
             Rule(
                 "paused",
-                "In maintenance mode no primary is stopped, store or no store (HA-416); only a promotion still needs its lease."
+                """
+                If the DCS is unreachable in maintenance mode, the agent does not demote the primary. Only an \
+                unfinished promotion still requires a valid leader lock (HA-416).
+                """
             ) { situation in
                 guard situation.isPaused, !situation.hasUnfinishedPromotion,
                     case .unreachable(let failure) = situation.observation.dcs
                 else { return nil }
                 return .endCycle(.dcsUnreachable(failure))
             },
-            Rule("already-demoting", "The stop is under way; a second one would not be faster.") { situation in
+            Rule(
+                "already-demoting",
+                """
+                If the DCS is unreachable and a demotion is already in progress, the agent waits for the demotion to \
+                finish.
+                """
+            ) { situation in
                 guard case .demote = situation.job, let job = situation.job else { return nil }
                 return .endCycle(.jobInProgress(job))
             },
-            Rule("lease-valid", "No other member can have become leader yet: keep the writes running and try again.") {
+            Rule(
+                "lease-valid",
+                """
+                If the DCS is unreachable but the leader lock has not expired, the primary keeps accepting writes \
+                and the agent retries. No other member can have become the leader yet.
+                """
+            ) {
                 situation in
                 guard risksSplitBrain(situation), situation.remainingLease > situation.shutdownMarginBeforeLeaseExpiry,
                     case .unreachable(let failure) = situation.observation.dcs
@@ -29,18 +45,33 @@ enum DCSOutageRules {
                     .dcsUnreachableLeaseValid(left: situation.remainingLease, failure),
                     again: min(.seconds(1), situation.remainingLease - situation.shutdownMarginBeforeLeaseExpiry))
             },
-            Rule("free-the-hands", "What runs must not delay the stop of the primary.") { situation in
+            Rule(
+                "free-the-hands",
+                """
+                If the DCS is unreachable and the leader lock is about to expire, the agent cancels the running job \
+                so that the job cannot delay the demotion.
+                """
+            ) { situation in
                 guard risksSplitBrain(situation), situation.job != nil else { return nil }
                 return .act(.cancelJob, because: .demotedDCSUnreachable)
             },
-            Rule("lease-ends", "From here on another member may take over: stop accepting writes (HA-041).") {
+            Rule(
+                "lease-ends",
+                """
+                If the DCS is unreachable and the leader lock is about to expire, the agent demotes the primary, \
+                because another member can take over once the lock has expired (HA-041).
+                """
+            ) {
                 situation in
                 risksSplitBrain(situation)
                     ? .act(.startJob(.demote(.withoutDCS)), because: .demotedDCSUnreachable) : nil
             },
             Rule(
                 "demoted",
-                "A demoted primary still serves readers while the members wait for the store (HA-140), and so does a server that an agent finds stopped when it begins."
+                """
+                If the DCS is unreachable and PostgreSQL was stopped by a demotion, or before the agent started, the \
+                agent starts PostgreSQL read-only so that it can serve reads (HA-140).
+                """
             ) { situation in
                 guard situation.server == .stopped,
                     situation.ruleState.role == .demoted || wasPostgresStoppedAtAgentStart(situation),
@@ -50,7 +81,13 @@ enum DCSOutageRules {
                 else { return nil }
                 return .act(.startJob(.start(.standby(.nobody))), because: .startingReadOnlyWithoutDCS)
             },
-            Rule("wait", "Without the store a standby stays what it is (HA-042).") { situation in
+            Rule(
+                "wait",
+                """
+                If the DCS is unreachable and this member is not a primary, the agent changes nothing and retries \
+                (HA-042).
+                """
+            ) { situation in
                 guard case .unreachable(let failure) = situation.observation.dcs else { return nil }
                 return .endCycle(
                     .dcsUnreachable(failure), again: situation.hasPerformed(.cancelJob) ? .zero : .seconds(1))

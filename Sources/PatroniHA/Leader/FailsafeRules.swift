@@ -26,9 +26,20 @@ import PatroniSupport
 /// requesting consent. If any member refuses, the lease expires and the primary shuts down.
 enum FailsafeRules {
     static let table = RuleTable(
-        "failsafe", "The store said nothing about our leader key, and failsafe mode is on.", when: applies,
+        "failsafe",
+        """
+        Failsafe mode is enabled, this member is or is about to become the primary, and the DCS has not confirmed \
+        its leader lock.
+        """,
+        when: applies,
         [
-            Rule("accepted", "All members agree and have promised not to take over: the writes go on (HA-040).") {
+            Rule(
+                "accepted",
+                """
+                If the DCS is unreachable but all members have agreed not to take over, the primary keeps accepting \
+                writes in failsafe mode (HA-040).
+                """
+            ) {
                 situation in
                 guard let responses = situation.facts.failsafeResponses, responses.haveAllAccepted,
                     situation.remainingLease > situation.shutdownMarginBeforeLeaseExpiry
@@ -39,7 +50,13 @@ enum FailsafeRules {
                     .continuingInFailsafe,
                     again: min(.seconds(1), situation.remainingLease - situation.shutdownMarginBeforeLeaseExpiry))
             },
-            Rule("ask", "Long before the lease ends, so that there is time to ask again (HA-213).") { situation in
+            Rule(
+                "ask",
+                """
+                If the DCS is unreachable, the leader sends a failsafe request to all other members. It does so well \
+                before the leader lock expires, to leave time for a retry (HA-213).
+                """
+            ) { situation in
                 guard situation.facts.failsafeResponses == nil,
                     let circle = situation.observation.failsafe.peersThatMustConsent,
                     situation.remainingLease > situation.shutdownMarginBeforeLeaseExpiry
@@ -48,7 +65,10 @@ enum FailsafeRules {
             },
             Rule(
                 "not-yet",
-                "A member has not agreed (HA-408); the lease is still good, so look at the store and ask again."
+                """
+                If a member has not accepted the failsafe request and the leader lock is still valid, the primary \
+                keeps running. The agent retries both the DCS and the request (HA-408).
+                """
             ) { situation in
                 guard let responses = situation.facts.failsafeResponses,
                     situation.remainingLease > situation.shutdownMarginBeforeLeaseExpiry

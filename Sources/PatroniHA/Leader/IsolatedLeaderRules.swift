@@ -4,12 +4,19 @@ import PatroniClusterModel
 
 enum IsolatedLeaderRules {
     static let table = RuleTable(
-        "unheard-leader", "We hold the key and have renewed it, and standbys may take over before it ends.",
+        "unheard-leader",
+        """
+        This member has renewed the leader lock, but a replica can take over in a sealed failover before the lock \
+        expires.
+        """,
         when: { $0.holdsLeaderLock && $0.facts.lockRenewal == .held && $0.job == nil && !$0.isPaused },
         [
             Rule(
                 "replaced",
-                "Another member has taken over in the list, which counts; the leader key follows where a store can't change both at once."
+                """
+                If another member has replaced this leader in the /sync or /successors key in a sealed failover, the \
+                agent demotes the primary and releases the leader lock.
+                """
             ) { situation in
                 memberThatReplacedThisLeader(situation).map {
                     .act(.startJob(.demote(.immediate)), because: .demotingBecauseReplaced(by: $0))
@@ -17,7 +24,11 @@ enum IsolatedLeaderRules {
             },
             Rule(
                 "give-way",
-                "No standby answers, and so many live that they can lead without this primary: no commit gets through, so they shall."
+                """
+                If no member can reach the primary and enough synchronous standbys report this to take over, the \
+                agent demotes the primary and releases the leader lock. The isolated primary cannot complete any \
+                commits.
+                """
             ) { situation in
                 guard situation.settings.isSynchronous, isIsolated(situation), let cluster = situation.cluster,
                     cluster.sealedFailoverObstacle(situation.settings) == nil
@@ -32,7 +43,11 @@ enum IsolatedLeaderRules {
             },
             Rule(
                 "give-way-without-sync",
-                "No member reaches this primary, so clients hardly do; and one may lead that lacks no more than maximum_lag_on_failover."
+                """
+                With asynchronous replication, if all other members report the primary as unreachable and an \
+                eligible replica is within maximum_lag_on_failover, the agent demotes the primary and releases the \
+                leader lock.
+                """
             ) { situation in
                 guard situation.settings.takeoverListKey == .successors, situation.isPrimary, isIsolated(situation),
                     let cluster = situation.cluster

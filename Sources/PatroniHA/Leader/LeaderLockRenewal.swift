@@ -4,11 +4,17 @@ import PatroniClusterModel
 
 enum LeaderLockRenewal {
     static let table = RuleTable(
-        "keeping-the-leader-key", "The store says that this member holds the leader key.",
+        "keeping-the-leader-key",
+        "The DCS shows this member as the holder of the leader lock.",
         when: { $0.holdsLeaderLock && !isReleasingLock($0) },
         [
-            Rule("just-let-go", "What we have just given away may still look like ours in an old picture of the store.")
-            {
+            Rule(
+                "just-let-go",
+                """
+                If this member has just released the leader lock but a stale DCS read still shows it as the leader, \
+                the agent waits and does not renew the lock.
+                """
+            ) {
                 situation in
                 guard situation.facts.lockRenewal == nil, situation.ruleState.role == .demoted,
                     situation.remainingLease == .zero, situation.job == nil,
@@ -17,11 +23,21 @@ enum LeaderLockRenewal {
                 else { return nil }
                 return .endCycle(.waitingForNewLeaderAfterDemotion, again: .milliseconds(200))
             },
-            Rule("renew", "Whatever else happens this turn, it happens under a fresh lease.") { situation in
+            Rule(
+                "renew",
+                """
+                If this member holds the leader lock, the agent renews the lock before it does anything else in the \
+                HA loop cycle.
+                """
+            ) { situation in
                 situation.facts.lockRenewal == nil ? .act(.renewLeaderLock, because: .leading) : nil
             },
             Rule(
-                "silent-but-valid", "A lost answer is not a lost key; until the lease ends no other member can have it."
+                "silent-but-valid",
+                """
+                If the DCS does not respond to a renewal but the leader lock has not expired, the agent retries. No \
+                other member can acquire the lock before it expires.
+                """
             ) {
                 situation in
                 guard case .unknown(let failure)? = situation.facts.lockRenewal,
@@ -34,18 +50,33 @@ enum LeaderLockRenewal {
             },
             Rule(
                 "cancel-promotion",
-                "The key was lost before PostgreSQL was told to promote: nothing has happened yet (HA-162)."
+                """
+                If the leader lock could not be renewed and PostgreSQL has not received the promotion request yet, \
+                the agent cancels the promotion (HA-162).
+                """
             ) { situation in
                 guard hasRenewalFailed(situation), situation.job == .promote,
                     situation.observation.job?.isIrreversible == false
                 else { return nil }
                 return .act(.cancelJob, because: .lockLostBeforePromotion)
             },
-            Rule("paused", "In maintenance mode a primary is never stopped (HA-348).") { situation in
+            Rule(
+                "paused",
+                """
+                If the leader lock could not be renewed in maintenance mode, the agent leaves the primary running \
+                (HA-348).
+                """
+            ) { situation in
                 guard hasRenewalFailed(situation), situation.isPaused, situation.mayBeWritable else { return nil }
                 return .endCycle(.stayingPrimaryAfterFailedRenewalWhilePaused)
             },
-            Rule("cancel-job", "What runs must not delay the stop of a primary that has lost the key.") { situation in
+            Rule(
+                "cancel-job",
+                """
+                If the leader lock could not be renewed, the agent cancels the running job so that the job cannot \
+                delay the demotion.
+                """
+            ) { situation in
                 guard hasRenewalFailed(situation), let job = situation.job, !job.isDemotion,
                     situation.mayBeWritable || situation.isJobCreatingPrimary
                 else {
@@ -53,7 +84,13 @@ enum LeaderLockRenewal {
                 }
                 return .act(.cancelJob, because: .lockLostDuringJob(job))
             },
-            Rule("lost-while-starting", "A primary that is still starting must not come up without the key (HA-149).") {
+            Rule(
+                "lost-while-starting",
+                """
+                If the leader lock could not be renewed while the primary is starting, the agent stops PostgreSQL \
+                before it accepts writes (HA-149).
+                """
+            ) {
                 situation in
                 guard hasRenewalFailed(situation), situation.job == nil, situation.server == .starting,
                     situation.mayBeWritable
@@ -64,26 +101,47 @@ enum LeaderLockRenewal {
             },
             Rule(
                 "gone",
-                "No member holds it: whether it may be ours again is for the race to say, which looks whether another member has led since."
+                """
+                If the leader lock has disappeared and no other member holds it, the primary enters the election at \
+                once. The election checks whether another member has been the leader in the meantime.
+                """
             ) { situation in
                 guard case .lostTo(nil)? = situation.facts.lockRenewal, situation.job == nil, situation.isPrimary else {
                     return nil
                 }
                 return .endCycle(.leaderKeyGone, again: .milliseconds(50))
             },
-            Rule("demote", "Another member leads, or may from now on: two primaries are worse than none (HA-044).") {
+            Rule(
+                "demote",
+                """
+                If the leader lock could not be renewed, the agent demotes the primary to prevent split-brain \
+                (HA-044).
+                """
+            ) {
                 situation in
                 guard hasRenewalFailed(situation), situation.job == nil, situation.mayBeWritable else { return nil }
                 return .act(
                     .startJob(.demote(demotionModeAfterFailedRenewal(situation))),
                     because: .demotedAfterFailedLockRenewal)
             },
-            Rule("look-again", "What a task that was called off has left behind shows only at the next look.") {
+            Rule(
+                "look-again",
+                """
+                After cancelling a job because the leader lock could not be renewed, the agent starts a new HA loop \
+                cycle to check the state of PostgreSQL.
+                """
+            ) {
                 situation in
                 hasRenewalFailed(situation) && situation.hasPerformed(.cancelJob)
                     ? .endCycle(.notPromotingAfterFailedLockRenewal, again: .zero) : nil
             },
-            Rule("do-not-promote", "Without the key there is nothing to promote for (HA-044).") { situation in
+            Rule(
+                "do-not-promote",
+                """
+                If the leader lock could not be renewed and PostgreSQL is not a primary, the agent does not promote \
+                it (HA-044).
+                """
+            ) { situation in
                 guard hasRenewalFailed(situation), situation.job?.isDemotion != true else { return nil }
                 return .endCycle(.notPromotingAfterFailedLockRenewal, again: .seconds(1))
             },

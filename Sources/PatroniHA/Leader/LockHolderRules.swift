@@ -5,51 +5,82 @@ import PatroniSupport
 
 enum LockHolderRules {
     static let table = RuleTable(
-        "holding-the-lock", "We hold the key, and PostgreSQL answers.",
+        "holding-the-lock",
+        "This member holds the leader lock, and PostgreSQL is running.",
         when: {
             !$0.isStandbyCluster && $0.holdsLeaderLock && $0.runningServer != nil && $0.facts.lockRenewal == .held
         },
         [
             Rule(
                 "primary-without-watchdog",
-                "A watchdog is required and could not be activated: another member shall lead (HA-127)."
+                """
+                If a watchdog is required but could not be activated, the agent demotes the primary and releases the \
+                leader lock (HA-127).
+                """
             ) { situation in
                 guard situation.isPrimary, let why = situation.watchdogProblem else { return nil }
                 return .act(.startJob(.demote(.immediate)), because: .demotedWithoutWatchdog(why))
             },
             Rule(
                 "login-refused",
-                "PostgreSQL answers and lets this agent not in: it is alive and serves its clients, so it keeps the key."
+                """
+                If the primary is running but rejects the agent's connection, the agent logs a warning and keeps the \
+                leader lock, because PostgreSQL is still serving clients.
+                """
             ) { situation in
                 guard situation.isPrimary, let refusal = situation.server.loginRefusal else { return nil }
                 return .endCycle(.agentConnectionRejected(leader: situation.me, refusal))
             },
-            Rule("no-action", "A primary with the key: all is well (HA-125).") { situation in
+            Rule(
+                "no-action",
+                "If this member is the primary and holds the leader lock, no action is needed (HA-125)."
+            ) { situation in
                 situation.isPrimary ? .endCycle(.leading) : nil
             },
             Rule(
                 "paused-standby",
-                "In maintenance mode a standby is not promoted; the key must not promise a primary (HA-124)."
+                """
+                If a replica holds the leader lock in maintenance mode and is not the requested candidate, the agent \
+                releases the lock instead of promoting the replica (HA-124).
+                """
             ) { situation in
                 guard situation.isPaused, situation.failoverRequest?.candidate != situation.me else { return nil }
                 return situation.hasPerformed(.releaseLeaderLock)
                     ? .endCycle(.releasedLockBecauseNotPrimary)
                     : .act(.releaseLeaderLock, because: .releasedLockBecauseNotPrimary)
             },
-            Rule("not-allowed", "It got the key before it was tagged nofailover, and is no primary: let it go.") {
+            Rule(
+                "not-allowed",
+                """
+                If a replica holds the leader lock but has since been tagged nofailover, the agent releases the lock \
+                instead of promoting the replica.
+                """
+            ) {
                 situation in
                 guard !situation.isEligibleForPromotion else { return nil }
                 return situation.hasPerformed(.releaseLeaderLock)
                     ? .endCycle(.taggedNoFailover) : .act(.releaseLeaderLock, because: .taggedNoFailover)
             },
-            Rule("without-watchdog", "A watchdog is required and could not be activated: let the key go (HA-127).") {
+            Rule(
+                "without-watchdog",
+                """
+                If a replica holds the leader lock but a required watchdog could not be activated, the agent \
+                releases the lock instead of promoting the replica (HA-127).
+                """
+            ) {
                 situation in
                 guard let why = situation.watchdogProblem else { return nil }
                 return situation.hasPerformed(.releaseLeaderLock)
                     ? .endCycle(.releasedLockWatchdogUnusable(why), again: .seconds(1))
                     : .act(.releaseLeaderLock, because: .releasedLockWatchdogUnusable(why))
             },
-            Rule("backing-off", "Our promotion was just called off: another member shall try (HA-128).") { situation in
+            Rule(
+                "backing-off",
+                """
+                If this member's promotion has just failed, the agent releases the leader lock so that another \
+                member can take over (HA-128).
+                """
+            ) { situation in
                 guard let until = situation.ruleState.raceBackoffUntil, situation.observation.now < until else {
                     return nil
                 }
@@ -58,7 +89,11 @@ enum LockHolderRules {
                     : .act(.releaseLeaderLock, because: .backingOffAfterFailedPromotion)
             },
             Rule(
-                "promised", "We have let another primary go on without the store: until that ends, two would write."
+                "promised",
+                """
+                If this member has promised another primary in failsafe mode not to take over, the agent delays the \
+                promotion until the promise expires, to prevent split-brain.
+                """
             ) { situation in
                 guard let promised = situation.failsafePromiseRecipient,
                     let until = situation.observation.failsafe.promise?.until
@@ -69,7 +104,11 @@ enum LockHolderRules {
                     .boundByFailsafePromise(promised), again: min(.seconds(1), until - situation.observation.now))
             },
             Rule(
-                "older-timeline", "Another member led a newer timeline: promoting this one would fork history (HA-097)."
+                "older-timeline",
+                """
+                If a replica holds the leader lock but is on an outdated timeline, the agent releases the lock, \
+                unless the replica is the requested candidate (HA-097).
+                """
             ) {
                 situation in
                 guard situation.failoverRequest?.candidate != situation.me,
@@ -81,7 +120,10 @@ enum LockHolderRules {
                 return situation.hasPerformed(.releaseLeaderLock)
                     ? .endCycle(reason) : .act(.releaseLeaderLock, because: reason)
             },
-            Rule("promote", "The key says that this member is to be the primary (HA-126).") { _ in
+            Rule(
+                "promote",
+                "If this member holds the leader lock and PostgreSQL is a replica, the agent promotes it (HA-126)."
+            ) { _ in
                 .act(.startJob(.promote), because: .promotedWhileHoldingLock)
             },
         ])

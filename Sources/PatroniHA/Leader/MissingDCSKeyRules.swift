@@ -4,12 +4,16 @@ import PatroniClusterModel
 
 enum MissingDCSKeyRules {
     static let table = RuleTable(
-        "leader-repairs", "We hold the key, and PostgreSQL runs as what the leader ought to be.",
+        "leader-repairs",
+        "This member holds the leader lock and is running as the primary or standby leader.",
         when: { $0.holdsLeaderLock && ($0.isPrimary || $0.isStandbyLeader) && $0.facts.lockRenewal == .held },
         [
             Rule(
                 "initialize",
-                "Without the cluster's identity a stranger could start a second cluster under its name (HA-023)."
+                """
+                If the initialize key is missing or wrong, the leader writes its system identifier to the key, so \
+                that no member can bootstrap a second cluster with the same name (HA-023).
+                """
             ) { situation in
                 guard let own = situation.systemIdentifier, situation.cluster?.initialize != .done(own),
                     !situation.hasPerformed(.writeInitializeKey(own)),
@@ -17,7 +21,13 @@ enum MissingDCSKeyRules {
                 else { return nil }
                 return .act(.writeInitializeKey(own), because: .writingInitializeKey)
             },
-            Rule("configuration", "Without it every member would fall back to its own defaults (HA-023, CFG-287).") {
+            Rule(
+                "configuration",
+                """
+                If the dynamic configuration is missing from the DCS, the leader writes it again. Otherwise each \
+                member would fall back to its own defaults (HA-023, CFG-287).
+                """
+            ) {
                 situation in
                 guard situation.cluster?.configuration == nil,
                     !situation.hasPerformed(.writeMissingDynamicConfiguration)
@@ -26,7 +36,13 @@ enum MissingDCSKeyRules {
                 }
                 return .act(.writeMissingDynamicConfiguration, because: .writingMissingDynamicConfiguration)
             },
-            Rule("history", "Members that come back compare themselves with it (HA-328).") { situation in
+            Rule(
+                "history",
+                """
+                If the timeline history in the DCS is out of date, the leader updates it. Members that rejoin the \
+                cluster compare their timeline with this history (HA-328).
+                """
+            ) { situation in
                 guard situation.isPrimary, let timeline = situation.runningServer?.timeline,
                     isHistoryKeyOutdated(situation, for: timeline),
                     !situation.hasPerformed(.recordTimelineHistory)

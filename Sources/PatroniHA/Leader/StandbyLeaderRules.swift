@@ -5,33 +5,61 @@ import PatroniClusterModel
 
 enum StandbyLeaderRules {
     static let table = RuleTable(
-        "standby-leader", "We hold the key of a standby cluster, and PostgreSQL answers.",
+        "standby-leader",
+        "This member holds the leader lock of a standby cluster, and PostgreSQL is running.",
         when: { $0.isStandbyCluster && $0.holdsLeaderLock && $0.runningServer != nil && $0.facts.lockRenewal == .held },
         [
-            Rule("paused-primary", "In maintenance mode a primary stays one, whatever the cluster has become (HA-171).")
-            {
+            Rule(
+                "paused-primary",
+                """
+                If the leader of a standby cluster is running as a primary in maintenance mode, the agent does not \
+                demote it (HA-171).
+                """
+            ) {
                 situation in
                 situation.isPrimary && situation.isPaused ? .endCycle(.primaryWithoutLockWhilePaused) : nil
             },
             Rule(
                 "real-primary",
-                "The cluster has become a standby of another one: stop so that the other site has everything (HA-228, HA-350)."
+                """
+                If the cluster has become a standby cluster and the leader is still a primary, the agent shuts down \
+                PostgreSQL cleanly, so that the other site receives all WAL, and restarts it as the standby leader \
+                (HA-228, HA-350).
+                """
             ) { situation in
                 situation.isPrimary
                     ? .act(
                         .startJob(.demote(.toStandbyCluster)), because: .cannotBePrimaryInStandbyCluster(holdsKey: true)
                     ) : nil
             },
-            Rule("become", "From now on we are the one that the others stream from (HA-231, HA-349, HA-372).") {
+            Rule(
+                "become",
+                """
+                If this member holds the leader lock of a standby cluster, the agent sets its role to standby \
+                leader. The other members replicate from it (HA-231, HA-349, HA-372).
+                """
+            ) {
                 situation in
                 guard situation.ruleState.role != .standbyLeader else { return nil }
                 return .act(.announceRole(.standbyLeader), because: .becameStandbyLeaderWhileHoldingLock)
             },
-            Rule("ask-whom", "Do the recovery settings in force name the remote (HA-254)?") { situation in
+            Rule(
+                "ask-whom",
+                """
+                On the standby leader, the agent checks whether the current recovery settings point to the remote \
+                primary (HA-254).
+                """
+            ) { situation in
                 situation.facts.upstream == nil
                     ? .fetch(.upstreamSettingsCheck(FollowerRules.desiredUpstream(situation))) : nil
             },
-            Rule("change-upstream", "The remote has moved, or we streamed from a member until now (HA-131).") {
+            Rule(
+                "change-upstream",
+                """
+                If the standby leader's recovery settings do not match the standby_cluster configuration, the agent \
+                updates them (HA-131).
+                """
+            ) {
                 situation in
                 let target = FollowerRules.desiredUpstream(situation)
                 guard let state = situation.facts.upstream, state != .upToDate,
@@ -41,12 +69,24 @@ enum StandbyLeaderRules {
                 return .act(
                     .startJob(.follow(target, restart: state == .needsRestart)), because: .changingUpstream(target))
             },
-            Rule("streams", "What streams from the remote can't have diverged from it.") { situation in
+            Rule(
+                "streams",
+                """
+                If the standby leader is streaming from the remote primary, it cannot have diverged, and no action \
+                is needed.
+                """
+            ) { situation in
                 situation.runningServer?.isStreaming == true ? .endCycle(steadyStateReason(situation)) : nil
             },
         ]
             + RejoinLeaderRules.rulesForStandbyLeader + [
-                Rule("not-streaming", "The remote sends nothing: only this agent can tell the operator why.") {
+                Rule(
+                    "not-streaming",
+                    """
+                    If the standby leader cannot stream from the remote primary and the cause is known, the agent \
+                    logs the cause as a warning.
+                    """
+                ) {
                     situation in
                     guard let obstacle = situation.observation.streamingObstacle,
                         !FollowerRules.isRestoringFromArchive(situation),
@@ -55,7 +95,11 @@ enum StandbyLeaderRules {
                     return .endCycle(.standbyLeadingNotStreaming(obstacle))
                 },
                 Rule(
-                    "no-action", "Not streaming, from the archive perhaps, or the remote is away: wait for it (HA-131)."
+                    "no-action",
+                    """
+                    If the standby leader is not streaming, for example because it is restoring WAL from the archive \
+                    or the remote primary is down, the agent waits (HA-131).
+                    """
                 ) {
                     situation in .endCycle(steadyStateReason(situation))
                 },

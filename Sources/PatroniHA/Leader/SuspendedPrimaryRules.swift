@@ -14,7 +14,10 @@ enum SuspendedPrimaryRules {
         [
             Rule(
                 "too-long",
-                "A primary that cannot be resumed within ttl is restarted as a replica, which can serve reads. This also applies in maintenance mode."
+                """
+                If a suspended primary cannot be resumed within ttl, the agent restarts it as a replica so that it \
+                can serve reads. This also applies in maintenance mode.
+                """
             ) { situation in
                 guard
                     !situation.hasElapsed(

@@ -6,14 +6,23 @@ import PatroniSupport
 enum SwitchingOver {
     static let table = RuleTable(
         "switching-over",
-        "We hold the key, PostgreSQL runs or starts, and an operator asked for another leader (HA-114, HA-122).",
+        """
+        This member holds the leader lock, PostgreSQL is running or starting, and a switchover or manual failover \
+        has been requested (HA-114, HA-122).
+        """,
         when: { situation in
             situation.holdsLeaderLock && situation.facts.lockRenewal == .held
                 && (situation.runningServer != nil || situation.server == .starting)
                 && situation.failoverRequest != nil && !situation.hasPerformed(.clearFailoverRequest)
         },
         [
-            Rule("scheduled", "Its time has not come (HA-107).") { situation in
+            Rule(
+                "scheduled",
+                """
+                If a scheduled switchover is due in less than loop_wait, the leader waits until the scheduled time \
+                (HA-107).
+                """
+            ) { situation in
                 guard let request = situation.failoverRequest, let schedule = request.scheduledAt, !situation.isPaused,
                     schedule.time > situation.observation.wallTime
                 else { return nil }
@@ -23,7 +32,10 @@ enum SwitchingOver {
             },
             Rule(
                 "stale",
-                "Its time passed while no leader could act; moving the leader now would surprise the operator (HA-107)."
+                """
+                If a scheduled switchover is overdue by more than 1.5 times loop_wait, the leader discards the \
+                request, because a late switchover would be unexpected (HA-107).
+                """
             ) { situation in
                 guard let request = situation.failoverRequest, let time = request.scheduledAt?.time,
                     !situation.isPaused,
@@ -31,19 +43,34 @@ enum SwitchingOver {
                 else { return nil }
                 return .act(.clearFailoverRequest, because: .failoverRequestStale(request))
             },
-            Rule("other-leader", "It names another leader: the world has changed since (HA-108).") { situation in
+            Rule(
+                "other-leader",
+                """
+                If a switchover or failover request specifies a different member as the current leader, the leader \
+                discards the request as out of date (HA-108).
+                """
+            ) { situation in
                 guard let request = dueRequest(situation), let leader = request.leader, leader != situation.me else {
                     return nil
                 }
                 return .act(.clearFailoverRequest, because: .failoverRequestNamesOtherLeader(request))
             },
-            Rule("to-ourselves", "There is nothing to do (HA-109).") { situation in
+            Rule(
+                "to-ourselves",
+                """
+                If the candidate of a switchover or failover request is already the leader, the agent discards the \
+                request (HA-109).
+                """
+            ) { situation in
                 guard let request = dueRequest(situation), request.candidate == situation.me else { return nil }
                 return .act(.clearFailoverRequest, because: .failoverRequestTargetsSelf(request))
             },
             Rule(
                 "paused-without-candidate",
-                "In maintenance mode there is no election, so a candidate must be named (HA-110)."
+                """
+                If a switchover or failover request has no candidate in maintenance mode, the leader discards the \
+                request, because no election takes place in that mode (HA-110).
+                """
             ) {
                 situation in
                 guard let request = dueRequest(situation), situation.isPaused, request.candidate == nil else {
@@ -51,18 +78,36 @@ enum SwitchingOver {
                 }
                 return .act(.clearFailoverRequest, because: .failoverRequestNeedsCandidate(request))
             },
-            Rule("ask-the-others", "Who is able to take over (HA-111)?") { situation in
+            Rule(
+                "ask-the-others",
+                """
+                If a switchover or manual failover is due, the leader queries the candidates to check which of them \
+                can be promoted (HA-111).
+                """
+            ) { situation in
                 dueRequest(situation) != nil && situation.facts.peers == nil && !candidates(situation).isEmpty
                     ? .fetch(.statusOfPeers) : nil
             },
-            Rule("hand-over", "A standby can take over: stop, and let the key go once it has everything (HA-113).") {
+            Rule(
+                "hand-over",
+                """
+                If a switchover or manual failover is due and a candidate can be promoted, the agent shuts down \
+                PostgreSQL. It releases the leader lock once the candidate has received all WAL (HA-113).
+                """
+            ) {
                 situation in
                 guard let request = dueRequest(situation),
                     promotionObstaclesByCandidate(situation).contains(where: { $0.value == nil })
                 else { return nil }
                 return .act(.startJob(.demote(.graceful(request))), because: .demotingOnRequest(request))
             },
-            Rule("nobody-can", "A leader without a successor stays (HA-112).") { situation in
+            Rule(
+                "nobody-can",
+                """
+                If a switchover or manual failover is due but no candidate can be promoted, the leader keeps its \
+                role and discards the request (HA-112).
+                """
+            ) { situation in
                 guard let request = dueRequest(situation) else { return nil }
                 return .act(
                     .clearFailoverRequest,

@@ -7,7 +7,11 @@ import PatroniClusterModel
 /// was lost.
 enum UnverifiedLeaderLockRules {
     static let table = RuleTable(
-        "unverified-lock", "This agent found the leader lock in its name, and PostgreSQL is not a primary.",
+        "unverified-lock",
+        """
+        The leader lock has this member's name, but this agent did not acquire it in an election, and PostgreSQL is \
+        not a primary.
+        """,
         when: { situation in
             situation.ruleState.hasLockWithoutProofOfElection == true && situation.facts.lockRenewal == .held
                 && situation.job == nil
@@ -16,14 +20,32 @@ enum UnverifiedLeaderLockRules {
                 && (situation.server == .stopped || situation.runningServer?.standby != nil)
         },
         [
-            Rule("restored", "The lock is from a backup of the DCS, so an election must decide.") { situation in
+            Rule(
+                "restored",
+                """
+                If the leader lock has this member's name only because the DCS was restored from a backup, the agent \
+                releases the lock to start an election.
+                """
+            ) { situation in
                 situation.observation.dcsRollback == nil
                     ? nil : decisionToReleaseLock(situation, because: .releasedLockAfterDCSRestore)
             },
-            Rule("ask", "Only the other members can show that one of them has been the leader since.") { situation in
+            Rule(
+                "ask",
+                """
+                If the leader lock has this member's name but this agent did not acquire it, the agent queries the \
+                other members to check whether one of them has been the leader since.
+                """
+            ) { situation in
                 situation.facts.peers == nil && !situation.otherMembers.isEmpty ? .fetch(.statusOfPeers) : nil
             },
-            Rule("not-eligible", "This member would lose an election, so it must not become the primary.") {
+            Rule(
+                "not-eligible",
+                """
+                If the leader lock has this member's name but the member would lose an election, the agent releases \
+                the lock instead of making PostgreSQL the primary.
+                """
+            ) {
                 situation in
                 reasonToLoseElection(situation).map {
                     decisionToReleaseLock(situation, because: .releasedUnverifiedLock($0))
@@ -68,7 +90,10 @@ enum UnverifiedLeaderLockRules {
 enum UnrecordedPeerTimelineCheck {
     static let rule = Rule(
         "unrecorded-timeline",
-        "A member on a timeline that the DCS never recorded shows that /sync is out of date, so it counts if it is ahead."
+        """
+        If another member is on a newer timeline than the DCS has recorded, and is a primary or has more WAL, this \
+        member is not promoted. The /sync key is out of date in that case.
+        """
     ) { situation in
         guard situation.settings.isSynchronous, !situation.isStandbyCluster, let cluster = situation.cluster,
             !cluster.sync.isEmpty,

@@ -65,7 +65,7 @@ package enum FailsafeRefusal: Sendable, Hashable {
     package var text: String {
         switch self {
         case .selfIsLeader: "Running as a leader"
-        case .otherLeader(let name): "Another leader is known: \(name)"
+        case .otherLeader(let name): "another member (\(name)) might still be the leader"
         }
     }
 }

@@ -40,10 +40,10 @@ package struct LeaderRaceSnapshot: Sendable, Hashable {
         func text(_ value: (some CustomStringConvertible)?) -> String { value.map { "\($0)" } ?? "unknown" }
         guard let leaderProgress else { return nil }
         if cluster.timeline != leaderProgress.timeline {
-            return "the timeline was \(text(leaderProgress.timeline)) and is \(text(cluster.timeline))"
+            return "the timeline changed from \(text(leaderProgress.timeline)) to \(text(cluster.timeline))"
         }
         if cluster.status.leaderLSN != leaderProgress.position {
-            return "the position was \(text(leaderProgress.position)) and is \(text(cluster.status.leaderLSN))"
+            return "the leader LSN changed from \(text(leaderProgress.position)) to \(text(cluster.status.leaderLSN))"
         }
         return nil
     }

@@ -179,18 +179,18 @@ package struct Promotion: Sendable, Hashable {
                 ? .writeSync(terms.syncStateAfterPromotion.sync, ifVersion: terms.sync.version)
                 : .setSynchronousStandbyNames(nil)
         case (.checkForInterveningLeader, .interveningLeader(let change)):
-            releaseLockAndFinish(with: .postponed("somebody has led since the members were asked: \(change)"))
+            releaseLockAndFinish(with: .postponed("another member has been the leader since the election: \(change)"))
         case (.checkForInterveningLeader, .dcsUnreachable(let failure)):
-            postponePromotion(because: "the store does not say whether somebody has led since: \(failure)")
+            postponePromotion(because: "could not check the DCS for a newer leader: \(failure)")
         case (.writeSync, .syncWritten(let outcome, let isOurs)): handleSyncWrite(outcome, isOurs)
         case (.setSynchronousStandbyNames, .standbyNamesSet): step = .reserveTimelineID
         case (.setSynchronousStandbyNames(let names), .standbyNamesNotSet(let why))
         where names != nil && synchronousInputs?.needsSynchronousStandby == true:
-            postponePromotion(because: "synchronous_standby_names could not be set: \(why)", retryAfter: .seconds(1))
+            postponePromotion(because: "could not set synchronous_standby_names: \(why)", retryAfter: .seconds(1))
         case (.setSynchronousStandbyNames, .standbyNamesNotSet): step = .reserveTimelineID
         case (.reserveTimelineID, .timelineIDReserved(let claim)): step = .promote(claim)
         case (.reserveTimelineID, .timelineIDNotReserved(let why)):
-            postponePromotion(because: "the new timeline has no number yet: \(why)")
+            postponePromotion(because: "could not reserve a new timeline ID: \(why)")
         case (.promote, .promoted): step = .finished(.succeeded)
         case (.promote, .promotionFailed(let why, let wasTold)):
             finalOutcome = .failed(why)
@@ -208,11 +208,12 @@ package struct Promotion: Sendable, Hashable {
     private mutating func handleSyncWrite(_ outcome: WriteOutcome, _ isOurs: Bool) {
         switch outcome {
         case .written: step = .setSynchronousStandbyNames(synchronousInputs?.standbyNames)
-        case .conflict where isOurs: step = .finished(.postponed("an earlier write of the sync key has landed"))
+        case .conflict where isOurs:
+            step = .finished(.postponed("the /sync key was changed by a delayed write from this member"))
         case .conflict:
             releaseLockAndFinish(with: .postponed("synchronous replication state was updated by somebody else"))
         case .unknown(let failure):
-            postponePromotion(because: "the store did not say whether the sync key was written: \(failure)")
+            postponePromotion(because: "could not determine whether the /sync key was written: \(failure)")
         }
     }
 

@@ -58,7 +58,8 @@ package enum OperatorRequestRefusal: Sendable, Hashable {
         case .alreadyInProgress(let job): "\(job.name) already in progress"
         case .noLeader: "Cluster has no leader, can not reinitialize"
         case .isLeader: "I am the leader, can not reinitialize"
-        case .leaderAddressUnknown(let leader): "Address of the leader (\(leader)) is not known, can not reinitialize"
+        case .leaderAddressUnknown(let leader):
+            "could not reinitialize: leader \"\(leader)\" has not published its address in the DCS"
         case .dcsUnreachable(let failure): "DCS is not accessible: \(failure)"
         case .noDatabase: "postgres is still starting"
         }

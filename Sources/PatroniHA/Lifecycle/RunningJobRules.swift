@@ -6,22 +6,38 @@ import PatroniSupport
 
 enum RunningJobRules {
     static let table = RuleTable(
-        "job-in-progress", "A long task is under way, or was called off this turn.",
+        "job-in-progress",
+        """
+        A background job, such as a start, a promotion or a base backup, is running or was cancelled in this HA loop \
+        cycle.
+        """,
         when: { $0.job != nil || $0.hasPerformed(.cancelJob) },
         [
-            Rule("start-called-off", "The start took too long: stop what there is of it and let another member lead.") {
+            Rule(
+                "start-called-off",
+                """
+                If the leader's start or promotion was cancelled because it timed out, the agent stops PostgreSQL \
+                and releases the leader lock so that another member can take over.
+                """
+            ) {
                 situation in
                 guard situation.job == nil, situation.facts.lockRenewal == .held else { return nil }
                 return .act(.startJob(.demote(.immediate)), because: .stoppedAfterStartTimeout)
             },
-            Rule("look-again", "What a task that was called off has left behind shows only at the next look.") {
+            Rule(
+                "look-again",
+                "After cancelling a job, the agent starts a new HA loop cycle to check the state of PostgreSQL."
+            ) {
                 situation in
                 situation.job == nil && !situation.mayBeWritable
                     ? .endCycle(.recheckingAfterJobCancellation, again: .zero) : nil
             },
             Rule(
                 "primary-start-timeout",
-                "A primary that takes too long to start gives way, if a standby can take over (HA-150, HA-151)."
+                """
+                If the primary has not started within primary_start_timeout (or the timeout of a restart request) \
+                and a replica can take over, the agent cancels the start to allow a failover (HA-150, HA-151).
+                """
             ) { situation in
                 guard situation.holdsLeaderLock, !situation.isPaused, let limit = startTimeout(situation),
                     elapsedStartTime(situation) > limit
@@ -32,7 +48,10 @@ enum RunningJobRules {
             },
             Rule(
                 "promotion-stands-still",
-                "A promotion first replays all that was received, however long that takes. One that gets no further gives way, if a standby can take over."
+                """
+                If WAL replay makes no progress for 60 s during a promotion and another replica can take over, the \
+                agent cancels the promotion. A promotion that is still replaying WAL has no time limit.
+                """
             ) { situation in
                 guard situation.job == .promote, situation.observation.job?.isIrreversible == true,
                     situation.holdsLeaderLock, !situation.isPaused,
@@ -41,7 +60,13 @@ enum RunningJobRules {
                 else { return nil }
                 return situation.decideIfFailoverIsPossible(.act(.cancelJob, because: .promotionStalled))
             },
-            Rule("lost-the-key", "Another member leads, or may, while this one writes or is about to (HA-162).") {
+            Rule(
+                "lost-the-key",
+                """
+                If this member has lost the leader lock while it is a primary or is about to become one, the agent \
+                cancels the running job to prevent split-brain (HA-162).
+                """
+            ) {
                 situation in
                 guard let job = situation.job, !job.isDemotion, situation.ruleState.bootstrap == .inactive,
                     hasLostLeaderLock(situation)
@@ -55,7 +80,10 @@ enum RunningJobRules {
             },
             Rule(
                 "old-database",
-                "The cluster has got a new major version meanwhile: what this member does with its old data leads nowhere."
+                """
+                If the cluster has been upgraded to a new major version, the agent cancels a job that is still \
+                working on the old data directory, which must be reinitialized.
+                """
             ) { situation in
                 switch situation.job {
                 case .start(.standby), .rewind, .checkDivergence, .follow, .copySlots:
@@ -64,11 +92,17 @@ enum RunningJobRules {
                 default: nil
                 }
             },
-            Rule("keep-the-key", "The key was renewed; the task goes on (HA-161).") { situation in
+            Rule(
+                "keep-the-key",
+                "If the leader lock was renewed while a job is running, the job continues (HA-161)."
+            ) { situation in
                 guard let job = situation.job, situation.facts.lockRenewal == .held else { return nil }
                 return .endCycle(.renewedLock(during: job))
             },
-            Rule("wait", "Everything else waits for its end (HA-163).") { situation in
+            Rule(
+                "wait",
+                "If a job is running, the agent takes no other action until the job has finished (HA-163)."
+            ) { situation in
                 situation.job.map { job in
                     situation.ruleState.isStartAfterDemotion(job)
                         ? .endCycle(.startingAfterDemotion)

@@ -82,7 +82,8 @@ package struct ShutdownSequence: Sendable, Hashable {
             switch self {
             case .leftRunning(.maintenanceMode):
                 "Leader key is not deleted and Postgresql is not stopped due paused state"
-            case .leftRunning(.neverJoinedCluster): "PostgreSQL is left running: this member never joined the cluster"
+            case .leftRunning(.neverJoinedCluster):
+                "leaving PostgreSQL running because this member never joined the cluster"
             case .stopped: nil
             case .stopFailed(let why): "PostgreSQL shutdown failed, leader key not removed. \(why)"
             }

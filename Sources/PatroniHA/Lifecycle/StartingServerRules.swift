@@ -5,14 +5,21 @@ import PatroniSupport
 
 enum StartingServerRules {
     static let table = RuleTable(
-        "starting-up", "A postmaster runs that does not accept connections yet.", when: { $0.server == .starting },
+        "starting-up",
+        "PostgreSQL is starting and does not accept connections yet.", when: { $0.server == .starting },
         [
-            Rule("paused", "In maintenance mode a start is only watched.") { situation in
+            Rule(
+                "paused",
+                "If PostgreSQL is starting in maintenance mode, the agent waits and does not intervene."
+            ) { situation in
                 situation.isPaused ? .endCycle(.starting, again: .seconds(1)) : nil
             },
             Rule(
                 "another-leader",
-                "A standby may need the leader's WAL to come up at all, so it must ask the right one (HA-152)."
+                """
+                If a replica is starting with the wrong upstream server, the agent restarts it with the correct one, \
+                because the replica might need WAL from the leader to finish starting (HA-152).
+                """
             ) { situation in
                 let desired = UpstreamTimelineCheck.upstreamAtStartup(
                     desired: FollowerRules.desiredUpstream(situation), situation)
@@ -21,26 +28,56 @@ enum StartingServerRules {
                 else { return nil }
                 return .act(.startJob(.follow(desired, restart: true)), because: .changingUpstream(desired))
             },
-            Rule("follower", "A standby may take its time; crash recovery of a large one is slow (HA-152).") {
+            Rule(
+                "follower",
+                """
+                If a replica is starting, the agent waits without a timeout, because crash recovery of a large \
+                database can be slow (HA-152).
+                """
+            ) {
                 situation in
                 situation.holdsLeaderLock
                     ? nil : situation.ruleState.role == .primary ? nil : .endCycle(.starting, again: .seconds(1))
             },
-            Rule("primary-without-key", "Another member leads: this one must not come up as a primary (HA-149).") {
+            Rule(
+                "primary-without-key",
+                """
+                If PostgreSQL is starting as a primary while another member holds the leader lock, the agent stops \
+                it to prevent split-brain (HA-149).
+                """
+            ) {
                 situation in
                 guard !situation.holdsLeaderLock, situation.leader != nil else { return nil }
                 return .act(.startJob(.demote(.immediateWithoutLock)), because: .stoppedAfterLockLostDuringStart)
             },
-            Rule("in-time", "Crash recovery is usually quicker than a failover (HA-148).") { situation in
+            Rule(
+                "in-time",
+                """
+                If the primary is starting and primary_start_timeout has not expired, the agent waits, because crash \
+                recovery is usually faster than a failover (HA-148).
+                """
+            ) { situation in
                 let left = remainingStartTime(situation)
                 return left > .zero ? .endCycle(.stillStarting(left: left), again: min(left, .seconds(1))) : nil
             },
-            Rule("give-way", "Too slow, and a standby can take over (HA-150).") { situation in
+            Rule(
+                "give-way",
+                """
+                If the primary has not started within primary_start_timeout and a replica can take over, the agent \
+                stops PostgreSQL and releases the leader lock (HA-150).
+                """
+            ) { situation in
                 guard situation.holdsLeaderLock else { return .endCycle(.starting, again: .seconds(1)) }
                 return situation.decideIfFailoverIsPossible(
                     .act(.startJob(.demote(.immediate)), because: .stoppedAfterStartTimeout))
             },
-            Rule("nobody-else", "Too slow, but the only one (HA-353).") { _ in
+            Rule(
+                "nobody-else",
+                """
+                If the primary has not started within primary_start_timeout but no replica can take over, the agent \
+                keeps waiting (HA-353).
+                """
+            ) { _ in
                 .endCycle(.startTimedOutWithoutFailoverCandidate, again: .seconds(1))
             },
         ])

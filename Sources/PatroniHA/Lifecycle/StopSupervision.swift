@@ -60,12 +60,12 @@ package struct StopSupervision: Sendable, Hashable {
 
     /// The reason for escalating a shutdown. The raw value is written to the agent's log.
     package enum EscalationCause: String, Sendable, Hashable {
-        case primaryStopTimeoutExpired = "primary_stop_timeout has passed"
-        case clientsStillConnected = "clients' sessions don't end"
-        case overallTimeoutExpired = "the stop has taken longer than a start may"
-        case archiveCommandStalled = "archive_command does not end, and everything else is done"
-        case processesFrozen = "its processes have been stopped by somebody (SIGSTOP)"
-        case immediateStopIgnored = "it did not obey an immediate stop"
+        case primaryStopTimeoutExpired = "primary_stop_timeout has expired"
+        case clientsStillConnected = "client sessions did not terminate"
+        case overallTimeoutExpired = "the shutdown has exceeded primary_start_timeout (minimum 60 s)"
+        case archiveCommandStalled = "the shutdown is blocked by archive_command"
+        case processesFrozen = "the server processes are suspended (SIGSTOP)"
+        case immediateStopIgnored = "the immediate shutdown did not complete"
     }
 
     /// How long the shutdown waits before escalating if a WAL sender is stalled, an immediate shutdown has not

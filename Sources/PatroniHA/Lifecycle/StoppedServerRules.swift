@@ -4,11 +4,16 @@ import PatroniClusterModel
 
 enum StoppedServerRules {
     static let table = RuleTable(
-        "recovery", "There is a database, and no postmaster.", when: { $0.server == .stopped && $0.controlData != nil },
+        "recovery",
+        "The data directory is valid, but PostgreSQL is not running.",
+        when: { $0.server == .stopped && $0.controlData != nil },
         [
             Rule(
                 "paused-leader",
-                "In maintenance mode the operator stopped it; the key must not promise a primary (HA-032, HA-174). A cluster that is just becoming a standby cluster goes on."
+                """
+                If PostgreSQL is stopped on the leader in maintenance mode, the agent releases the leader lock, \
+                unless the cluster is being converted to a standby cluster (HA-032, HA-174).
+                """
             ) { situation in
                 guard situation.isPaused, situation.holdsLeaderLock, !situation.hasPerformed(.releaseLeaderLock),
                     !(situation.isStandbyCluster && situation.ruleState.role == .demoted)
@@ -17,7 +22,10 @@ enum StoppedServerRules {
             },
             Rule(
                 "paused",
-                "In maintenance mode nothing is started, except what an operator's failover or reinit stopped (HA-032, HA-167, HA-250)."
+                """
+                If PostgreSQL is stopped in maintenance mode, the agent does not start it, unless it was stopped by \
+                a switchover, a manual failover or a reinitialization (HA-032, HA-167, HA-250).
+                """
             ) { situation in
                 situation.isPaused && situation.ruleState.role != .demoted
                     && situation.ruleState.cloneJobAwaitingFirstStart == nil
@@ -27,7 +35,10 @@ enum StoppedServerRules {
             },
             Rule(
                 "leader-failed-to-start",
-                "The start failed, also that of a restart; another member shall lead (HA-027, HA-156)."
+                """
+                If PostgreSQL failed to start or restart on the leader, the agent releases the leader lock so that \
+                another member can take over (HA-027, HA-156).
+                """
             ) { situation in
                 guard situation.holdsLeaderLock, situation.ruleState.startFailure != nil else { return nil }
                 if situation.ruleState.role != .demoted {
@@ -40,7 +51,10 @@ enum StoppedServerRules {
             },
             Rule(
                 "fail-over-at-once",
-                "primary_start_timeout is 0: the operator prefers a failover to a restart (HA-075, HA-387)."
+                """
+                If PostgreSQL has crashed on the leader, primary_start_timeout is 0 and a replica can take over, the \
+                agent releases the leader lock instead of restarting PostgreSQL (HA-075, HA-387).
+                """
             ) { situation in
                 guard wasLeadingPrimary(situation) || hasCrashedAsStandbyLeader(situation),
                     situation.settings.primaryStartTimeout == .zero
@@ -50,7 +64,10 @@ enum StoppedServerRules {
             },
             Rule(
                 "behind-history",
-                "Another member led a newer timeline than ours: the key is not for this member, however it came by it (HA-087)."
+                """
+                If this member holds the leader lock but its data is on an older timeline than the cluster's, the \
+                agent releases the lock, because another member has been promoted since (HA-087).
+                """
             ) { situation in
                 guard situation.holdsLeaderLock, !situation.isPaused, !situation.hasPerformed(.releaseLeaderLock),
                     situation.isBehindRecordedTimeline,
@@ -62,17 +79,29 @@ enum StoppedServerRules {
             },
             Rule(
                 "restart-the-primary",
-                "We lead and were a primary: the same timeline goes on, standbys need not move (HA-076)."
+                """
+                If this member holds the leader lock and PostgreSQL last ran as the primary, the agent starts it as \
+                the primary again, on the same timeline (HA-076).
+                """
             ) { situation in
                 guard wasLeadingPrimary(situation), !situation.isBehindRecordedTimeline else { return nil }
                 return .act(.startJob(.start(.primary)), because: .startingPrimary)
             },
-            Rule("leader-starts-as-standby", "We lead but were no primary: start, then promote (HA-078).") {
+            Rule(
+                "leader-starts-as-standby",
+                """
+                If this member holds the leader lock but PostgreSQL did not last run as the primary, the agent \
+                starts it read-only and then promotes it (HA-078).
+                """
+            ) {
                 situation in
                 guard situation.holdsLeaderLock, !situation.isStandbyCluster else { return nil }
                 return .act(.startJob(.start(.standby(.nobody))), because: .startingReadOnlyWithLock)
             },
-            Rule("start-failed", "It failed a moment ago; the same at once would fail again (HA-027).") { situation in
+            Rule(
+                "start-failed",
+                "If PostgreSQL has just failed to start, the agent waits before it retries (HA-027)."
+            ) { situation in
                 guard let failure = situation.ruleState.startFailure, let left = situation.remainingBackoff(failure)
                 else { return nil }
                 return .endCycle(.startFailed(failure.reason), again: left)
@@ -80,21 +109,33 @@ enum StoppedServerRules {
         ] + RejoinLeaderRules.rulesForStoppedServer + [
             Rule(
                 "hand-over",
-                "We have just stopped to hand over: give the successor a moment before coming back (HA-118)."
+                """
+                If this member has just stepped down and there is no leader yet, the agent waits up to loop_wait for \
+                a new leader before it starts PostgreSQL as a replica (HA-118).
+                """
             ) { situation in
                 guard situation.isLeaderLockFree, situation.ruleState.role == .demoted,
                     situation.hasElapsed(lessThan: situation.settings.loopWait, since: situation.ruleState.stoppedSince)
                 else { return nil }
                 return .endCycle(.waitingForNewLeaderAfterDemotion, again: .milliseconds(200))
             },
-            Rule("start-as-standby-leader", "We lead a standby cluster: stream from its remote (HA-079).") {
+            Rule(
+                "start-as-standby-leader",
+                """
+                If PostgreSQL is stopped on the leader of a standby cluster, the agent starts it as the standby \
+                leader, which replicates from the remote primary (HA-079).
+                """
+            ) {
                 situation in
                 guard situation.holdsLeaderLock, situation.isStandbyCluster else { return nil }
                 return .act(.startJob(.start(.standbyLeader)), because: .startingAsStandbyLeader)
             },
             Rule(
                 "follow-the-remote",
-                "No member leads the standby cluster: what comes from the remote is right (HA-080, HA-351)."
+                """
+                If PostgreSQL is stopped and the standby cluster has no leader, the agent starts PostgreSQL as a \
+                replica of the remote primary (HA-080, HA-351).
+                """
             ) {
                 situation in
                 guard situation.isStandbyCluster else { return nil }
@@ -104,7 +145,11 @@ enum StoppedServerRules {
             },
             Rule(
                 "start-as-secondary",
-                "No member leads: come up readable, with what the last leader can still send; the race follows (HA-081)."
+                """
+                If PostgreSQL is stopped and the cluster has no leader, the agent starts PostgreSQL as a replica, \
+                which receives any remaining WAL from the last leader. The member then takes part in the election \
+                (HA-081).
+                """
             ) { situation in
                 let target = UpstreamTimelineCheck.upstreamAtStartup(
                     desired: FollowerRules.upstreamWhileLeaderless(situation), situation)

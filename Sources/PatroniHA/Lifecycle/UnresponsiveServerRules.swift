@@ -5,12 +5,17 @@ import PatroniSupport
 
 enum UnresponsiveServerRules {
     static let table = RuleTable(
-        "not-answering", "A postmaster runs that did not answer within its deadline.",
+        "not-answering",
+        "PostgreSQL is running but did not respond to the agent's status query in time.",
         when: { if case .unresponsive = $0.server { true } else { false } },
         [
             Rule(
                 "give-way",
-                "A primary that has shown no sign of life for half a ttl (5 s with sealed failover) and fails a final check is killed, so that it cannot resume after the failover."
+                """
+                If the primary has shown no activity for half of ttl (typically 5 s with sealed failover), fails a \
+                final check, and a replica can take over, the agent kills PostgreSQL so that it cannot resume after \
+                the failover.
+                """
             ) { situation in
                 guard situation.holdsLeaderLock, !situation.isPaused, situation.ruleState.role == .primary,
                     let since = situation.ruleState.unresponsiveSince,
@@ -18,7 +23,13 @@ enum UnresponsiveServerRules {
                 else { return nil }
                 return situation.decideIfFailoverIsPossible(killUnlessAlive(situation))
             },
-            Rule("primary-without-key", "Another member leads or may, and this one may still accept writes (HA-133).") {
+            Rule(
+                "primary-without-key",
+                """
+                If an unresponsive primary does not hold the leader lock, the agent stops it to prevent split-brain, \
+                because it might still accept writes (HA-133).
+                """
+            ) {
                 situation in
                 guard !situation.holdsLeaderLock, situation.leader != nil || situation.remainingLease == .zero,
                     situation.ruleState.role == .primary,
@@ -26,7 +37,13 @@ enum UnresponsiveServerRules {
                 else { return nil }
                 return .act(.startJob(.demote(.immediateWithoutLock)), because: .demotedWithoutLock)
             },
-            Rule("wait", "Busy, or its disk is; the next look tells (HA-037).") { situation in
+            Rule(
+                "wait",
+                """
+                If PostgreSQL is not responding, the agent retries in the next HA loop cycle, because the server or \
+                its storage might only be overloaded (HA-037).
+                """
+            ) { situation in
                 guard case .unresponsive(let why) = situation.server else { return nil }
                 let evidence =
                     recentSignOfLife(situation).map { "; PostgreSQL is left running because \($0.text)" } ?? ""

@@ -95,7 +95,7 @@ package enum DivergenceCheck {
     ) -> DivergenceVerdict {
         let own = local.timeline
         if own > leaderTimeline {
-            return .diverged(because: "our timeline \(own) is newer than the leader's \(leaderTimeline)")
+            return .diverged(because: "local timeline \(own) is newer than the leader's timeline \(leaderTimeline)")
         }
         if own == leaderTimeline {
             return evidenceOfConflictingTimeline(
@@ -104,10 +104,10 @@ package enum DivergenceCheck {
             .map { .conflictingTimeline(because: $0) } ?? .notDiverged
         }
         guard let leaderHistory, !leaderHistory.rows.isEmpty else {
-            return .unknown("the leader has no history of its timeline \(leaderTimeline)")
+            return .unknown("the leader has no history file for timeline \(leaderTimeline)")
         }
         guard let row = leaderHistory.rows.first(where: { $0.timeline == own }) else {
-            return .diverged(because: "our timeline \(own) is no part of the leader's history")
+            return .diverged(because: "local timeline \(own) is not in the leader's timeline history")
         }
         if let ownHistory,
             let difference = describeHistoryDifference(own: ownHistory, leader: leaderHistory, before: own)
@@ -118,10 +118,22 @@ package enum DivergenceCheck {
         switch local {
         case .standby(_, let replayed):
             return replayed > switchpoint
-                ? .diverged(because: "we replayed \(replayed), timeline \(own) ended at \(switchpoint)") : .notDiverged
+                ? .diverged(
+                    because:
+                        """
+                        WAL was replayed up to \(replayed), but the leader forked from timeline \(own) at \
+                        \(switchpoint)
+                        """
+                ) : .notDiverged
         case .formerPrimary(_, let checkpoint):
             return checkpoint >= switchpoint
-                ? .diverged(because: "our checkpoint is at \(checkpoint), timeline \(own) ended at \(switchpoint)")
+                ? .diverged(
+                    because:
+                        """
+                        the last local checkpoint is at \(checkpoint), but the leader forked from timeline \(own) at \
+                        \(switchpoint)
+                        """
+                )
                 : .dependsOnCheckpointEnd(switchpoint: switchpoint)
         }
     }
@@ -182,7 +194,12 @@ package enum DivergenceCheck {
         guard case .different(let place) = withByteComparison else { return verdict }
         if case .conflictingTimeline = verdict { return verdict }
         return .conflictingTimeline(
-            because: "our timeline \(part.timeline) is another one than the leader's: the WAL differs at \(place)")
+            because:
+                """
+                this server and the leader have different timelines with ID \(part.timeline): the WAL differs at \
+                \(place)
+                """
+        )
     }
 
     /// Returns evidence that this server's timeline differs from the leader's timeline with the same ID, or nil if
@@ -201,7 +218,7 @@ package enum DivergenceCheck {
         case .formerPrimary(_, let checkpoint):
             // A former primary and the leader cannot share a timeline, because every promotion creates a new one.
             // Timeline 1 is the exception, because the leader might run on a copy of the stopped primary's files.
-            if own > Timeline(1) { return "this server has written timeline \(own), and so has the leader" }
+            if own > Timeline(1) { return "both this server and the leader have been a primary on timeline \(own)" }
             return conflictMessage(ifLeaderEnd: leaderEnd, isBehind: checkpoint, on: own)
         case .standby(_, let replayed): return conflictMessage(ifLeaderEnd: leaderEnd, isBehind: replayed, on: own)
         }
@@ -213,7 +230,7 @@ package enum DivergenceCheck {
         -> String?
     {
         guard let leaderEnd, position > leaderEnd else { return nil }
-        return "we are at \(position) of timeline \(timeline), the leader only at \(leaderEnd)"
+        return "local LSN \(position) is ahead of the leader's LSN \(leaderEnd) on timeline \(timeline)"
     }
 
     /// Describes how two histories differ before `timeline`, or returns nil if they match.
@@ -222,21 +239,28 @@ package enum DivergenceCheck {
     ) -> String? {
         let (ours, theirs) = (own.rows.filter { $0.timeline < timeline }, leader.rows.filter { $0.timeline < timeline })
         func parts(_ rows: [TimelineHistory.Row]) -> String {
-            rows.map { "\($0.timeline) ended at \($0.switchpoint)" }.joined(separator: ", ")
+            rows.map { "timeline \($0.timeline) ended at \($0.switchpoint)" }.joined(separator: ", ")
         }
         guard parts(ours) != parts(theirs) else { return nil }
-        return "our timeline \(timeline) is another one than the leader's: before ours \(parts(ours)); "
-            + "before theirs \(parts(theirs))"
+        return
+            """
+            this server and the leader have different timelines with ID \(timeline) (local history: \(parts(ours)); \
+            leader's history: \(parts(theirs)))
+            """
     }
 
     /// Decides whether a former primary has diverged by comparing the end of its shutdown checkpoint with the
     /// switchpoint. An unknown checkpoint end counts as diverged. An unnecessary rewind is cheap, whereas a skipped
     /// rewind corrupts the replica.
     package static func evaluate(checkpointEnd: LSN?, switchpoint: LSN) -> DivergenceVerdict {
-        guard let checkpointEnd else { return .diverged(because: "the end of our last checkpoint can't be read") }
+        guard let checkpointEnd else {
+            return .diverged(because: "could not read the end of the last local checkpoint record")
+        }
         return checkpointEnd == switchpoint
             ? .notDiverged
-            : .diverged(because: "our WAL ends at \(checkpointEnd), the leader left it at \(switchpoint)")
+            : .diverged(
+                because:
+                    "local WAL ends at \(checkpointEnd), but the leader forked from this timeline at \(switchpoint)")
     }
 }
 

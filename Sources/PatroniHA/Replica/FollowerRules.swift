@@ -5,16 +5,26 @@ import PatroniClusterModel
 
 enum FollowerRules {
     static let table = RuleTable(
-        "following", "Another member holds the leader key, and PostgreSQL answers.",
+        "following",
+        "Another member holds the leader lock, and the local PostgreSQL server is running.",
         when: { $0.leader != nil && !$0.holdsLeaderLock && $0.runningServer != nil },
         [
-            Rule("paused-primary", "In maintenance mode a second primary is the operator's business (HA-171).") {
+            Rule(
+                "paused-primary",
+                """
+                If this member is a primary without the leader lock in maintenance mode, the agent does not demote \
+                it. The operator is responsible for preventing split-brain (HA-171).
+                """
+            ) {
                 situation in
                 situation.isPrimary && situation.isPaused ? .endCycle(.primaryWithoutLockWhilePaused) : nil
             },
             Rule(
                 "second-primary",
-                "Two primaries are worse than none: stop at once, without waiting for a checkpoint (HA-133)."
+                """
+                If this member is a primary while another member holds the leader lock, the agent demotes it \
+                immediately to prevent split-brain (HA-133).
+                """
             ) { situation in
                 guard situation.isPrimary else { return nil }
                 return situation.isStandbyCluster
@@ -23,27 +33,45 @@ enum FollowerRules {
                         because: .cannotBePrimaryInStandbyCluster(holdsKey: false))
                     : .act(.startJob(.demote(.immediateWithoutLock)), because: .demotedWithoutLock)
             },
-            Rule("step-down", "Another member is the standby leader now; callbacks and clients must hear of it.") {
+            Rule(
+                "step-down",
+                """
+                If this member was the standby leader and another member holds the leader lock, the agent changes \
+                the role to replica, so that callbacks and health checks reflect the change.
+                """
+            ) {
                 situation in
                 situation.ruleState.role == .standbyLeader
                     ? .act(.announceRole(.replica), because: .noLongerStandbyLeader) : nil
             },
             Rule(
                 "leader-without-address",
-                "The leader key names a member that has not said where it is: go on as before (HA-139)."
+                """
+                If the leader has not published its connection address in the DCS, the replica keeps its current \
+                upstream server (HA-139).
+                """
             ) { situation in
                 guard let leader = situation.leader, desiredUpstream(situation) == .member(leader),
                     situation.cluster?.leaderMember?.connectionURL == nil
                 else { return nil }
                 return .endCycle(situation.isStandbyCluster ? .followingOldStandbyLeader : .following(leader: leader))
             },
-            Rule("ask-whom", "Are the recovery settings in force the right ones (HA-254)?") { situation in
+            Rule(
+                "ask-whom",
+                """
+                On a replica, the agent checks whether the current recovery settings point to the correct upstream \
+                server (HA-254).
+                """
+            ) { situation in
                 situation.facts.upstream == nil ? .fetch(.upstreamSettingsCheck(desiredUpstream(situation))) : nil
             },
         ] + UpstreamTimelineCheck.rules + [
             Rule(
                 "change-upstream",
-                "Streaming goes on from another upstream; in maintenance mode nothing is restarted for it (HA-136, HA-256)."
+                """
+                If a replica's recovery settings do not point to the correct upstream server, the agent updates \
+                them. In maintenance mode, it does so only if no restart is required (HA-136, HA-256).
+                """
             ) { situation in
                 guard let state = situation.facts.upstream, state != .upToDate, !wasUpstreamRecentlyChanged(situation),
                     !UpstreamTimelineCheck.blocksUpstreamChange(situation)
@@ -54,7 +82,10 @@ enum FollowerRules {
             },
             Rule(
                 "copy-slots",
-                "A consumer of a permanent logical slot must be able to go on here after a failover (HA-271, HA-352)."
+                """
+                If a permanent logical replication slot is missing on this replica, the agent copies it from the \
+                primary, so that the slot's consumer can continue after a failover (HA-271, HA-352).
+                """
             ) { situation in
                 guard !situation.isPaused, !situation.isStandbyCluster, let leader = situation.cluster?.leaderMember,
                     leader.role == .primary, leader.connectionURL != nil,
@@ -69,20 +100,33 @@ enum FollowerRules {
             },
             Rule(
                 "login-refused",
-                "It streams, and its WAL can't have diverged; only this agent is let in no more, which an operator has to know."
+                """
+                If the replica is streaming but rejects the agent's connection, the agent logs a warning and leaves \
+                PostgreSQL running.
+                """
             ) { situation in
                 guard isStreamingTheLeadersTimeline(situation), let refusal = situation.server.loginRefusal,
                     let leader = situation.leader
                 else { return nil }
                 return .endCycle(.agentConnectionRejected(leader: leader, refusal))
             },
-            Rule("streams", "A standby that streams the leader's timeline can't have diverged from it.") { situation in
+            Rule(
+                "streams",
+                """
+                If the replica is streaming on the leader's timeline, it cannot have diverged, and no action is \
+                needed.
+                """
+            ) { situation in
                 isStreamingTheLeadersTimeline(situation) ? endCycleAsReplica(situation) : nil
             },
         ] + RejoinLeaderRules.rulesForRunningReplica + [
             Rule(
                 "clone-without-log",
-                "The leader has removed what comes next in our WAL, and the operator allows throwing the data away where nothing else leads back."
+                """
+                If the leader has removed WAL that this replica needs, and remove_data_directory_on_rewind_failure \
+                or remove_data_directory_on_diverged_timelines is enabled, the agent reinitializes the replica, \
+                unless it is restoring the WAL from the archive.
+                """
             ) { situation in
                 guard case .walRemoved(let why) = situation.observation.streamingObstacle, !situation.isPaused,
                     !situation.isStandbyCluster, let leader = situation.leader,
@@ -94,13 +138,22 @@ enum FollowerRules {
                 let source = EmptyDataDirectoryRules.cloneSource(situation, leader: leader)
                 return .act(.startJob(.reinitialize(from: source)), because: .reinitializingMissingWAL(why))
             },
-            Rule("not-streaming", "Upstream sends nothing: only this agent can tell the operator why.") { situation in
+            Rule(
+                "not-streaming",
+                """
+                If the replica cannot stream from its upstream server and the cause is known, the agent logs the \
+                cause as a warning.
+                """
+            ) { situation in
                 guard let obstacle = situation.observation.streamingObstacle, let leader = situation.leader,
                     !isRestoringFromArchive(situation)
                 else { return nil }
                 return .endCycle(.notStreaming(leader: leader, obstacle))
             },
-            Rule("no-action", "A standby that follows the leader: all is well (HA-132).") { situation in
+            Rule(
+                "no-action",
+                "If this member is a replica that follows the leader, no action is needed (HA-132)."
+            ) { situation in
                 endCycleAsReplica(situation)
             },
         ])

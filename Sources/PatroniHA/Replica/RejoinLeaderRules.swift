@@ -23,7 +23,11 @@ enum RejoinLeaderRules {
     static let rulesForStandbyLeader = [compareTimelines, delayRewindRetry, rewind].map(FollowerRules.whenNotPaused)
 
     private static let waitForLeaderPromotion = Rule(
-        "not-ready", "A leader that is still promoting can't be compared with; it takes a moment (HA-236)."
+        "not-ready",
+        """
+        If the new leader has not finished its promotion, the agent waits up to loop_wait, because timelines can be \
+        compared only with a running primary (HA-236).
+        """
     ) {
         situation in
         guard let leader = serverToCompareTimelinesWith(situation)?.member, !isLeaderRunningAsPrimary(situation),
@@ -33,7 +37,11 @@ enum RejoinLeaderRules {
     }
 
     private static let compareTimelines = Rule(
-        "compare", "Before following a leader, know whether we hold more than the leader (HA-234)."
+        "compare",
+        """
+        If this member is not streaming, the agent compares its timeline and LSN with the primary's to check whether \
+        it has diverged (HA-234).
+        """
     ) { situation in
         guard let leader = serverToCompareTimelinesWith(situation), isLeaderRunningAsPrimary(situation),
             needsTimelineComparison(situation)
@@ -45,7 +53,10 @@ enum RejoinLeaderRules {
 
     private static let waitForCheckpointBeforeRewind = Rule(
         "rewind-checkpoint",
-        "pg_rewind reads the leader's timeline from its checkpoint, which must come first (HA-239)."
+        """
+        If this member has diverged and the leader has not completed a checkpoint since its promotion, the agent \
+        waits. pg_rewind needs that checkpoint to detect the leader's timeline (HA-239).
+        """
     ) { situation in
         guard situation.ruleState.divergence == .diverged, canRewind(situation), !situation.isStandbyCluster,
             let leader = situation.cluster?.leaderMember, leader.awaitsCheckpointAfterPromotion
@@ -54,7 +65,11 @@ enum RejoinLeaderRules {
     }
 
     private static let delayRewindRetry = Rule(
-        "rewind-later", "The last attempt could not begin or was called off: not again at once (HA-246)."
+        "rewind-later",
+        """
+        If the last pg_rewind attempt could not start or was cancelled, the agent waits for loop_wait seconds before \
+        it retries (HA-246).
+        """
     ) { situation in
         guard situation.ruleState.divergence == .diverged, canRewind(situation),
             let leader = serverToCompareTimelinesWith(situation),
@@ -63,7 +78,13 @@ enum RejoinLeaderRules {
         return .endCycle(.rewindPostponed(leader), again: .seconds(1))
     }
 
-    private static let rewind = Rule("rewind", "What the leader never had is cut off and replaced (HA-238).") {
+    private static let rewind = Rule(
+        "rewind",
+        """
+        If this member's timeline has diverged and pg_rewind is enabled and usable, the agent runs pg_rewind to \
+        discard the changes that the primary does not have (HA-238).
+        """
+    ) {
         situation in
         guard situation.ruleState.divergence == .diverged, canRewind(situation),
             let leader = serverToCompareTimelinesWith(situation)
@@ -75,7 +96,10 @@ enum RejoinLeaderRules {
 
     private static let keepDivergedDataWhilePaused = Rule(
         "paused-diverged",
-        "In maintenance mode nothing is thrown away: what a switchover has left diverged waits for its end (HA-167)."
+        """
+        If this member has diverged and cannot be rewound in maintenance mode, the agent keeps the data directory \
+        and leaves PostgreSQL stopped until maintenance mode ends (HA-167).
+        """
     ) { situation in
         guard situation.isPaused, situation.server == .stopped, serverToCompareTimelinesWith(situation) != nil,
             needsCloning(situation)
@@ -86,7 +110,11 @@ enum RejoinLeaderRules {
     }
 
     private static let cloneAfterFailedRewind = Rule(
-        "clone-after-failed-rewind", "The operator allows throwing the data away when a rewind fails (HA-245)."
+        "clone-after-failed-rewind",
+        """
+        If pg_rewind failed and remove_data_directory_on_rewind_failure or \
+        remove_data_directory_on_diverged_timelines is enabled, the agent reinitializes this member (HA-245).
+        """
     ) {
         situation in
         guard case .rewindFailed = situation.ruleState.divergence, serverToCompareTimelinesWith(situation) != nil,
@@ -97,7 +125,11 @@ enum RejoinLeaderRules {
     }
 
     private static let cloneIfDiverged = Rule(
-        "clone-diverged", "Nothing to rewind with, but the operator allows throwing the data away (HA-247)."
+        "clone-diverged",
+        """
+        If this member has diverged, pg_rewind cannot be used and remove_data_directory_on_diverged_timelines is \
+        enabled, the agent reinitializes the member (HA-247).
+        """
     ) {
         situation in
         guard
@@ -110,13 +142,20 @@ enum RejoinLeaderRules {
 
     private static let waitForManualReinit = Rule(
         "needs-copy",
-        "Two timelines of the same number must never mix: neither started nor rewound, the operator must decide."
+        """
+        If this member and the leader have different timelines with the same ID, the agent neither starts nor \
+        rewinds PostgreSQL, because mixing their WAL would corrupt the data. An operator must reinitialize the \
+        member.
+        """
     ) { situation in
         guard let why = timelineConflict(situation), serverToCompareTimelinesWith(situation) != nil else { return nil }
         return .endCycle(.needsReinit(why))
     }
 
-    private static let startAsReplica = Rule("start", "Everything else is sorted out by streaming.") { situation in
+    private static let startAsReplica = Rule(
+        "start",
+        "If PostgreSQL is stopped and another member is the leader, the agent starts PostgreSQL as a replica."
+    ) { situation in
         guard situation.server == .stopped, situation.leader != nil, !situation.holdsLeaderLock else { return nil }
         let target = UpstreamTimelineCheck.upstreamAtStartup(
             desired: FollowerRules.desiredUpstream(situation), situation)

@@ -12,7 +12,10 @@ enum UpstreamTimelineCheck {
     static let rules: [Rule] = [
         Rule(
             "not-ready-yet",
-            "Our timeline is not older than the leader's: what this one is shows when it is a primary."
+            """
+            If this replica's timeline might conflict with the new leader's, the agent waits until the leader has \
+            been promoted, so that the timelines can be compared.
+            """
         ) { situation in
             guard isNeeded(situation), RejoinLeaderRules.needsTimelineComparison(situation),
                 !RejoinLeaderRules.isLeaderRunningAsPrimary(situation),
@@ -24,7 +27,10 @@ enum UpstreamTimelineCheck {
         },
         Rule(
             "compare-first",
-            "A timeline of the leader's number may be another one, which streaming would write over ours: ask before."
+            """
+            If this replica's timeline might conflict with the leader's, the agent compares the timelines before it \
+            changes the upstream server. Streaming a different timeline with the same ID would overwrite local WAL.
+            """
         ) { situation in
             guard isNeeded(situation), let leader = situation.leader,
                 RejoinLeaderRules.isLeaderRunningAsPrimary(situation),
@@ -35,7 +41,13 @@ enum UpstreamTimelineCheck {
             return .act(
                 .startJob(.checkDivergence(from: .member(leader))), because: .comparingTimelines(with: .member(leader)))
         },
-        Rule("not-compared", "The leader did not answer: it has nothing to stream for us either.") { situation in
+        Rule(
+            "not-compared",
+            """
+            If the timelines could not be compared, for example because the leader did not respond, the replica \
+            keeps its current upstream server and the agent retries later.
+            """
+        ) { situation in
             guard isNeeded(situation), case .comparisonFailed(let why) = situation.ruleState.divergence,
                 FollowerRules.desiredUpstream(situation) == situation.leader.map(FollowTarget.member)
             else { return nil }

@@ -18,7 +18,11 @@ import PatroniSupport
 /// ``PrimaryWriteDeadline`` explains why two members never accept writes at the same time.
 enum SealedFailover {
     static let table = RuleTable(
-        "sealed-failover", "Another member leads, and the standbys that may take over from it hear nothing more of it.",
+        "sealed-failover",
+        """
+        Another member holds the leader lock but is unreachable, and a sealed failover (a fast failover that does \
+        not wait for the lock to expire) is possible. To seal is to stop receiving WAL from that leader.
+        """,
         when: applies, takeoverOutcomeRules + sealingRules + eligibilityRules + asynchronousRules + synchronousRules)
 
     private static func applies(_ situation: Situation) -> Bool {
@@ -56,18 +60,39 @@ enum SealedFailover {
 
     /// Rules for the result of the takeover request.
     private static let takeoverOutcomeRules: [Rule] = [
-        Rule("won", "The list and the leader key are ours: become what they say.") { situation in
+        Rule(
+            "won",
+            "If this member has acquired the leader lock in a sealed failover, the agent promotes PostgreSQL."
+        ) { situation in
             situation.facts.lockAcquisition == .held
                 ? .act(.startJob(.promote), because: .promotedInSealedFailover) : nil
         },
-        Rule("undecided", "The answer was lost; the next look shows whose the key is.") { situation in
+        Rule(
+            "undecided",
+            """
+            If the DCS does not respond to the takeover request in a sealed failover, the agent checks the result in \
+            the next HA loop cycle.
+            """
+        ) { situation in
             guard case .unknown(let failure)? = situation.facts.lockAcquisition else { return nil }
             return .endCycle(.lockAcquisitionOutcomeUnknown(failure), again: .milliseconds(200))
         },
-        Rule("lost", "The list has changed since: the leader lives, or another standby was faster.") { situation in
+        Rule(
+            "lost",
+            """
+            If the takeover fails because the /sync or /successors key has changed, this member remains a replica. \
+            Either the leader is still running or another replica took over first.
+            """
+        ) { situation in
             situation.facts.lockAcquisition == nil ? nil : .endCycle(.lostRace, again: .milliseconds(100))
         },
-        Rule("half-taken", "/sync names us already; this store changes the leader key after it, and that is to come.") {
+        Rule(
+            "half-taken",
+            """
+            If /sync already shows this member as the leader but the leader lock does not, the agent completes the \
+            takeover. Some DCS types cannot update both keys atomically.
+            """
+        ) {
             situation in
             isLeaderInSyncKey(situation) ? .act(.takeOverInSealedFailover, because: .alreadyLeaderInSyncKey) : nil
         },
@@ -76,12 +101,21 @@ enum SealedFailover {
     private static let sealingRules: [Rule] = [
         Rule(
             "replaced-by-another",
-            "This store changes the leader key after /sync. A standby that asked the old leader meanwhile would wait for a dead machine, and"
-                + " the new one's commits with it."
+            """
+            If /sync shows that another member is taking over from the unreachable leader, the agent waits for the \
+            leader lock to change. Querying the old leader would only delay the first commits on the new primary.
+            """
         ) { situation in
             newLeaderInSyncKey(situation).map { .endCycle(.yieldingTakeover(to: $0), again: .milliseconds(100)) }
         },
-        Rule("leader-shows-itself", "It writes the list, so it lives, and decides itself whether it gives way.") {
+        Rule(
+            "leader-shows-itself",
+            """
+            If the leader is unreachable but has updated the /sync or /successors key since its last heartbeat, this \
+            member does not start a sealed failover. The leader might still be running, and steps down by itself if \
+            necessary.
+            """
+        ) {
             situation in
             guard !situation.isSealed, !situation.observation.sealedFailover.maySeal, let leader = situation.leader
             else {
@@ -91,7 +125,10 @@ enum SealedFailover {
         },
         Rule(
             "wait-for-the-others",
-            "They have heard the same last heartbeat, and say in a moment that they miss the next."
+            """
+            If the leader's heartbeats have just stopped, the agent waits briefly for the other replicas to detect \
+            the failure too.
+            """
         ) {
             situation in
             guard !situation.isSealed, !situation.observation.sealedFailover.haveAllStandbysHadTimeToDetectFailure,
@@ -100,7 +137,13 @@ enum SealedFailover {
             else { return nil }
             return .endCycle(.leaderUnreachable(leader), again: .milliseconds(100))
         },
-        Rule("ask-who-hears-it", "Sealing a leader that any member reaches would be the outage.") { situation in
+        Rule(
+            "ask-who-hears-it",
+            """
+            Before a sealed failover, the agent checks whether any other member can still reach the leader, to avoid \
+            an unnecessary failover.
+            """
+        ) { situation in
             let unconfirmed = membersPossiblyReachingLeader(situation)
             guard !situation.isSealed, !unconfirmed.isEmpty, situation.facts.membersReachingLeader == nil,
                 let leader = situation.leader
@@ -109,19 +152,37 @@ enum SealedFailover {
             }
             return .fetch(.leaderReachability(leader, unconfirmed))
         },
-        Rule("heard-by-another", "The leader lives, and it is our way to it that is broken.") { situation in
+        Rule(
+            "heard-by-another",
+            """
+            If another member can still reach the leader, this member does not start a sealed failover, because only \
+            its own connection to the leader has failed.
+            """
+        ) { situation in
             guard !situation.isSealed, let leader = situation.leader,
                 let other = situation.facts.membersReachingLeader?.first
             else { return nil }
             return .endCycle(.leaderReachableByOtherMember(leader, by: other), again: .milliseconds(500))
         },
-        Rule("not-synchronous", "Only the standbys that commits wait for know what was acknowledged.") { situation in
+        Rule(
+            "not-synchronous",
+            """
+            If the leader is unreachable and this member is not a synchronous standby, it takes no part in the \
+            sealed failover, because it might lack acknowledged commits.
+            """
+        ) { situation in
             guard let leader = situation.leader, situation.takeoverList?.hasStandby(situation.me) == false else {
                 return nil
             }
             return .endCycle(.leaderUnreachable(leader), again: .milliseconds(500))
         },
-        Rule("seal", "From now on nothing is received from it, and nothing confirmed to it.") { situation in
+        Rule(
+            "seal",
+            """
+            If no member can reach the leader, the agent stops receiving WAL from the leader (seals), so that this \
+            replica cannot confirm any further commits.
+            """
+        ) { situation in
             guard !situation.isSealed, let leader = situation.leader,
                 let stamp = situation.takeoverList?.versionQualifiedByKey
             else { return nil }
@@ -134,23 +195,44 @@ enum SealedFailover {
     ]
 
     private static let eligibilityRules: [Rule] = [
-        Rule("maintenance", "It has begun since we sealed: from now on no standby takes over by itself.") { situation in
+        Rule(
+            "maintenance",
+            "If maintenance mode was enabled during a sealed failover, this member does not take over."
+        ) { situation in
             guard situation.isPaused, let leader = situation.leader else { return nil }
             return .endCycle(.leaderUnreachable(leader), again: .seconds(1))
         },
-        Rule("too-few-seals", "The standbys that have not sealed could still confirm a commit.") { situation in
+        Rule(
+            "too-few-seals",
+            """
+            If too few synchronous standbys have stopped receiving WAL from the unreachable leader, the agent waits, \
+            because the remaining standbys could still confirm a commit.
+            """
+        ) { situation in
             guard let quorum = situation.takeoverList?.quorum else { return nil }
             let count = sealedStandbys(situation).count + 1
             return count > quorum
                 ? nil : .endCycle(.tooFewSealedStandbys(count, needed: quorum + 1), again: .milliseconds(200))
         },
-        Rule("not-allowed", "A member tagged nofailover is never promoted, whatever it knows (HA-089).") { situation in
+        Rule(
+            "not-allowed",
+            "If this member is tagged nofailover, it is not promoted in a sealed failover (HA-089)."
+        ) { situation in
             situation.isEligibleForPromotion ? nil : .endCycle(.taggedNoFailover, again: .seconds(1))
         },
-        Rule("without-watchdog", "A watchdog is required, and this member has none that works (HA-091).") { situation in
+        Rule(
+            "without-watchdog",
+            "If a watchdog is required but unusable, this member is not promoted in a sealed failover (HA-091)."
+        ) { situation in
             situation.watchdogProblem.map { .endCycle(.watchdogUnusable($0), again: .seconds(1)) }
         },
-        Rule("backing-off", "Our own promotion was just called off; let others have their turn (HA-085).") {
+        Rule(
+            "backing-off",
+            """
+            If this member's last promotion has just failed, it does not take over, so that another member can \
+            (HA-085).
+            """
+        ) {
             situation in
             guard let until = situation.ruleState.raceBackoffUntil, situation.observation.now < until else {
                 return nil
@@ -158,7 +240,13 @@ enum SealedFailover {
             return .endCycle(
                 .backingOffAfterFailedPromotion, again: min(.seconds(1), until - situation.observation.now))
         },
-        Rule("older-timeline", "Another member led a newer timeline: this WAL is the past (HA-097).") { situation in
+        Rule(
+            "older-timeline",
+            """
+            If this member's timeline is older than or different from the cluster's, the member is not promoted in a \
+            sealed failover (HA-097).
+            """
+        ) { situation in
             guard let (own, recorded) = LeaderRace.timelineMismatch(situation) else { return nil }
             return .endCycle(.olderTimeline(own: own, recorded: recorded), again: .seconds(1))
         },
@@ -167,7 +255,11 @@ enum SealedFailover {
     /// Rules for asynchronous replication, where the most advanced reachable replica takes over.
     private static let asynchronousRules: [Rule] = [
         Rule(
-            "too-far-behind", "More than maximum_lag_on_failover is missing: losing that much is the operator's choice."
+            "too-far-behind",
+            """
+            With asynchronous replication, if this member's replication lag exceeds maximum_lag_on_failover, it is \
+            not promoted in a sealed failover.
+            """
         ) {
             situation in
             let lag = situation.ownLSN.lag(behind: situation.cluster?.status.leaderLSN ?? .zero)
@@ -176,12 +268,24 @@ enum SealedFailover {
             }
             return .endCycle(.tooFarBehind(lag), again: .seconds(1))
         },
-        Rule("compare-with-the-others", "As in an election: no other member is a primary, ahead, or preferred.") {
+        Rule(
+            "compare-with-the-others",
+            """
+            With asynchronous replication, the agent queries the other members before a sealed failover. It does not \
+            take over if one of them is a primary, has more WAL, or has the same LSN and a higher failover priority.
+            """
+        ) {
             situation in
             guard situation.takeoverList?.key == .successors else { return nil }
             return RaceComparison.peerComparisonRules.lazy.compactMap { $0.decide(situation) }.first
         },
-        Rule("succeed", "No standby that answers has more: replace the leader in the key successors.") { situation in
+        Rule(
+            "succeed",
+            """
+            With asynchronous replication, if no reachable replica has more WAL, this member takes over by replacing \
+            the unreachable leader in the /successors key.
+            """
+        ) { situation in
             situation.takeoverList?.key == .successors
                 ? .act(.takeOverInSealedFailover, because: .takingOverAsMostAdvancedReplica) : nil
         },
@@ -189,13 +293,23 @@ enum SealedFailover {
 
     private static let synchronousRules: [Rule] = [
         Rule(
-            "another-is-ahead", "Of the standbys that have sealed the most advanced one takes over, and of equals one."
+            "another-is-ahead",
+            """
+            If another synchronous standby in the sealed failover has more WAL, this member lets that standby take \
+            over. Ties are decided by failover priority and then by member name.
+            """
         ) {
             situation in
             sealedStandbys(situation).first { isBetterCandidate($0, situation) }
                 .map { .endCycle(.yieldingTakeover(to: $0.name), again: .milliseconds(200)) }
         },
-        Rule("take-over", "Nothing that was acknowledged is missing here: replace the leader in /sync.") { situation in
+        Rule(
+            "take-over",
+            """
+            If enough synchronous standbys have stopped receiving WAL and this member is the most advanced of them, \
+            it has every acknowledged commit. It takes over by replacing the unreachable leader in the /sync key.
+            """
+        ) { situation in
             guard let sync = situation.cluster?.sync else { return nil }
             let members = (sealedStandbys(situation).map(\.name) + [situation.me]).sorted()
             return .act(

@@ -30,16 +30,23 @@ package enum SealedFailoverObstacle: Sendable, Hashable, CustomStringConvertible
     package var description: String {
         switch self {
         case .disabled: "sealed_failover is off"
-        case .maintenanceMode: "maintenance mode is on"
+        case .maintenanceMode: "the cluster is in maintenance mode"
         case .asynchronousReplication: "synchronous_mode is off"
         case .standbyCluster: "this is a standby cluster"
-        case .noSynchronousStandby: "no standby is synchronous at the moment"
-        case .noStandbyInSuccessorsKey: "no standby that may lead answers the leader's heartbeats at the moment"
-        case .leaderWithoutFencer: "the leader has no fencer"
+        case .noSynchronousStandby: "there is currently no synchronous standby"
+        case .noStandbyInSuccessorsKey:
+            "no replica that is eligible for promotion is responding to the leader's heartbeats"
+        case .leaderWithoutFencer: "the fencer is not running on the leader"
         case .heartbeatsFailing(let names):
-            "the leader's heartbeats are refused by, or do not reach, \(names.map(\.text).joined(separator: ", ")) (see the leader's log)"
+            """
+            the leader could not deliver heartbeats to \(names.map(\.text).joined(separator: ", ")) (see the \
+            leader's log)
+            """
         case .unsupportedMembers(let names):
-            "\(names.map(\.text).joined(separator: ", ")) can't take part (another program, an older version, or PostgreSQL before 13)"
+            """
+            \(names.map(\.text).joined(separator: ", ")) \(names.count == 1 ? "does" : "do") not support sealed \
+            failover (Patroni, an older patroni-swift release, or PostgreSQL before version 13)
+            """
         }
     }
 }

@@ -58,11 +58,11 @@ package enum SlotAction: Sendable, Hashable {
     }
 
     package enum DropReason: String, Sendable, Hashable {
-        case unmanaged = "it belongs to no member and is not listed in slots or ignore_slots"
-        case walLost = "its WAL is gone"
-        case wrongKind = "it is a slot of another kind"
-        case holdsBackVacuum = "it holds back vacuum and is not used here"
-        case reservesNoWAL = "it reserves no WAL, so it was not made by this program"
+        case unmanaged = "it does not belong to a member and is not listed in slots or ignore_slots"
+        case walLost = "the WAL that it requires has been removed"
+        case wrongKind = "its type, database or plugin does not match the configuration"
+        case holdsBackVacuum = "it is not used on this member, and its xmin prevents vacuum from removing dead rows"
+        case reservesNoWAL = "it does not reserve WAL, so it was not created by the agent"
     }
 }
 

@@ -85,12 +85,12 @@ package struct UnmanagedSlots: Sendable, Hashable {
         let unlisted = "\(subject) is not listed in slots or ignore_slots and will be dropped"
         return switch state {
         case .noLongerManaged:
-            "\(subject) no longer belongs to a member or a setting and will be dropped when it is inactive"
+            "\(subject) is no longer needed by a member or listed in slots, and will be dropped when it is inactive"
         case .idle where server.isFollower: unlisted
         case .idle: "\(unlisted) unless it is used within \(grace.wholeSeconds) s"
         case .kept where slot.isNeededByPostgres(on: server):
             "\(subject) was created by PostgreSQL for a subscription and retains WAL until the subscription drops it"
-        case .kept: "\(unlisted) if it is unused after a restart or after maintenance mode"
+        case .kept: "\(unlisted) if it is unused after a restart or when maintenance mode ends"
         }
     }
 }

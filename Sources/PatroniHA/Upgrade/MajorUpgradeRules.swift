@@ -4,22 +4,36 @@ import PatroniClusterModel
 
 enum MajorUpgradeRules {
     static let table = RuleTable(
-        "upgrading", "The store has the plan of a major upgrade, and this member something to do for it.",
+        "upgrading",
+        "The DCS contains the plan of a major upgrade that requires an action from this member.",
         when: { $0.ruleState.bootstrap == .inactive && !$0.isPaused && ownUpgradeTask($0) != .nothing },
         [
             Rule(
-                "old-primary", "The cluster has its new database; nothing may be written into the old one any more."
+                "old-primary",
+                """
+                If the cluster has been upgraded and this member is still a primary on the old major version, the \
+                agent demotes it so that no writes go to the old data.
+                """
             ) { situation in
                 guard ownUpgradeTask(situation) == .reinitialize, situation.mayBeWritable else { return nil }
                 return .act(.startJob(.demote(.immediateWithoutLock)), because: .dataPredatesMajorUpgrade)
             },
-            Rule("let-the-key-go", "The old database must not lead.") { situation in
+            Rule(
+                "let-the-key-go",
+                """
+                If the cluster has been upgraded and this member holds the leader lock with data from the old major \
+                version, the agent releases the lock.
+                """
+            ) { situation in
                 guard ownUpgradeTask(situation) == .reinitialize, situation.holdsLeaderLock,
                     !situation.hasPerformed(.releaseLeaderLock)
                 else { return nil }
                 return .act(.releaseLeaderLock, because: .dataPredatesMajorUpgrade)
             },
-            Rule("retry-later", "A copy just failed; the same a moment later would fail again.") { situation in
+            Rule(
+                "retry-later",
+                "If a base backup of the upgraded primary has just failed, the agent waits before it retries."
+            ) { situation in
                 guard ownUpgradeTask(situation) == .reinitialize, let failure = situation.ruleState.cloneFailure,
                     let left = situation.remainingBackoff(failure)
                 else { return nil }
@@ -27,7 +41,10 @@ enum MajorUpgradeRules {
             },
             Rule(
                 "copy-anew",
-                "The old database can't follow the new one. It stays until there is something to copy: it may be the last."
+                """
+                If this member has data from the old major version and the upgraded primary is running, the agent \
+                reinitializes the member from that primary.
+                """
             ) { situation in
                 guard ownUpgradeTask(situation) == .reinitialize, let leader = situation.cluster?.leaderMember,
                     leader.name != situation.me,
@@ -36,11 +53,23 @@ enum MajorUpgradeRules {
                 return .act(
                     .startJob(.reinitialize(from: .leader(leader.name))), because: .cloningUpgradedLeader(leader.name))
             },
-            Rule("wait", "The new primary is about to start.") { situation in
+            Rule(
+                "wait",
+                """
+                If this member has data from the old major version and the upgraded primary is not running yet, the \
+                agent waits. It keeps the old data, which might be the last copy.
+                """
+            ) { situation in
                 ownUpgradeTask(situation) == .reinitialize
                     ? .endCycle(.dataPredatesMajorUpgrade, again: .seconds(1)) : nil
             },
-            Rule("convert", "This member leads, so it brings the database to the new version.") { situation in
+            Rule(
+                "convert",
+                """
+                If a major upgrade is requested and this member is the leader, the agent runs the upgrade with \
+                pg_upgrade.
+                """
+            ) { situation in
                 guard ownUpgradeTask(situation) == .runPgUpgrade, let upgrade = situation.cluster?.upgrade else {
                     return nil
                 }
