@@ -113,7 +113,7 @@ extension APIHandler {
     /// Starts a failover drill. To prevent an accidental drill, the request body must contain `"failover": true`.
     func startFailoverDrill(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         guard try body(of: request)["failover"] == true else { throw .errorPage(400) }
-        return await backend.startFailoverDrill().map { .text(503, $0) } ?? .text(202, "failover drill has begun")
+        return await backend.startFailoverDrill().map { .text(503, $0) } ?? .text(202, "failover drill started")
     }
 
     // MARK: PostgreSQL
@@ -162,7 +162,13 @@ extension APIHandler {
 
     func checkUpgrade(_ request: ServerRequest) async throws(APIError) -> ServerResponse {
         guard let question = UpgradeRequest(body: try body(of: request)) else {
-            return .text(400, "expected {\"version\": 17}, and perhaps \"bin_dir\" with a whole path")
+            return .text(
+                400,
+                """
+                invalid request body: expected a major version, such as {\"version\": 17}, and optionally an \
+                absolute path in \"bin_dir\"
+                """
+            )
         }
         return .json(200, .object(await backend.checkUpgrade(question).json))
     }
@@ -190,7 +196,7 @@ extension APIHandler {
                 200, "Heard",
                 headers: [(HeartbeatResponse.promiseDurationHeaderName, String(span.inNanoseconds / 1_000_000))])
         case .sealed: .text(409, HeartbeatResponse.sealedResponseBody)
-        case .refusedBecauseOfOtherLeader: .text(409, "Another leader is known")
+        case .refusedBecauseOfOtherLeader: .text(409, "another member is the leader")
         case .failed(let reason): .text(503, reason)
         }
     }

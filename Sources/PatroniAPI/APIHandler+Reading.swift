@@ -69,11 +69,12 @@ extension APIHandler {
     /// `GET /setting?name=work_mem`: a setting's value and where it comes from.
     func explainSetting(_ request: ServerRequest) async -> ServerResponse {
         guard let name = request.queryValue("name"), !name.isEmpty else {
-            return .text(400, "say which one: /setting?name=work_mem")
+            return .text(400, "missing query parameter \"name\" (example: /setting?name=work_mem)")
         }
         if let found = await backend.explain(name) { return .json(200, .object(found.json)) }
-        let meant = SettingExplanation.mostSimilarKnownName(to: name).map { "; is \($0) meant?" } ?? ""
-        return .text(404, "there is no setting \(name)\(meant)")
+        let meant =
+            SettingExplanation.mostSimilarKnownName(to: name).map { ". HINT: Perhaps you meant \"\($0)\"." } ?? ""
+        return .text(404, "unrecognized setting \"\(name)\"\(meant)")
     }
 
     // MARK: Cluster status

@@ -76,7 +76,7 @@ final class APIHandler: RequestHandler {
                 // the client.
                 log.warning("REST API: \(request.method) \(request.path) failed: \(failure)")
                 return request.omittingBodyIfStatusOnly(
-                    .text(503, "the distributed configuration store can't be reached: \(failure)"))
+                    .text(503, "could not access the DCS: \(failure)"))
             }
         }
     }

@@ -56,7 +56,11 @@ package final class APIServer: ReconfigurableRESTAPI {
         case "original": break
         default:
             log.warning(
-                "restapi.server_tokens is '\(setting)': allowed are Minimal, ProductOnly and Original; using Original")
+                """
+                invalid value \"\(setting)\" for setting \"restapi.server_tokens\": expected Minimal, ProductOnly \
+                or Original; using Original
+                """
+            )
         }
         return "PatroniHTTP"
     }

@@ -34,8 +34,8 @@ def told(members, says, todo, *items, level='good', waits=False, troubles=(), pa
     leader = next((one['name'] for one in members if 'leader' in one['role']), None)
     before = next((name for name in names if name != leader), leader)
     values = {'ttl': 30, 'loop_wait': 10, 'maximum_lag_on_failover': 1048576, 'postgresql.use_pg_rewind': True, **dict(settings)}
-    judged = {name: {'leads': name == leader, 'silent': 'not answer' in troubles.get(name, ''), 'candidate': name != leader and name not in troubles,
-                     **({'level': 'bad' if 'not answer' in troubles[name] else 'warn', 'trouble': troubles[name]} if name in troubles and name != leader else {})}
+    judged = {name: {'leads': name == leader, 'silent': 'not responding' in troubles.get(name, ''), 'candidate': name != leader and name not in troubles,
+                     **({'level': 'bad' if 'not responding' in troubles[name] else 'warn', 'trouble': troubles[name]} if name in troubles and name != leader else {})}
               for name in [*names, *(name for name in troubles if name not in names)]}
     for one in members:
         if one['name'] == leader and (judged[leader]['silent'] or one['role'] == 'leader' and one['state'] != 'running'):
@@ -64,38 +64,38 @@ TWELVE = [
     member('pg-a-1', 'leader'), *[member(f'pg-a-{n}') for n in range(2, 7)], member(LONG, tags={'replicatefrom': 'pg-a-2'}, pending_restart=True),
     *[member(f'pg-b-{n}', tags={'replicatefrom': 'pg-a-3', 'nofailover': True}, lag=20000 * n) for n in range(8, 12)],
     member('pg-c-12', state='creating replica', tags={'replicatefrom': 'pg-b-8'}, lag='unknown')]
-WORKS = 'Writes work. alpha leads.'
+WORKS = 'Writes OK. Leader: alpha.'
 
 # Name: what is told, and pieces of the page. What an agent says when stands in docs/headlines.md; here is how it looks.
 MADE = {
-    'one': (told([member('alpha', 'leader')], WORKS, 'Nothing to do. There is no replica that could take over.'), [WORKS, 'no replica']),
-    'three': (told(three(), WORKS, 'Nothing to do. beta or gamma can take over.'), [WORKS, 'Nothing to do.']),
-    'twelve': (told(TWELVE, 'Writes work. pg-a-1 leads.', 'pg-c-12 is being copied. Wait until it is done. One of 6 replicas can take over.',
-                    level='warning', troubles={'pg-c-12': 'is being copied'}), ['Writes work. pg-a-1 leads.', 'pg-c-12 is being copied.']),
-    'behind': (told(three(lag=330000000), WORKS, 'gamma is 315 MB behind. If it does not catch up, look at disk and network of gamma. beta can take over.',
-                    level='warning', troubles={'gamma': 'too far behind'}), [WORKS, 'gamma is 315 MB behind.']),
-    'commits-wait': (told(three(), 'Writes wait. alpha leads, but no standby confirms its commits.',
-                          'synchronous_commit is remote_apply, and replay is paused on beta and gamma: SELECT pg_wal_replay_resume() there.', level='bad',
-                          troubles={'beta': 'replay is paused', 'gamma': 'replay is paused'}), ['Writes wait.', 'pg_wal_replay_resume']),
-    'leader-silent': (told([member('alpha', 'leader'), *quiet()], 'Writes may not work. alpha leads, but does not answer.',
-                           'Wait. beta or gamma takes over when the lease ends', level='bad', waits=True, troubles={'alpha': 'does not answer'}),
-                      ['Writes may not work.', 'takes over when the lease ends, in', 's at the latest']),
-    'nobody': (told([member('alpha', state='stopped'), *quiet(lag=21235024)], "Writes don't work. No member leads.",
-                    'No member can take over. Mend one of these:', 'alpha does not answer', 'beta is tagged nofailover', 'gamma is 20 MB behind',
-                    level='bad', troubles={'alpha': 'does not answer'}), ['No member leads.', 'beta is tagged nofailover']),
+    'one': (told([member('alpha', 'leader')], WORKS, 'No action needed. The cluster has no replicas, so failover is not possible.'), [WORKS, 'no replica']),
+    'three': (told(three(), WORKS, 'No action needed. Failover candidates: beta, gamma.'), [WORKS, 'No action needed.']),
+    'twelve': (told(TWELVE, 'Writes OK. Leader: pg-a-1.', 'pg-c-12 is being initialized. 6 replicas are failover candidates.',
+                    level='warning', troubles={'pg-c-12': 'initializing'}), ['Writes OK. Leader: pg-a-1.', 'pg-c-12 is being initialized.']),
+    'behind': (told(three(lag=330000000), WORKS, 'The replication lag of gamma is 315 MB, which exceeds maximum_lag_on_failover. Failover candidate: beta.',
+                    level='warning', troubles={'gamma': 'lag too high'}), [WORKS, 'lag of gamma is 315 MB']),
+    'commits-wait': (told(three(), 'Writes blocked. Commits on alpha are waiting for a synchronous standby.',
+                          'WAL replay is paused on beta and gamma. To resume replay, run "SELECT pg_wal_replay_resume()" there.', level='bad',
+                          troubles={'beta': 'replay paused', 'gamma': 'replay paused'}), ['Writes blocked.', 'pg_wal_replay_resume']),
+    'leader-silent': (told([member('alpha', 'leader'), *quiet()], 'Writes might be unavailable. The leader alpha is not responding.',
+                           'beta or gamma will be promoted when the leader lock expires', level='bad', waits=True, troubles={'alpha': 'not responding'}),
+                      ['Writes might be unavailable.', 'when the leader lock expires, in', 's at the latest']),
+    'nobody': (told([member('alpha', state='stopped'), *quiet(lag=21235024)], 'Writes unavailable. The cluster has no leader.',
+                    'No member can be promoted. Fix one of these problems:', 'alpha is not responding', 'beta is tagged nofailover', 'gamma is 20 MB behind',
+                    level='bad', troubles={'alpha': 'not responding'}), ['The cluster has no leader.', 'beta is tagged nofailover']),
     'standby-cluster': (told([member('alpha', 'standby_leader', state='streaming'), member('beta')],
-                             'This is a standby cluster: it takes no writes. alpha leads it.', 'Nothing to do. beta can take over.'), ['This is a standby cluster']),
-    'no-store': (told(three(), 'The store does not answer. alpha takes writes all the same, as all members agree.',
-                      'Bring the store back: until then no other member can take over, and writes stop when one of them falls silent.',
-                      'etcd: connection refused', level='warning', patroni={'failsafe_mode_is_active': True}), ['The store does not answer.', 'connection refused']),
-    'unknown': (told(three(), 'Whether writes work is not known. None of the 3 agents answers.', 'Look at the members: are their machines up?',
-                     level='unknown', troubles={name: 'does not answer' for name in ('alpha', 'beta', 'gamma')}), ['is not known']),
-    'gone': (told(three()[:2], WORKS, 'gamma has been gone for 5 min. beta can take over.', level='warning', troubles={'gamma': 'gone for 5 min'}),
-             ['gamma has been gone']),
-    'not-understood': (told(three(guards=5), WORKS, 'Nothing to do.'), ['This page can’t show what the agent says.', 'patronictl list']),
+                             'This is a read-only standby cluster. Standby leader: alpha.', 'No action needed. Failover candidate: beta.'), ['read-only standby cluster']),
+    'no-store': (told(three(), 'The DCS is unreachable. alpha is still accepting writes in failsafe mode.',
+                      'Bring the DCS back online. Until then, failover is not possible.',
+                      'etcd: connection refused', level='warning', patroni={'failsafe_mode_is_active': True}), ['The DCS is unreachable.', 'connection refused']),
+    'unknown': (told(three(), 'Write status unknown. None of the 3 agents is responding.', 'Check that the database nodes are up.',
+                     level='unknown', troubles={name: 'not responding' for name in ('alpha', 'beta', 'gamma')}), ['Write status unknown']),
+    'gone': (told(three()[:2], WORKS, 'gamma has been missing from the DCS for 5 min. Failover candidate: beta.', level='warning', troubles={'gamma': 'missing for 5 min'}),
+             ['gamma has been missing']),
+    'not-understood': (told(three(guards=5), WORKS, 'No action needed.'), ['The dashboard could not display the cluster status.', 'patronictl list']),
     'circle': (told([member('alpha', 'leader'), member('beta', tags={'replicatefrom': 'gamma'}), member('gamma', tags={'replicatefrom': 'beta'})],
-                    WORKS, 'Nothing to do.'), [WORKS]),
+                    WORKS, 'No action needed.'), [WORKS]),
     'hostile': (told([member('<script>alert(1)</script>', 'leader', api_url='javascript:alert(1)'),
                       member('"><img src=x onerror=alert(1)>', api_url='javascript:alert(1)', guards='<b>none')],
-                     'Writes work. <script>alert(1)</script> leads.', 'Nothing to do.'), ['Writes work. <script>alert(1)</script> leads.']),
+                     'Writes OK. Leader: <script>alert(1)</script>.', 'No action needed.'), ['Writes OK. Leader: <script>alert(1)</script>.']),
 }

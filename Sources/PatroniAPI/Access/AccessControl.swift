@@ -35,7 +35,10 @@ struct AccessControl: Sendable {
     /// Returns an error for each invalid allowlist entry. Such entries match no client.
     static func allowlistErrors(_ allowlist: [String]) -> [String] {
         allowlist.filter { IPNetwork($0) == nil && $0.contains("/") }.map { entry in
-            "restapi.allowlist: '\(entry)' is not allowed, expected an address, a network such as 10.0.0.0/8, or a host name"
+            """
+            invalid value \"\(entry)\" for setting \"restapi.allowlist\": expected an IP address, a network such as \
+            10.0.0.0/8, or a host name
+            """
         }
     }
 

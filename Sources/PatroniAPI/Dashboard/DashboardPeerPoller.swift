@@ -19,7 +19,7 @@ struct DashboardPeerPoller {
             let old = previous[member.name]
             async let page = backend.fetchJSON("patroni", from: member)
             async let why = includesHistory ? backend.fetchJSON("why", from: member) : nil
-            var response = MemberResponse(status: .unreachable("does not answer"))
+            var response = MemberResponse(status: .unreachable("no response"))
             if let page = await page, page.object != nil { response.status = .reachable(page) }
             if member.name == leader || response.acceptsWrites {
                 response.writeReport = WriteReport(json: await backend.fetchJSON("writes", from: member))

@@ -52,7 +52,8 @@ struct DashboardView {
         Assessment(
             ClusterFacts(
                 scope: snapshot.scope, cluster: cluster ?? Cluster(), settings: snapshot.settings, observedAt: wallTime,
-                dcsError: snapshot.cluster == nil ? "\(snapshot.name) gets no answer from it" : nil,
+                dcsError: snapshot.cluster == nil
+                    ? "\(snapshot.name) could not read the cluster state from the DCS" : nil,
                 responses: responses, absentSince: absentSinceByMember))
     }
 

@@ -152,7 +152,7 @@ struct HealthCheck: Sendable {
     /// immediately, although its role label remains until the leader lock expires.
     func notReadyReason(_ query: Query = []) -> String? {
         if leaderCheckResults.isLeader {
-            return server.isRunning ? nil : "PostgreSQL of the leader is \(server.stateText)"
+            return server.isRunning ? nil : "PostgreSQL on the leader is not running (state: \(server.stateText))"
         }
         if snapshot.state != .running { return "PostgreSQL is not running" }
         guard server.standbyProgress?.isStreaming == true else {

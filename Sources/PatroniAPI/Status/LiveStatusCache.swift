@@ -51,7 +51,7 @@ final class LiveStatusCache: Sendable {
         // A result older than three seconds is too stale to report.
         if let rendered = cachedStatus(since: time.now - .seconds(3)) { return rendered }
         let unresponsive = ServerStatusQueryResult(
-            status: .unresponsive("PostgreSQL gives no answer"), requestedAt: time.now)
+            status: .unresponsive("the status query timed out"), requestedAt: time.now)
         return RenderedStatus(publishedStatus.current.updated(with: unresponsive))
     }
 

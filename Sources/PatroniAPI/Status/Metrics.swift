@@ -19,13 +19,13 @@ enum Metrics {
         if let loss = snapshot.lastDivergedWAL?.lossSummary {
             page.gauge(
                 "patroni_lost_transactions",
-                "How many transactions of this member were lost when it last came back to the cluster.",
+                "Number of transactions that were lost when this member last rejoined the cluster.",
                 Int64(loss.transactionCount))
-            page.gauge("patroni_lost_rows", "How many rows these transactions had changed.", Int64(loss.rowCount))
+            page.gauge("patroni_lost_rows", "Number of rows changed by the lost transactions.", Int64(loss.rowCount))
         }
         if let isBlocked = writes?.isBlocked {
             page.gauge(
-                "patroni_writes_blocked", "Value is 1 if a new client's write does not get through, 0 otherwise.",
+                "patroni_writes_blocked", "Value is 1 if new clients cannot write to the primary, 0 otherwise.",
                 isBlocked)
         }
         return page.text
@@ -133,21 +133,24 @@ enum Metrics {
         if snapshot.settings.isSynchronous {
             page.gauge(
                 "patroni_sealed_failover_possible",
-                "Value is 1 if synchronous standbys can take over without waiting for the leader's lease, 0 otherwise.",
+                """
+                Value is 1 if synchronous standbys can be promoted without waiting for the leader lock to expire, 0 \
+                otherwise.
+                """,
                 isPossible)
         } else {
             page.add(
                 "patroni_successors", "gauge",
-                "How many asynchronous standbys can take over without waiting for the leader's lease.",
+                "Number of asynchronous replicas that can be promoted without waiting for the leader lock to expire.",
                 String(isPossible ? snapshot.cluster?.successors.standbys.count ?? 0 : 0))
         }
         page.add(
             "patroni_sealed_takeovers_total", "counter",
-            "How often this node took over from a silent leader since the agent's start.",
+            "Number of sealed failovers to this node since the agent started.",
             String(snapshot.sealedFailoverCounts.takeovers))
         page.add(
             "patroni_writes_held_total", "counter",
-            "How often Postgres stood still because neither enough standbys nor the DCS answered.",
+            "Number of times Postgres was suspended because the DCS was unreachable and too few standbys responded.",
             String(snapshot.sealedFailoverCounts.suspensions))
     }
 

@@ -107,9 +107,9 @@ struct WhyPage: Sendable {
         let stories = flightLog.transitions
         var out = ""
         if let report = flightLog.currentElection { out += report.text + "\n\n" }
-        if let currentProblem { out += "\(snapshot.name) says: \(currentProblem.text)\n\n" }
+        if let currentProblem { out += "\(snapshot.name) reports: \(currentProblem.text)\n\n" }
         guard let last = stories.last else {
-            return out + "Nothing has changed at \(snapshot.name) since its agent started.\n"
+            return out + "The state of \(snapshot.name) has not changed since its agent started.\n"
         }
         out += last.text(zone: zone)
         if let leader = stories.last(where: \.isLeaderChange), leader != last { out += "\n" + leader.text(zone: zone) }

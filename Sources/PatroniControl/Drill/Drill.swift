@@ -38,21 +38,23 @@ struct Drill {
     }
 
     private func measure(_ writer: DrillWriter, _ cluster: Cluster) async throws(ControlError) -> DrillReport {
-        guard let former = cluster.leaderMember else { throw .failed("no member leads") }
-        try await wait("rows are written", .seconds(10), writer) { writer.acknowledgedRows.count >= 50 }
+        guard let former = cluster.leaderMember else {
+            throw .failed("could not start the drill: the cluster has no leader")
+        }
+        try await wait("the first test writes", .seconds(10), writer) { writer.acknowledgedRows.count >= 50 }
         let (began, wall) = (time.now, session.now)
-        session.terminal.printError("\(LocalTime.timestamp(wall)) \(kind.rawValue) of \(former.name)")
+        session.terminal.printError("\(LocalTime.timestamp(wall)) starting \(kind.rawValue) from \(former.name)")
         try await triggerLeaderChange(on: former)
         let limit = (forecast.maximumDowntime ?? .zero) * 2 + .seconds(60)
         let leader = await waitForSuccessor(of: former.name, by: began + limit)
-        try await wait("rows are written again", limit, writer) {
+        try await wait("writes to resume", limit, writer) {
             // Keep writing for a while after writes resume, so that a second interruption is also detected.
             let last = writer.acknowledgedRows.last?.acknowledgedAt ?? began
             return last - began > .seconds(1)
                 && writer.acknowledgedRows.suffix(50).allSatisfy { last - $0.acknowledgedAt < .seconds(5) }
         }
         session.terminal.printError(
-            "\(LocalTime.timestamp(session.now)) \(leader?.text ?? "no member") leads, writes go on")
+            "\(LocalTime.timestamp(session.now)) writes resumed, new leader: \(leader?.text ?? "none")")
         return DrillReport(
             scope: address.scope, kind: kind, began: wall, forecast: forecast, newLeader: leader,
             downtime: Self.longestGapBetweenWrites(writer.acknowledgedRows.map(\.acknowledgedAt), since: began),
@@ -71,9 +73,16 @@ struct Drill {
         let answer = try await session.sendOrFail(
             .post, kind == .failover ? "drill" : "switchover", to: leader, body: body, within: .seconds(120))
         if answer.status == 501 {
-            throw .failed("\(leader.name) runs a program that knows no drill; patronictl drill switchover works there")
+            throw .failed(
+                """
+                member \"\(leader.name)\" does not support failover drills\nHINT: Run \"patronictl drill \
+                switchover\" instead.
+                """
+            )
         }
-        if answer.status >= 300 { throw .failed("\(leader.name) refuses: \(answer.text)") }
+        if answer.status >= 300 {
+            throw .failed("member \"\(leader.name)\" rejected the \(kind.rawValue) request: \(answer.text)")
+        }
     }
 
     private func waitForSuccessor(of former: MemberName, by end: Moment) async -> MemberName? {
@@ -110,8 +119,8 @@ struct Drill {
         let end = time.now + limit
         while !condition() {
             if time.now >= end {
-                throw .failed(
-                    "not within \(limit.wholeSeconds) s: \(what); \(writer.lastError ?? "no reason is known")")
+                let reason = writer.lastError.map { ": \($0)" } ?? ""
+                throw .failed("timed out after \(limit.wholeSeconds) s waiting for \(what)\(reason)")
             }
             await time.sleep(until: time.now + .milliseconds(50))
         }

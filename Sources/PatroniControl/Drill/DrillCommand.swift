@@ -19,47 +19,58 @@ enum DrillKind: String, CaseIterable, ExpressibleByArgument, Sendable {
 
 struct DrillCommand: ControlCommand {
     static let configuration = CommandConfiguration(
-        commandName: "drill", abstract: "Let the leader fail, or switch over, and report what it has cost",
+        commandName: "drill", abstract: "Run a test failover or switchover and measure downtime and data loss",
         discussion: """
-            failover: the leader's PostgreSQL is ended as in a crash, and its agent is silent until another member leads. switchover: an \
-            ordinary one. Meanwhile a client of the drill writes into a table of its own, which is dropped afterwards. Refused when \
-            patronictl ready says no. Exit status 0: all went as what-if had foreseen; 1: it cost more, or was refused; 3: it is not known \
-            whether the cluster would survive it.
+            A failover drill simulates a crash: it kills PostgreSQL on the leader, and the leader's agent stops \
+            responding until another member is the leader. A switchover drill performs a normal switchover. During \
+            the drill, a test client writes to a table that is dropped afterwards. The drill runs only if \
+            "patronictl ready" succeeds.
+
+            Exit status: 0 if the results are within the "what-if" forecast, 1 if they are worse or the drill was \
+            rejected, 3 if readiness could not be determined.
             """)
 
     @ParentCommand var patronictl: Patronictl
-    @Argument(help: "What shall happen")
+    @Argument(help: "Type of drill")
     var kind: DrillKind
     @Argument var clusterName: String?
     @OptionGroup var group: GroupOption
-    @Option(name: .customLong("at"), help: "When it shall happen, such as 03:30; default: now")
+    @Option(name: .customLong("at"), help: "Start time, such as 03:30 (default: now)")
     var hour: String?
     @OptionGroup var allowed: FailureBudgetOptions
     @Option(
-        name: .customLong("dsn"), help: "Connection string of your applications; default: the members' own addresses")
+        name: .customLong("dsn"),
+        help:
+            """
+            Connection string for the test client, such as the one that your applications use (default: connect \
+            directly to the members)
+            """
+    )
     var dsn: String?
     @Option(name: [.customLong("username"), .customShort("U")], help: "Database user name")
     var username: String?
-    @Option(name: .customLong("dbname"), help: "Database in which the drill's table is made")
+    @Option(name: .customLong("dbname"), help: "Database in which to create the test table")
     var dbname: String?
     @Flag(name: .customLong("password"), help: "Force password prompt")
     var password = false
-    @Option(name: [.customLong("format"), .customShort("f")], help: "Format of the report; pretty is Markdown")
+    @Option(name: [.customLong("format"), .customShort("f")], help: "Report format (pretty is Markdown)")
     var format = OutputFormat.pretty
-    @Option(name: .customLong("report"), help: "Write the report to this file, too")
+    @Option(name: .customLong("report"), help: "Also write the report to this file")
     var report: String?
     @OptionGroup var force: ForceOption
 
     func execute(_ session: ControlSession) async throws(ControlError) {
         let scope = try session.resolveScope(clusterName)
         let schedule = try LocalTime.parseSchedule(hour, now: session.now)
-        if let schedule, schedule.time < session.now { throw .failed("\(schedule.displayText) is over") }
+        if let schedule, schedule.time < session.now {
+            throw .failed("cannot schedule a drill in the past: \(schedule.displayText)")
+        }
         let login = try await session.databaseCredentials(
             user: username, database: dbname, promptsForPassword: password)
         let (forecast, _) = try await forecastDrill(scope, session)
         for line in forecast.lines { session.terminal.printError(line) }
         let when = schedule.map { " at \($0.displayText)" } ?? " now"
-        let question = "Are you sure you want a \(kind.rawValue) of \(scope)\(when)?"
+        let question = "Are you sure you want to run a \(kind.rawValue) drill on cluster \(scope)\(when)?"
         if !force.isForced { try await session.terminal.requireConfirmation(question, else: "Aborted drill") }
         if let schedule { await session.time.sleep(until: session.time.now + (schedule.time - session.now)) }
         // The cluster might have changed while the command was waiting.
@@ -82,7 +93,7 @@ struct DrillCommand: ControlCommand {
         let readiness = FailureReadiness(live, allowed.budget)
         guard readiness.verdict == .ready, let leader = live.leader else {
             for line in readiness.lines { session.terminal.printError(line) }
-            session.terminal.printError("No drill: the cluster has to be ready for it (patronictl ready)")
+            session.terminal.printError("Drill not started: the cluster did not pass the \"patronictl ready\" check.")
             throw .exitWithoutMessage(readiness.verdict == .unknown ? ReadyCommand.unknownExitCode : 1)
         }
         return (live.forecast(kind.whatIfEvent(leader: leader)), live)
@@ -108,7 +119,7 @@ struct DrillCommand: ControlCommand {
         do throws(FileError) {
             try await offPool { () throws(FileError) in try AtomicFile.write(path, text + "\n", mode: 0o644) }
         } catch {
-            throw .failed("the report could not be kept: \(error)")
+            throw .failed("could not save the report: \(error)")
         }
     }
 }

@@ -21,13 +21,13 @@ struct DrillReport: Sendable {
     var resultsWorseThanForecast: [String] {
         var found: [String] = []
         if let newLeader, !(forecast.possibleNextLeaders + forecast.leadersIfTheyHadMoreWAL).contains(newLeader) {
-            found.append("\(newLeader) leads, which was not foreseen")
+            found.append("\(newLeader) became the leader, which was not predicted")
         }
-        if newLeader == nil { found.append("no member has taken over") }
+        if newLeader == nil { found.append("no member was promoted") }
         if let most = forecast.maximumDowntime, downtime > most {
-            found.append("nothing could be written for \(downtime.preciseDescription), longer than foreseen")
+            found.append("write downtime was \(downtime.preciseDescription), longer than predicted")
         }
-        if lostRows > 0, forecast.loss == .nothing { found.append("\(lostRows) acknowledged rows are lost") }
+        if lostRows > 0, forecast.loss == .nothing { found.append("\(lostRows) committed rows were lost") }
         return found
     }
 
@@ -35,29 +35,35 @@ struct DrillReport: Sendable {
         switch forecast.writes {
         case .uninterrupted: "none"
         case .pause(let span): span.formatted
-        case .stop: "for ever"
+        case .stop: "indefinite"
         }
     }
 
     private var forecastLoss: String {
         switch forecast.loss {
         case .nothing: "none"
-        case .unreplicatedWAL: "those that a standby has not received"
+        case .unreplicatedWAL: "rows not yet replicated"
         }
     }
 
     var markdownLines: [String] {
-        let foreseen = (forecast.possibleNextLeaders + forecast.leadersIfTheyHadMoreWAL).map(\.text).joined(
+        let predicted = (forecast.possibleNextLeaders + forecast.leadersIfTheyHadMoreWAL).map(\.text).joined(
             separator: " or ")
         let former = forecast.formerLeader?.text ?? "the old leader"
         return [
             "# \(kind.title) drill of \(scope), \(LocalTime.timestamp(began))", "",
-            "| | foreseen | happened |", "|---|---|---|",
-            "| leader after \(former) | \(foreseen) | \(newLeader?.text ?? "none") |",
-            "| nothing could be written for | \(forecastDowntime) | \(downtime.preciseDescription) |",
-            "| acknowledged rows lost | \(forecastLoss) | \(lostRows) of \(acknowledgedRows) |",
-            "| \(former) follows again after | | \(formerLeaderRejoinDuration?.preciseDescription ?? "not yet") |", "",
-        ] + (resultsWorseThanForecast.isEmpty ? ["All went as foreseen."] : resultsWorseThanForecast.map { "- \($0)" })
+            "| Result | Predicted | Actual |", "|---|---|---|",
+            "| New leader (was \(former)) | \(predicted) | \(newLeader?.text ?? "none") |",
+            "| Write downtime | \(forecastDowntime) | \(downtime.preciseDescription) |",
+            "| Committed rows lost | \(forecastLoss) | \(lostRows) of \(acknowledgedRows) |",
+            """
+            | Time for \(former) to rejoin | | \
+            \(formerLeaderRejoinDuration?.preciseDescription ?? "not rejoined yet") |
+            """,
+            "",
+        ]
+            + (resultsWorseThanForecast.isEmpty
+                ? ["All results are within the forecast."] : resultsWorseThanForecast.map { "- \($0)" })
     }
 
     var json: JSONObject {

@@ -67,7 +67,9 @@ final class DrillWriter: Sendable {
             do throws(SQLError) {
                 return try await SQLConnection.openClientSession(connectionString).executeClientScript(statement)
             } catch {
-                if time.now >= end { throw .failed("the drill's own client: \(error.singleLineMessage)") }
+                if time.now >= end {
+                    throw .failed("could not access the drill's test table: \(error.singleLineMessage)")
+                }
             }
             await time.sleep(until: time.now + .milliseconds(200))
         }

@@ -14,8 +14,8 @@ struct ConfigurationChangePreview {
         var requiresRestart: Bool
 
         var text: String {
-            "\(path): \(before?.pythonText ?? "nothing") → \(after?.pythonText ?? "nothing")"
-                + (requiresRestart ? " (after a restart of PostgreSQL)" : "")
+            "\(path): \(before?.pythonText ?? "(not set)") → \(after?.pythonText ?? "(not set)")"
+                + (requiresRestart ? " (requires a PostgreSQL restart)" : "")
         }
     }
 
@@ -57,17 +57,18 @@ struct ConfigurationChangePreview {
     }
 
     var lines: [String] {
-        if changes.isEmpty { return ["Nothing would change."] }
+        if changes.isEmpty { return ["No settings would change."] }
         var lines = ["These settings would change:"] + changes.map { "  \($0.text)" }
         lines += warnings.map { "  \($0)" }
-        lines += ["", immediateEffects.isEmpty ? "No member would act differently." : "At once:"]
+        lines += ["", immediateEffects.isEmpty ? "Immediate effects: none." : "Immediate effects:"]
         lines += immediateEffects.map { "  \($0)" }
         for (now, then) in forecastsBeforeAndAfter {
-            lines += ["", "If \(now.event.text):"]
+            lines += ["", "If \(now.event.conditionText):"]
             if now == then {
-                lines += ["  as with the present settings"] + now.lines.map { "  \($0)" }
+                lines += ["  Same as with the current settings:"] + now.lines.map { "  \($0)" }
             } else {
-                lines += ["  now:"] + now.lines.map { "    \($0)" } + ["  then:"] + then.lines.map { "    \($0)" }
+                lines += ["  With the current settings:"] + now.lines.map { "    \($0)" }
+                lines += ["  With the new settings:"] + then.lines.map { "    \($0)" }
             }
         }
         return lines

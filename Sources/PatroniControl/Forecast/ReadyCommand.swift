@@ -11,21 +11,27 @@ import PatroniSupport
 struct FailureBudgetOptions: ParsableArguments {
     @Option(
         name: .customLong("allow-downtime"),
-        help: "How long nothing may be written then, such as 30s or 2min; default: as long as it heals by itself")
+        help:
+            """
+            Maximum acceptable write downtime, such as 30s or 2min (default: no limit, but the cluster must recover \
+            automatically)
+            """
+    )
     var allowDowntime: String?
     @Option(
         name: .customLong("allow-loss"),
         help:
-            "How much of what was acknowledged may be lost, such as 0 or 16MB; default: as maximum_lag_on_failover says"
+            "Maximum acceptable data loss, such as 0 or 16MB (default: maximum_lag_on_failover)"
     )
     var allowLoss: String?
 
     mutating func validate() throws {
         if let allowDowntime, allowedDowntimeSeconds == nil {
-            throw ValidationError("--allow-downtime: '\(allowDowntime)' is no time, expected such as 30s or 2min")
+            throw ValidationError(
+                "invalid value \"\(allowDowntime)\" for --allow-downtime: expected a duration such as 30s or 2min")
         }
         if let allowLoss, allowedLossBytes == nil {
-            throw ValidationError("--allow-loss: '\(allowLoss)' is no size, expected such as 0 or 16MB")
+            throw ValidationError("invalid value \"\(allowLoss)\" for --allow-loss: expected a size such as 0 or 16MB")
         }
     }
 
@@ -43,8 +49,13 @@ struct FailureBudgetOptions: ParsableArguments {
 
 struct ReadyCommand: ControlCommand {
     static let configuration = CommandConfiguration(
-        commandName: "ready", abstract: "Check that any one member may be lost",
-        discussion: "Exit status: 0 it may; 1 it would cost too much, and the output says why; 3 it is not known.")
+        commandName: "ready", abstract: "Check whether the cluster can tolerate the failure of any single member",
+        discussion:
+            """
+            Exit status: 0 if the cluster is ready, 1 if it is not ready (the output shows why), 3 if readiness \
+            could not be determined.
+            """
+    )
 
     @ParentCommand var patronictl: Patronictl
     @Argument var clusterName: String?

@@ -14,11 +14,11 @@ struct WhatIfArguments: Equatable {
     var query: Query
 
     static let usage = """
-        NODE dies             its machine is gone
-        NODE is cut off       it reaches neither the store nor the others
-        store is gone         no member reaches it
-        switchover to NODE    an operator wants another leader
-        apply FILE            the dynamic configuration is changed as by edit-config --apply
+        NODE dies             the member's node fails
+        NODE is cut off       a network partition isolates the member
+        store is gone         the DCS is unreachable for all members
+        switchover to NODE    a planned switchover to the member
+        apply FILE            a configuration change, as with edit-config --apply
         """
 
     /// Parses the arguments, which can start with the cluster name. Returns nil if they match no known form.

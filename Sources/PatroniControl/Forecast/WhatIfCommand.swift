@@ -9,11 +9,11 @@ import PatroniSupport
 
 struct WhatIfCommand: ControlCommand {
     static let configuration = CommandConfiguration(
-        commandName: "what-if", abstract: "Tell who would lead, and what it would cost, if something happened",
+        commandName: "what-if", abstract: "Predict the leader, downtime and data loss after a failure or change",
         discussion: "Events:\n" + WhatIfArguments.usage)
 
     @ParentCommand var patronictl: Patronictl
-    @Argument(help: "The event, with the cluster's name in front of it if need be: alpha dies")
+    @Argument(help: "The event to simulate, such as \"pg1 dies\", optionally preceded by the cluster name")
     var event: [String]
     @OptionGroup var group: GroupOption
     @Option(name: [.customLong("format"), .customShort("f")], help: "Output format")
@@ -21,11 +21,12 @@ struct WhatIfCommand: ControlCommand {
 
     mutating func validate() throws {
         guard WhatIfArguments(event) == nil else { return }
-        throw ValidationError("'\(event.joined(separator: " "))' is none of these events:\n\(WhatIfArguments.usage)")
+        throw ValidationError(
+            "unrecognized event \"\(event.joined(separator: " "))\", expected one of:\n\(WhatIfArguments.usage)")
     }
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        guard let words = WhatIfArguments(event) else { throw .invalidUsage("there is no such event") }
+        guard let words = WhatIfArguments(event) else { throw .invalidUsage("unrecognized event") }
         let live = try await session.fetchLiveCluster(
             scope: try session.resolveScope(words.scope), group: session.resolveCitusGroup(group))
         switch words.query {
@@ -44,7 +45,7 @@ struct WhatIfCommand: ControlCommand {
         case .hostFailure(let name), .networkPartition(let name), .switchover(to: let name?):
             if cluster.hasMember(name) { return }
             let names = cluster.members.map(\.name.text).joined(separator: ", ")
-            throw .failed("\(name) is not a member of the cluster; its members are: \(names)")
+            throw .failed("member \"\(name)\" does not exist in the cluster (members: \(names))")
         case .dcsOutage, .switchover(to: nil): return
         }
     }
@@ -56,7 +57,7 @@ struct WhatIfCommand: ControlCommand {
         let new = try ConfigurationEdit.merge(EditConfigCommand.readFileOrStandardInput(file), source: file, into: old)
         let problems = DynamicSettings.newErrors(in: new, replacing: old)
         if !problems.isEmpty {
-            throw .failed("no member would take this configuration:\n" + problems.joined(separator: "\n"))
+            throw .failed("invalid configuration:\n" + problems.joined(separator: "\n"))
         }
         return ConfigurationChangePreview(live, from: old, to: new)
     }
@@ -87,11 +88,12 @@ struct WhatIfResult: Sendable {
         guard let forecastIfAllReachable else {
             return forecast.lines
                 + (unreachableMembers.isEmpty
-                    ? [] : ["\(unreachableNames) can't be asked, which makes no difference here."])
+                    ? [] : ["Unreachable members: \(unreachableNames). This does not affect the forecast."])
         }
-        return ["\(unreachableNames) can't be asked, and it depends on that.", "If dead:"]
-            + forecast.lines.map { "  \($0)" }
-            + ["If alive:"] + forecastIfAllReachable.lines.map { "  \($0)" }
+        var lines = ["Unreachable members: \(unreachableNames). The forecast depends on their state."]
+        lines += ["If they are down:"] + forecast.lines.map { "  \($0)" }
+        lines += ["If they are running:"] + forecastIfAllReachable.lines.map { "  \($0)" }
+        return lines
     }
 
     var json: JSONObject {

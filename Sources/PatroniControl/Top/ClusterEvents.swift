@@ -22,7 +22,7 @@ struct ClusterEvent: Hashable {
             if let failure = why["last_failure"], let task = failure["task"]?.string,
                 let at = failure["at"]?.wallTime
             {
-                let reason = failure["why"]?.string ?? "no reason"
+                let reason = failure["why"]?.string ?? "reason unknown"
                 events.insert(
                     ClusterEvent(
                         at: at - answer.clockAhead, text: "\(name): \(task) failed: \(reason)",
@@ -56,7 +56,7 @@ extension TransitionReport {
         if case .following(let former)? = stateBefore, didBecomeLeader,
             lines.contains(where: { $0.unreachableMembers.contains(former) })
         {
-            return "\(title), which held the leader key no more and did not answer"
+            return "\(title): \(former) lost the leader lock and was not responding"
         }
         return lines.first.map { "\(title): \($0.text)" } ?? title
     }

@@ -101,7 +101,7 @@ struct ClusterPoller {
         do throws(HTTPFailure) {
             let page = try await session.send(.get, "patroni", to: member, within: .seconds(3))
             guard let json = page.json, json.object != nil else {
-                answer.status = .unreachable("its answer is no JSON object")
+                answer.status = .unreachable("the response is not a JSON object")
                 return (answer, nil)
             }
             answer.status = .reachable(json)

@@ -14,9 +14,9 @@ struct MemberColumn {
         case .name: "MEMBER"
         case .role: "ROLE"
         case .state: "STATE"
-        case .lag: "BEHIND"
+        case .lag: "LAG"
         case .timeline: "TL"
-        case .fencingMechanisms: "GUARD"
+        case .fencingMechanisms: "GUARDS"
         }
     }
 
@@ -27,7 +27,7 @@ struct MemberColumn {
         var columns = Kind.allCases.compactMap { kind -> MemberColumn? in
             var column = MemberColumn(kind: kind, width: 0)
             let widest = members.map { column.cellText(for: $0, in: cluster).displayWidth }.reduce(0, max)
-            // Skip a column that is empty for all members. For example, the GUARD column is empty if the members run
+            // Skip a column that is empty for all members. For example, the GUARDS column is empty if the members run
             // Patroni or if the DCS is unreachable.
             if widest == 0 { return nil }
             column.width = max(column.title.displayWidth, widest)
@@ -56,15 +56,15 @@ struct MemberColumn {
             switch row?.role {
             case .leader: return "primary"
             case .standbyLeader: return "standby leader"
-            case .syncStandby: return "sync replica"
-            case .quorumStandby: return "quorum replica"
+            case .syncStandby: return "sync standby"
+            case .quorumStandby: return "quorum standby"
             case .replica: return member.isLeader ? "primary" : "replica"
             case nil: return ""
             }
         case .state:
-            var words = [member.problem?.shortLabel ?? (member.isUnreachable ? "does not answer" : row?.state ?? "")]
-            if row?.pendingRestart == true { words.append("needs a restart") }
-            if row.map({ !Tags($0.tags).isEligibleForPromotion }) == true { words.append("never leads") }
+            var words = [member.problem?.shortLabel ?? (member.isUnreachable ? "not responding" : row?.state ?? "")]
+            if row?.pendingRestart == true { words.append("pending restart") }
+            if row.map({ !Tags($0.tags).isEligibleForPromotion }) == true { words.append("nofailover") }
             return words.joined(separator: ", ").withoutControlCharacters
         case .lag:
             return member.lag?.humanReadable ?? ""

@@ -9,7 +9,7 @@ import PatroniSupport
 
 struct TopCommand: ControlCommand {
     static let configuration = CommandConfiguration(
-        commandName: "top", abstract: "Show live whether writes work, who leads and what to do")
+        commandName: "top", abstract: "Show a live view of the cluster status, with recommended actions")
 
     @ParentCommand var patronictl: Patronictl
     @Argument var clusterName: String?

@@ -37,7 +37,7 @@ struct TopEventLoop {
 
     func run() async throws(ControlError) {
         do throws(Errno) { try FullScreen.enter() } catch {
-            throw .failed("The terminal can't be used: \(error)")
+            throw .failed("could not initialize the terminal: \(error)")
         }
         let result = await Result.of { () async throws(ControlError) in try await runUntilQuit() }
         FullScreen.restore()
@@ -78,7 +78,8 @@ struct TopEventLoop {
             }
             let frame =
                 isKnown
-                ? renderFrame(model) : "\u{1B}[H\u{1B}[J Asking the store about \(scope.withoutControlCharacters) ..."
+                ? renderFrame(model)
+                : "\u{1B}[H\u{1B}[J Reading cluster \(scope.withoutControlCharacters) from the DCS ..."
             if frame != shown { session.terminal.write(frame) }
             shown = frame
         }
@@ -121,7 +122,7 @@ struct TopEventLoop {
         guard let parsed = try? Patronictl.parseAsRoot(choice.patronictlArguments + citusGroupArguments),
             let command = parsed as? any ControlCommand
         else {
-            return ["Not done: patronictl does not understand \(choice.patronictlArguments.joined(separator: " "))"]
+            return ["invalid patronictl command: \(choice.patronictlArguments.joined(separator: " "))"]
         }
         let session = ControlSession(
             terminal: terminal, configuration: session.configuration, time: session.time, logger: session.logger)

@@ -40,9 +40,9 @@ extension Assessment {
 
     static func unavailableMessage(for key: Character) -> String {
         switch key {
-        case "s": "There is no member that could lead instead."
-        case "i": "There is no replica whose agent answers: only that can copy it anew."
-        default: "There is no member whose agent answers: only that can do it."
+        case "s": "No member can be promoted."
+        case "i": "Cannot reinitialize: there is no replica with a reachable agent."
+        default: "This action is not available: no agent is reachable."
         }
     }
 
@@ -54,20 +54,20 @@ extension Assessment {
     private var switchoverPrompt: TopPrompt? {
         guard let leader else { return nil }
         let command = ["switchover", scope, "--leader", leader.name.text, "--force"]
-        let cost = "Clients lose their connections and can't write until then, usually for a few seconds."
+        let cost = "Clients will be disconnected, and writes are usually unavailable for a few seconds."
         var choices = failoverCandidates.map { member in
             TopPrompt.Choice(
                 name: "\(member.name)  \(member.lagText)",
-                explanation: "\(leader.name) stops and comes back as a replica; \(member.name) takes over. \(cost)",
+                explanation: "\(leader.name) will restart as a replica, and \(member.name) will be promoted. \(cost)",
                 patronictlArguments: command + ["--candidate", member.name.text])
         }
         // In maintenance mode there is no election, so the candidate must be specified.
         if !settings.isPaused, choices.count > 1 {
             choices.append(
                 TopPrompt.Choice(
-                    name: "the best replica",
+                    name: "best candidate (automatic)",
                     explanation:
-                        "\(leader.name) stops and comes back as a replica; the best replica takes over. \(cost)",
+                        "\(leader.name) will restart as a replica, and the best candidate will be promoted. \(cost)",
                     patronictlArguments: command))
         }
         return TopPrompt(title: "Switch over from \(leader.name) to", choices: choices)
@@ -75,12 +75,15 @@ extension Assessment {
 
     private var failoverPrompt: TopPrompt {
         TopPrompt(
-            title: "No member leads. Which one shall?",
+            title: "The cluster has no leader. Fail over to",
             choices: membersWithReachableAPI.map { member in
                 TopPrompt.Choice(
                     name: "\(member.name)  \(member.lagText)",
                     explanation:
-                        "\(member.name) takes over as it is. What it has not received from the last leader is lost.",
+                        """
+                        \(member.name) will be promoted. Any transactions that it has not received from the \
+                        previous leader will be lost.
+                        """,
                     patronictlArguments: ["failover", scope, "--candidate", member.name.text, "--force"])
             })
     }
@@ -92,22 +95,27 @@ extension Assessment {
                 TopPrompt.Choice(
                     name: member.name.text,
                     explanation: member.isLeader
-                        ? "Nothing can be written until \(member.name) is up again, usually for some seconds. No replica takes over."
-                        : "The clients of \(member.name) lose their connections. The leader is not touched.",
+                        ? """
+                        Writes will be unavailable until \(member.name) has restarted, usually for a few \
+                        seconds. There will be no failover.
+                        """
+                        : "Clients of \(member.name) will be disconnected. The leader is not affected.",
                     patronictlArguments: ["restart", scope, member.name.text, "--force"])
             })
     }
 
     private var reinitializePrompt: TopPrompt {
-        let cost = reinitSizeAndDurationText.map { " (\($0))" } ?? ". This may take long"
+        let cost = reinitSizeAndDurationText.map { " (\($0))" } ?? ", which can take a long time"
         return TopPrompt(
-            title: "Delete all data and copy them anew on",
+            title: "Reinitialize a replica (deletes all its data)",
             choices: membersWithReachableAPI.filter { !$0.isLeader }.map { member in
                 TopPrompt.Choice(
-                    name: "\(member.name)  \(member.problem?.shortLabel ?? "is well")",
+                    name: "\(member.name)  \(member.problem?.shortLabel ?? "healthy")",
                     explanation:
-                        "All data on \(member.name) are deleted and copied anew from another member\(cost); until then \(member.name)"
-                        + " answers no query and can't take over.",
+                        """
+                        All data on \(member.name) will be deleted and replaced with a new base backup\(cost). \
+                        Until then, \(member.name) cannot serve queries or be promoted.
+                        """,
                     patronictlArguments: ["reinit", scope, member.name.text], promptAnswers: ["y"])
             })
     }
@@ -116,15 +124,20 @@ extension Assessment {
         let choice =
             settings.isPaused
             ? TopPrompt.Choice(
-                name: "end maintenance mode",
+                name: "turn off maintenance mode",
                 explanation:
-                    "The agents take care of PostgreSQL again. If no member leads, a replica takes over at once.",
+                    """
+                    The agents will resume managing PostgreSQL. If the cluster has no leader, a replica will be \
+                    promoted immediately.
+                    """,
                 patronictlArguments: ["resume", scope, "--wait"])
             : TopPrompt.Choice(
-                name: "start maintenance mode",
+                name: "turn on maintenance mode",
                 explanation:
-                    "PostgreSQL goes on as it is, and you may stop and start it yourself. No replica takes over if the leader"
-                    + " fails, until you end maintenance mode.",
+                    """
+                    PostgreSQL keeps running, and you can stop and start it manually. Automatic failover is \
+                    disabled until you turn off maintenance mode.
+                    """,
                 patronictlArguments: ["pause", scope, "--wait"])
         return TopPrompt(title: "Maintenance mode is \(settings.isPaused ? "on" : "off")", choices: [choice])
     }
@@ -132,5 +145,5 @@ extension Assessment {
 
 extension Assessment.Member {
     /// The member's replication lag as text.
-    var lagText: String { lag.map { "\($0.humanReadable) behind" } ?? "lag unknown" }
+    var lagText: String { lag.map { "lag \($0.humanReadable)" } ?? "lag unknown" }
 }

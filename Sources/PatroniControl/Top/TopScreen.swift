@@ -132,7 +132,7 @@ struct TopScreen {
     private var leaseProgressBarLine: StyledLine? {
         guard let leader = assessment.leader else { return nil }
         if assessment.facts.responses[leader.name]?.isFailsafeActive == true {
-            return StyledLine("   goes on without the store, as all members agree", .warning)
+            return StyledLine("   failsafe mode: running without the DCS", .warning)
         }
         guard let lease = assessment.facts.lease, let left = leaseSecondsLeft, lease.holder == leader.name else {
             return nil
@@ -140,7 +140,7 @@ struct TopScreen {
         let (whole, length) = (max(1, lease.ttl.wholeSeconds), max(4, min(30, width - 34)))
         let full = min(length, Int(left) * length / Int(whole))
         let bar = String(repeating: "#", count: full) + String(repeating: "-", count: length - full)
-        let words = left <= 0 ? "has ended" : width < 38 ? "\(left) s left" : "\(left) s of \(whole) s left"
+        let words = left <= 0 ? "expired" : width < 38 ? "\(left) s left" : "\(left) s of \(whole) s left"
         return StyledLine("   lease [\(bar)] \(words)", left * 3 > whole ? .dim : .warning)
     }
 
@@ -151,26 +151,30 @@ struct TopScreen {
         if let plan = ClusterOverview(cluster: model.facts.cluster, settings: model.facts.settings).scheduledSwitchover
         {
             notes.append(
-                "A switchover\(plan.to.map { " to \($0)" } ?? "") is planned for \(LocalTime.timestamp(plan.at.time)).")
+                """
+                A switchover\(plan.to.map { " to \($0)" } ?? "") is scheduled for \
+                \(LocalTime.timestamp(plan.at.time)).
+                """
+            )
         }
         for member in assessment.members {
             guard let restart = member.overviewRow?.scheduledRestart, let schedule = restart["schedule"]?.string else {
                 continue
             }
-            notes.append("A restart of \(member.name) is planned for \(schedule).")
+            notes.append("A restart of \(member.name) is scheduled for \(schedule).")
         }
         if let change = model.facts.cluster.configuration.flatMap({ UnconfirmedConfigurationChange(in: $0.values) }) {
-            notes.append("Note: \(change.summary). Keep it: patronictl edit-config --confirmed")
+            notes.append("Note: \(change.summary). To keep the change, run \"patronictl edit-config --confirmed\".")
         }
         // Omit the members' problems if an unreachable leader or DCS explains them.
         let isLeaderReachable = assessment.leader?.isUnreachable == false && assessment.facts.dcsError == nil
         for answer in assessment.facts.responses.sorted(by: { $0.key < $1.key }) where isLeaderReachable {
             guard let trouble = answer.value.whyResponse?["trouble"]?.string else { continue }
-            notes.append("\(answer.key) says: \(trouble)")
+            notes.append("\(answer.key) reports: \(trouble)")
         }
         let page = assessment.leader.flatMap { assessment.facts.responses[$0.name]?.whyResponse }
         if let obstacle = page?["sealed_failover"]?["obstacle"]?.string {
-            notes.append("A failover waits for the lease: \(obstacle).")
+            notes.append("A failover must wait for the leader lock to expire: \(obstacle).")
         }
         return notes.flatMap { $0.wrapped(width - 2).prefix(2) }.map { StyledLine(" " + $0) }
     }
@@ -182,7 +186,7 @@ struct TopScreen {
         switch model.bottomPanel {
         case .events: return Array(eventLines(maximumHeight: room).prefix(room))
         case .help: return Array(Self.helpLines.flatMap { wrapped($0) }.prefix(room))
-        case .commandRunning(let command): return [StyledLine(" \(command)", .strong), " Waiting for the answer ..."]
+        case .commandRunning(let command): return [StyledLine(" \(command)", .strong), " Waiting for the result ..."]
         case .commandOutput(let lines, let first):
             let all = lines.flatMap { wrapped($0) }
             return Array(all.dropFirst(min(first, all.count - 1)).prefix(room))
@@ -201,7 +205,7 @@ struct TopScreen {
         let events = ClusterEvent.all(in: model.facts).prefix(min(room - 1, 12))
         if events.isEmpty { return [] }
         let today = LocalTime.timestamp(now).prefix(10)
-        return [StyledLine(" Last events", .dim)]
+        return [StyledLine(" Recent events", .dim)]
             + events.flatMap { event in
                 let stamp = LocalTime.timestamp(event.at)
                 let time = stamp.hasPrefix(today) ? "\(stamp.suffix(8))" : "\(stamp.prefix(16))"
@@ -219,7 +223,7 @@ struct TopScreen {
             what + [
                 StyledLine(" " + command, .dim),
                 StyledLine(
-                    " y  do it    Esc  leave it" + (question.choices.count > 1 ? "    up, down  choose" : ""), .strong),
+                    " y  confirm    Esc  cancel" + (question.choices.count > 1 ? "    up/down  select" : ""), .strong),
             ]
         // If space is short, show fewer choices so that the prompt's title and key hints stay visible.
         let count = max(1, min(question.choices.count, room - end.count - 1))
@@ -240,19 +244,22 @@ struct TopScreen {
         }
         let isPaused = assessment.settings.isPaused
         let long =
-            " s \(assessment.leader == nil ? "failover" : "switchover")  r restart  i reinit  p \(isPaused ? "resume" : "pause")  w why  ? help  q quit"
+            """
+             s \(assessment.leader == nil ? "failover" : "switchover")  r restart  i reinit  p \
+            \(isPaused ? "resume" : "pause")  w why  ? help  q quit
+            """
         return StyledLine(long.displayWidth <= width ? long : " s r i p w  ? help  q quit", .dim)
     }
 
     private static let helpLines = [
-        "s  another leader: a planned switchover, or a failover when no member leads",
+        "s  switch over, or fail over if the cluster has no leader",
         "r  restart PostgreSQL on a member",
-        "i  delete a replica's data and copy them anew",
-        "p  maintenance mode on and off: hands off while you work",
-        "w  why the leader changed last, or why no member leads (up and down move the text)",
+        "i  reinitialize a replica (deletes its data)",
+        "p  turn maintenance mode on or off (pause or resume automatic failover)",
+        "w  explain the last leader change, or why there is no leader (up/down to scroll)",
         "q  quit",
         "",
-        "Each asks first and says what will happen. The lease says how long the leader may go on when it can't renew its key;"
-            + " it is filled up again each loop_wait.",
+        "Every change requires confirmation. The lease bar shows the time until the leader lock expires."
+            + " The leader renews the lock every loop_wait seconds.",
     ]
 }

@@ -16,8 +16,9 @@ extension Assessment {
     func fullVolumeProblem(of name: MemberName) -> Problem? {
         directoryOnFullVolume(of: name).map { path in
             Problem(
-                shortLabel: "volume is full", message: "The volume of \"\(path)\" on \(name) is full.",
-                advice: "Free up space or enlarge the volume, but delete nothing in the data directory.", isSevere: true
+                shortLabel: "disk full", message: "The volume that contains \"\(path)\" on \(name) is full.",
+                advice: "Free up space or enlarge the volume. Do not delete files in the data directory.",
+                isSevere: true
             )
         }
     }
@@ -35,10 +36,13 @@ extension Assessment {
         guard let reason = facts.responses[name]?.whyResponse?["clone_failure"]?.string else { return nil }
         let advice =
             reason.contains("checksum")
-            ? "The source has a damaged data page, and its server log names the file. Repair the page, or switch over to a healthy replica. Do not reinitialize any other replica."
+            ? """
+            The source server has a corrupt data page. Its PostgreSQL log shows the affected file. Repair the \
+            page, or switch over to a healthy replica. Do not reinitialize any other replica.
+            """
             : "Fix the error. The agent retries automatically."
         return Problem(
-            shortLabel: "clone fails", message: "\(name) could not be cloned: \(reason).", advice: advice,
+            shortLabel: "clone failed", message: "\(name) could not be cloned: \(reason)".withFullStop, advice: advice,
             isSevere: true)
     }
 }

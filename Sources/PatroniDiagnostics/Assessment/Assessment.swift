@@ -39,8 +39,8 @@ package struct Assessment: Sendable {
     package let facts: ClusterFacts
     /// All members: the leader first, then the others sorted by name.
     package private(set) var members: [Member] = []
-    /// If true, advice names the `patronictl top` hotkey for the recommended action, such as " (p)". Otherwise it names
-    /// the `patronictl` command.
+    /// If true, advice names the `patronictl top` hotkey for the recommended action, such as " (press p)". Otherwise it
+    /// names the `patronictl` command.
     let showsHotkeys: Bool
 
     package var settings: ClusterSettings { facts.settings }
@@ -65,28 +65,29 @@ package struct Assessment: Sendable {
     }
 
     func actionHint(hotkey letter: Character, command: String) -> String {
-        showsHotkeys ? " (\(letter))" : " (patronictl \(command))"
+        showsHotkeys ? " (press \(letter))" : " (patronictl \(command))"
     }
 
     private func absentMember(_ name: MemberName, _ since: WallTime?) -> Member {
         if let leader = Self.leader(in: facts), isStreaming(name, from: leader) {
             let trouble = Problem(
-                shortLabel: "not in the store", message: "\(name) streams, and its key is missing in the store.",
-                advice: "Look at \(name): does patroni run there, does the store answer it?", isSevere: true)
+                shortLabel: "not in DCS", message: "\(name) is streaming, but is not registered in the DCS.",
+                advice: "Check that patroni is running on \(name) and can reach the DCS.", isSevere: true)
             return Member(name: name, isUnreachable: true, problem: trouble)
         }
         let length = since.map { (facts.observedAt - $0).roundedDescription }
         let trouble = Problem(
-            shortLabel: "gone" + (length.map { " for \($0)" } ?? ""),
-            message: length.map { "\(name) has been gone for \($0)." } ?? "\(name) is gone.",
-            advice: "Look at \(name): is its machine up, does patroni run there?", isSevere: true)
+            shortLabel: "missing" + (length.map { " for \($0)" } ?? ""),
+            message: length.map { "\(name) has been missing from the DCS for \($0)." }
+                ?? "\(name) is missing from the DCS.",
+            advice: "Check that its node is up and patroni is running.", isSevere: true)
         return Member(name: name, isUnreachable: true, problem: trouble)
     }
 
     private func runningMemberWithoutKey(_ name: MemberName) -> Member {
         let trouble = Problem(
-            shortLabel: "not in the store", message: "\(name) runs, and its key is missing in the store.",
-            advice: "It writes the key again as soon as the store answers it.")
+            shortLabel: "not in DCS", message: "\(name) is running, but is not registered in the DCS.",
+            advice: "It will register again as soon as it can reach the DCS.")
         return Member(name: name, problem: trouble)
     }
 
@@ -162,13 +163,14 @@ package struct Assessment: Sendable {
         if row.state == "streaming", !isDelayed, let own = row.timeline, let theirs = leader?.timeline, own < theirs {
             return Problem(
                 shortLabel: "still on timeline \(own)", message: "\(name) is still on timeline \(own).",
-                advice: "Wait some seconds. If it stays so, patronictl why tells the reason.")
+                advice: "If this lasts longer than a few seconds, run \"patronictl why\".")
         }
         if facts.responses[name]?.isReplayPaused == true {
-            let lag = member.lag.map { $0 > .zero ? ", \($0.humanReadable) behind" : "" } ?? ""
+            let lag = member.lag.map { $0 > .zero ? " (lag: \($0.humanReadable))" : "" } ?? ""
             return Problem(
-                shortLabel: "replay is paused", message: "\(name) has paused replay\(lag): its readers see old data.",
-                advice: "SELECT pg_wal_replay_resume() on \(name) lets it go on.")
+                shortLabel: "replay paused",
+                message: "WAL replay is paused on \(name)\(lag), so its queries return stale data.",
+                advice: "To resume replay, run \"SELECT pg_wal_replay_resume()\" on \(name).")
         }
         let leaderRuns = leader.map { facts.responses[$0.name]?.requestError == nil && $0.state != "stopped" } ?? false
         let isArchiveOnly = facts.cluster.member(name)?.tags.isArchiveOnly ?? false
@@ -183,27 +185,34 @@ package struct Assessment: Sendable {
             lag > settings.maximumLagOnFailover
         {
             return Problem(
-                shortLabel: "too far behind", message: "\(name) is \(lag.humanReadable) behind.",
-                advice: "If it does not catch up, look at disk and network of \(name).")
+                shortLabel: "lag too high",
+                message:
+                    "The replication lag of \(name) is \(lag.humanReadable), which exceeds maximum_lag_on_failover.",
+                advice: "If \(name) does not catch up, check its storage and network.")
         }
         guard lacksStream else { return nil }
-        let brief = row.state == "in archive recovery" ? "reads from the archive" : "does not stream"
+        let brief = row.state == "in archive recovery" ? "in archive recovery" : "not streaming"
         guard let reason else {
             return Problem(
-                shortLabel: brief, message: "\(name) does not stream.",
-                advice: "Wait some seconds; then read the server's log on \(name).")
+                shortLabel: brief, message: "\(name) is not streaming.",
+                advice: Self.checkLogIfPersistent(on: name))
         }
         if let (why, cure) = reinitAdvice(
             for: name, in: reason.mostSpecificMessage, needsReinit: reason.specificMessageRequiresReinit)
         {
-            return Problem(shortLabel: "needs a new copy", message: "\(name) does not stream: \(why).", advice: cure)
+            return Problem(
+                shortLabel: "needs reinit", message: "\(name) is not streaming: \(why)".withFullStop, advice: cure)
         }
         let isLogin = reason.text.firstRange(of: "password authentication failed") != nil
         return Problem(
-            shortLabel: brief, message: "\(name) does not stream: \(reason.mostSpecificMessage).",
+            shortLabel: brief, message: "\(name) is not streaming: \(reason.mostSpecificMessage)".withFullStop,
             advice: isLogin
-                ? "Make postgresql.authentication.replication in its configuration and the role's password the same."
-                : "Mend that.")
+                ? "Make sure that postgresql.authentication.replication on \(name) matches the role's password."
+                : "Fix the error to resume replication.")
+    }
+
+    static func checkLogIfPersistent(on name: MemberName) -> String {
+        "If this lasts longer than a few seconds, check the PostgreSQL log on \(name)."
     }
 
     private func isStreaming(_ name: MemberName, from leader: MemberName) -> Bool {
@@ -213,13 +222,13 @@ package struct Assessment: Sendable {
     private func unreachableProblem(of name: MemberName, _ leader: ClusterOverview.Row?) -> Problem {
         if let leader, isStreaming(name, from: leader.name) {
             return Problem(
-                shortLabel: "agent does not answer",
-                message: "The agent of \(name) does not answer; its PostgreSQL streams.",
-                advice: "Look at the service patroni on \(name).", isSevere: true)
+                shortLabel: "agent not responding",
+                message: "The agent on \(name) is not responding, but PostgreSQL is still streaming.",
+                advice: "Check the patroni service on \(name).", isSevere: true)
         }
         return Problem(
-            shortLabel: "does not answer", message: "\(name) does not answer.",
-            advice: "Look at \(name): is its machine up, does patroni run there?", isSevere: true)
+            shortLabel: "not responding", message: "\(name) is not responding.",
+            advice: "Check that its node is up and patroni is running.", isSevere: true)
     }
 
     private func problem(withState row: ClusterOverview.Row) -> Problem? {
@@ -227,10 +236,11 @@ package struct Assessment: Sendable {
         switch MemberState(rawValue: row.state) {
         case .creatingReplica, .initializing, .runningCustomBootstrap:
             return Problem(
-                shortLabel: "is being copied", message: "\(name) is being copied.", advice: "Wait until it is done.")
+                shortLabel: "initializing", message: "\(name) is being initialized.",
+                advice: "Wait for the base backup or bootstrap to finish.")
         case .starting, .startingAfterCustomBootstrap, .restarting, .stopping:
             if let reason = postgresFailureReason(of: name) { return startFailureProblem(of: name, reason: reason) }
-            return Problem(shortLabel: row.state, message: "\(name) is \(row.state).", advice: "Wait some seconds.")
+            return Problem(shortLabel: row.state, message: "\(name) is \(row.state).", advice: "Wait a few seconds.")
         case .stopped, .crashed, .startFailed, .restartFailed, .stopFailed, .initdbFailed, .customBootstrapFailed:
             if let reason = postgresFailureReason(of: name) {
                 return startFailureProblem(of: name, reason: reason, state: row.state)
@@ -238,8 +248,8 @@ package struct Assessment: Sendable {
             return Problem(
                 shortLabel: row.state, message: "PostgreSQL on \(name) \(Self.statePhrase(row.state)).",
                 advice: row.state == "stopped"
-                    ? "Wait some seconds. If it stays so, read the server's log on \(name)."
-                    : "Read the server's log on \(name).",
+                    ? Self.checkLogIfPersistent(on: name)
+                    : "Check the PostgreSQL log on \(name).",
                 isSevere: true)
         case .running, nil: return nil
         }
@@ -248,23 +258,24 @@ package struct Assessment: Sendable {
     private func startFailureProblem(
         of name: MemberName, reason: String, state: String = MemberState.startFailed.rawValue
     ) -> Problem {
-        let says = "PostgreSQL on \(name) \(Self.statePhrase(state))"
+        let summary = "PostgreSQL on \(name) \(Self.statePhrase(state))"
         let needsReinit = ReportedMemberProblem(page: facts.responses[name]?.whyResponse)?.needsReinit == true
         if let (why, cure) = reinitAdvice(for: name, in: reason, needsReinit: needsReinit) {
-            return Problem(shortLabel: "needs a new copy", message: "\(says): \(why).", advice: cure, isSevere: true)
+            return Problem(
+                shortLabel: "needs reinit", message: "\(summary): \(why)".withFullStop, advice: cure, isSevere: true)
         }
         return Problem(
-            shortLabel: state, message: "\(says): \(reason).",
-            advice: "Mend that; the agent starts it again by itself.", isSevere: true)
+            shortLabel: state, message: "\(summary): \(reason)".withFullStop,
+            advice: "Fix the error. The agent will then start PostgreSQL automatically.", isSevere: true)
     }
 
     /// Returns the phrase that describes a member state in a sentence about PostgreSQL, such as "has crashed".
     static func statePhrase(_ state: String) -> String {
         switch MemberState(rawValue: state) {
-        case .startFailed, .restartFailed: "can't start"
-        case .stopFailed: "can't be stopped"
+        case .startFailed, .restartFailed: "could not start"
+        case .stopFailed: "could not be stopped"
         case .crashed: "has crashed"
-        case .initdbFailed, .customBootstrapFailed: "could not be set up"
+        case .initdbFailed, .customBootstrapFailed: "could not be initialized"
         case nil where state.isEmpty: "is in an unknown state"
         default: "is \(state)"
         }
@@ -318,6 +329,11 @@ extension Assessment {
     private func age(of time: WallTime, at name: MemberName) -> Duration {
         facts.observedAt + (facts.responses[name]?.clockAhead ?? .zero) - time
     }
+}
+
+extension String {
+    /// The text with a full stop at the end. A quoted message might already have one.
+    var withFullStop: String { hasSuffix(".") ? self : self + "." }
 }
 
 extension ClusterOverview.PositionWithLag {

@@ -12,18 +12,27 @@ enum ConnectionErrorAdvice {
         func has(_ part: String) -> Bool { message.contains(part) }
         if has("too many clients") {
             return
-                "Not even superusers get in, psql neither. On \(member), end sessions with kill PID (never kill -9): ps -ef shows them as \"postgres: …\". Then put a pooler in front of it."
+                """
+                All connection slots are in use, including those reserved for superusers. On \(member), find client \
+                backends with \"ps -ef\" and terminate some with \"kill PID\" (never \"kill -9\"). Then add a \
+                connection pooler.
+                """
         }
         if cause == .connectionLimit || has("connection slots") {
-            return "End sessions that are not needed (pg_terminate_backend), or put a pooler in front of it."
+            return "Terminate unneeded sessions with pg_terminate_backend(), or add a connection pooler."
         }
         if has("could not open shared memory segment") {
             return
-                "Restart PostgreSQL on \(member)\(restartHint). Its files in /dev/shm were removed. If systemd removed them, set RemoveIPC=no in logind.conf."
+                """
+                The shared memory files in /dev/shm were removed. Restart PostgreSQL on \(member)\(restartHint). If \
+                systemd removed them, set RemoveIPC=no in logind.conf.
+                """
         }
-        if has("lock timeout") { return "A system catalog is locked on \(member). Find the session in pg_locks." }
+        if has("lock timeout") {
+            return "A system catalog is locked on \(member). Find the blocking session in pg_locks."
+        }
         if has("the database system is") {
-            return "Wait some seconds. If it stays so, read the server's log on \(member)."
+            return Assessment.checkLogIfPersistent(on: member)
         }
         return nil
     }
@@ -32,11 +41,15 @@ enum ConnectionErrorAdvice {
     static func forAgentLoginError(_ message: String) -> String {
         if message.contains("pg_hba.conf") {
             return
-                "Allow the agent's connection in postgresql.pg_hba in the member's patroni.yml, and reload patroni. If that file has no pg_hba, use patronictl edit-config."
+                """
+                Allow the agent's connection in postgresql.pg_hba in the member's patroni.yml, and reload patroni. \
+                If that file has no pg_hba, use \"patronictl edit-config\".
+                """
         }
         if message.contains("password") {
             return "Correct the superuser password in the member's patroni.yml, and reload patroni."
         }
-        return "Check the agent's superuser role, its database and their settings."
+        return
+            "Check that the agent's superuser role and database exist and allow connections, and check their settings."
     }
 }

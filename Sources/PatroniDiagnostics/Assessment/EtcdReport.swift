@@ -41,7 +41,10 @@ package struct EtcdReport: Sendable, Hashable {
     package func replacedByWarningIfStale(from member: MemberName, at now: WallTime) -> EtcdReport {
         guard now - at > .seconds(240) else { return self }
         let trouble =
-            "patroni-care on \(member) has been silent for \((now - at).roundedDescription). Look at that service."
+            """
+            The etcd status on \(member) has not been updated for \((now - at).roundedDescription). Check the \
+            patroni-care service on that node.
+            """
         return EtcdReport(at: at, summary: "", problems: [trouble], departedNodes: departedNodes)
     }
 }

@@ -12,15 +12,15 @@ extension Assessment {
             guard let leader = assessment.leader, leader.isUnreachable else { return nil }
             let waits = !assessment.settings.isPaused && !assessment.failoverCandidates.isEmpty
             return Headline(
-                .bad, "Writes may not work. \(leader.name) leads, but does not answer.",
+                .bad, "Writes might be unavailable. The leader \(leader.name) is not responding.",
                 assessment.failoverAdvice(for: leader),
                 adviceNeedsLeaseCountdown: waits)
         },
         HeadlineRule("leader-is-being-asked") { assessment in
             guard let leader = assessment.leader, assessment.facts.responses[leader.name] == nil else { return nil }
             return Headline(
-                .unknown, "Whether writes work is not known yet. \(leader.name) leads, and is being asked.",
-                "Wait some seconds.")
+                .unknown, "Write status unknown. Waiting for the first response from the leader \(leader.name).",
+                "Wait a few seconds.")
         },
         HeadlineRule("leader-has-stepped-down") { assessment in
             guard let leader = assessment.leader, !assessment.settings.isStandbyCluster, assessment.hasLostDCS(leader),
@@ -28,9 +28,9 @@ extension Assessment {
             else { return nil }
             let isFinal = assessment.failoverCandidates.isEmpty && !assessment.settings.isPaused
             return Headline(
-                .bad, "Writes don't work. \(leader.name) has stepped down: the store does not answer it.",
+                .bad, "Writes unavailable. \(leader.name) was demoted because it cannot reach the DCS.",
                 isFinal
-                    ? "No replica can take over. Let \(leader.name) reach the store again."
+                    ? "No replica can be promoted. Restore the connection between \(leader.name) and the DCS."
                     : assessment.failoverAdvice(for: leader),
                 adviceNeedsLeaseCountdown: !isFinal && !assessment.settings.isPaused)
         },
@@ -45,11 +45,11 @@ extension Assessment {
                 ? assessment.failoverAdvice(for: leader)
                 : assessment.fullVolumeProblem(of: leader.name).map { "\($0.message) \($0.advice)" }
                     ?? (reason == nil
-                        ? "Wait some seconds. If it does not come back, read the server's log on \(leader.name)."
-                        : "Mend that; the agent starts it again by itself.")
+                        ? Assessment.checkLogIfPersistent(on: leader.name)
+                        : "Fix the error below. The agent will then start PostgreSQL automatically.")
             return Headline(
                 .bad,
-                "Writes don't work. \(leader.name) leads, but PostgreSQL there \(Assessment.statePhrase(state)).",
+                "Writes unavailable. PostgreSQL on the leader \(leader.name) \(Assessment.statePhrase(state)).",
                 todo, details: reason.map { [$0] } ?? [])
         },
         HeadlineRule("leader-takes-over") { assessment in
@@ -58,8 +58,8 @@ extension Assessment {
             else { return nil }
             let failures = assessment.promotionFailureMessages
             return Headline(
-                .bad, "Writes don't work yet. \(leader.name) is taking over.",
-                failures.isEmpty ? "Wait some seconds." : Assessment.failedPromotionAdvice, details: failures)
+                .bad, "Writes unavailable. \(leader.name) is being promoted.",
+                failures.isEmpty ? "Wait a few seconds." : Assessment.failedPromotionAdvice, details: failures)
         },
         HeadlineRule("standby-cluster-receives-nothing") { assessment in
             guard let leader = assessment.leader, assessment.settings.isStandbyCluster,
@@ -68,21 +68,18 @@ extension Assessment {
             let source = assessment.settings.standbyCluster?.hosts.map { " (\($0))" } ?? ""
             let trouble = ReportedMemberProblem(page: assessment.facts.responses[leader.name]?.whyResponse)
             return Headline(
-                .bad, "This standby cluster receives nothing. \(leader.name) leads it.",
-                "Look at the other site's primary\(source), the network to it and the login.",
+                .bad, "This standby cluster is not receiving WAL. Standby leader: \(leader.name).",
+                "Check the remote primary\(source), the network connection to it, and the replication credentials.",
                 details: trouble.map { [$0.mostSpecificMessage] } ?? [])
         },
     ]
 
-    static let failedPromotionAdvice = "The last promotion failed. Mend that; the agents try again by themselves:"
+    static let failedPromotionAdvice = "The last promotion failed. Fix the error below. The agents retry automatically."
 
     private func failoverAdvice(for leader: Member) -> String {
-        if settings.isPaused {
-            return
-                "Maintenance mode is on, so no member takes over. End it\(actionHint(hotkey: "p", command: "resume")), or choose another leader\(actionHint(hotkey: "s", command: "failover"))."
-        }
-        if failoverCandidates.isEmpty { return "No replica can take over. Bring \(leader.name) back." }
-        return "Wait. \(candidateNames) takes over when the lease ends"
+        if settings.isPaused { return maintenanceModeAdvice }
+        if failoverCandidates.isEmpty { return "No replica can be promoted. Bring \(leader.name) back online." }
+        return "Wait for automatic failover. \(candidateNames) will be promoted when the leader lock expires"
     }
 
     // MARK: Write availability
@@ -93,8 +90,11 @@ extension Assessment {
             switch report.outcome {
             case .timedOut(let why):
                 return Headline(
-                    .bad, "Writes don't work. PostgreSQL on \(leader) gives a new client no answer.",
-                    "Look at \(leader): is its disk full or frozen, is the postmaster stopped (kill -CONT)? Slow authentication or a locked system catalog has the same effect.\(assessment.switchoverHint)",
+                    .bad, "Writes unavailable. PostgreSQL on \(leader) is not responding to new clients.",
+                    """
+                    Check \(leader) for full or hung storage, a suspended postmaster (resume it with \"kill -CONT \
+                    PID\"), slow authentication or a locked system catalog.\(assessment.switchoverHint)
+                    """,
                     details: why.isEmpty ? [] : [why])
             case .connectionRefused(let why):
                 return assessment.refusedConnectionHeadline(on: leader, message: why, cause: report.refusalCause)
@@ -105,22 +105,26 @@ extension Assessment {
             guard let (leader, report) = assessment.leaderWriteReport, case .loginRefused(let why) = report.outcome
             else { return nil }
             return Headline(
-                .unknown, "Whether writes work is not known. PostgreSQL on \(leader) refuses the agent's login.",
-                "\(ConnectionErrorAdvice.forAgentLoginError(why)) PostgreSQL says: \(why)")
+                .unknown, "Write status unknown. The agent cannot log in to PostgreSQL on \(leader).",
+                "\(ConnectionErrorAdvice.forAgentLoginError(why)) PostgreSQL error: \(why)")
         },
         HeadlineRule("read-only") { assessment in
             guard let (leader, report) = assessment.leaderWriteReport, case .readOnly(let setting) = report.outcome
             else { return nil }
             return Headline(
-                .bad, "Writes are refused. \(leader) leads, but \(setting) is on.",
-                "Switch it off: patronictl edit-config, or ALTER SYSTEM RESET \(setting) on \(leader) and a reload.")
+                .bad, "Writes rejected. The primary \(leader) is read-only because \(setting) is on.",
+                """
+                Turn the setting off with \"patronictl edit-config\", or run \"ALTER SYSTEM RESET \(setting)\" on \
+                \(leader) and reload PostgreSQL.
+                """
+            )
         },
         HeadlineRule("commits-wait") { assessment in
             guard let (leader, report) = assessment.leaderWriteReport, report.outcome == .unconfirmedByStandbys else {
                 return nil
             }
             return Headline(
-                .bad, "Writes wait. \(leader) leads, but no standby confirms its commits.",
+                .bad, "Writes blocked. Commits on \(leader) are waiting for a synchronous standby.",
                 assessment.blockedCommitAdvice(of: report, leader)
             )
         },
@@ -130,8 +134,12 @@ extension Assessment {
                 assessment.leaderWriteReport?.report.outcome != .written
             else { return nil }
             return Headline(
-                .bad, "Writes wait. \(leader.name) leads, but no synchronous replica confirms them.",
-                "Bring a replica back. Only synchronous_mode_strict: false lets writes go on without one.")
+                .bad, "Writes blocked. The primary \(leader.name) has no synchronous standby.",
+                """
+                Bring a replica back online. To allow writes without a synchronous standby, set \
+                synchronous_mode_strict to false.
+                """
+            )
         },
     ]
 
@@ -146,18 +154,19 @@ extension Assessment {
             cause == .diskFull || message.contains("No space left") || directoryOnFullVolume(of: leader) != nil
         let todo =
             lacksSpace
-            ? "Make room on \(leader), but delete nothing in the data directory.\(switchoverHint)"
+            ? "Free up disk space on \(leader). Do not delete files in the data directory.\(switchoverHint)"
             : ConnectionErrorAdvice.forErrorAffectingClients(
                 message, cause: cause, on: leader,
                 restartHint: actionHint(hotkey: "r", command: "restart \(facts.scope) \(leader)"))
-                ?? "Fix the error. The server log on \(leader) has the details.\(switchoverHint)"
-        return Headline(.bad, "New clients can't write. PostgreSQL on \(leader) refuses them: \(why).", todo)
+                ?? "Fix the error. The PostgreSQL log on \(leader) has the details.\(switchoverHint)"
+        // External scripts match "can't write", so the contraction must stay.
+        return Headline(.bad, "New clients can't write to PostgreSQL on \(leader): \(why)".withFullStop, todo)
     }
 
     /// Advice that suggests a switchover, or an empty string if the DCS is unreachable or no replica can be promoted.
     private var switchoverHint: String {
         if facts.dcsError != nil || failoverCandidates.isEmpty { return "" }
-        return " A switchover\(actionHint(hotkey: "s", command: "switchover")) moves the writes."
+        return " Alternatively, switch over to a replica\(actionHint(hotkey: "s", command: "switchover"))."
     }
 
     private var leaderWriteReport: (leader: MemberName, report: WriteReport)? {
@@ -180,16 +189,23 @@ extension Assessment {
         let paused = members.filter { facts.responses[$0.name]?.isReplayPaused == true }.map(\.name.text)
         if report.synchronousCommit == "remote_apply", !paused.isEmpty {
             return
-                "synchronous_commit is remote_apply, and replay is paused on \(paused.joinedAsList("and")): SELECT pg_wal_replay_resume() there."
+                """
+                synchronous_commit is remote_apply, and WAL replay is paused on \(paused.joinedAsList("and")). To \
+                resume replay, run \"SELECT pg_wal_replay_resume()\" there.
+                """
         }
         let streams = facts.responses[leader]?.streamingReplicas ?? []
         let chosen = streams.filter { $0.syncState == "sync" || $0.syncState == "quorum" }
         if !streams.isEmpty, chosen.isEmpty {
             return
-                "synchronous_standby_names is \"\(report.synchronousStandbyNames)\", and no connected standby has such a name. Was it set by hand? ALTER SYSTEM RESET synchronous_standby_names on \(leader), and a reload."
+                """
+                synchronous_standby_names is \"\(report.synchronousStandbyNames)\", which does not match any \
+                connected standby. If it was set manually, run \"ALTER SYSTEM RESET synchronous_standby_names\" on \
+                \(leader) and reload PostgreSQL.
+                """
         }
-        if streams.isEmpty { return "Bring a replica back: none streams from \(leader)." }
-        return "Look at disk and network of \(chosen.map(\.name).joinedAsList("and"))."
+        if streams.isEmpty { return "No replica is streaming from \(leader). Bring a replica back online." }
+        return "Check the storage and network of \(chosen.map(\.name).joinedAsList("and"))."
     }
 
     // MARK: Warnings while writes work
@@ -197,12 +213,13 @@ extension Assessment {
     private var healthySummary: String {
         guard let leader else { return "" }
         if settings.isStandbyCluster {
-            return "This is a standby cluster: it takes no writes. \(leader.name) leads it."
+            return "This is a read-only standby cluster. Standby leader: \(leader.name)."
         }
         // A leader that runs Python Patroni has no write probe, so the only evidence is its own report that the primary
         // is running.
         return leaderWriteReport == nil
-            ? "\(leader.name) leads and takes writes, by its own account." : "Writes work. \(leader.name) leads."
+            ? "\(leader.name) reports that it is the primary (writes not verified)."
+            : "Writes OK. Leader: \(leader.name)."
     }
 
     static let warningRules = [
@@ -211,13 +228,16 @@ extension Assessment {
             if assessment.hasLostDCS(leader) {
                 return Headline(
                     .warning, assessment.healthySummary,
-                    "The store does not answer \(leader.name). Mend that: writes stop when the lease ends",
+                    """
+                    \(leader.name) cannot reach the DCS. Restore the connection. Otherwise writes will stop before \
+                    the leader lock expires
+                    """,
                     adviceNeedsLeaseCountdown: true)
             }
             guard let trouble = assessment.facts.dcsError else { return nil }
             return Headline(
                 .warning, assessment.healthySummary,
-                "The store does not answer this machine, so what stands below may be old: \(trouble)")
+                "This host cannot reach the DCS, so the information below might be out of date: \(trouble)")
         },
         HeadlineRule("leader-volume-is-full") { assessment in
             guard let leader = assessment.leader, let trouble = assessment.fullVolumeProblem(of: leader.name) else {
@@ -229,54 +249,68 @@ extension Assessment {
             guard let leader = assessment.leader, assessment.settings.isPaused else { return nil }
             return Headline(
                 .warning, assessment.healthySummary,
-                "Maintenance mode is on: no member takes over if \(leader.name) fails. End it\(assessment.actionHint(hotkey: "p", command: "resume")) when your work is done."
+                """
+                Maintenance mode is on, so there is no automatic failover if \(leader.name) fails. Turn it off when \
+                the maintenance is complete\(assessment.actionHint(hotkey: "p", command: "resume")).
+                """
             )
         },
         HeadlineRule("replicas-are-ill") { assessment in
             let others = assessment.members.filter { !$0.isLeader }
             let problems = others.compactMap(\.problem).sorted { $0.isSevere && !$1.isSevere }
             guard let leader = assessment.leader, let first = problems.first else { return nil }
-            let none = assessment.failoverCandidates.isEmpty ? "No replica can take over if \(leader.name) fails. " : ""
-            let some = assessment.failoverCandidates.isEmpty ? "" : " \(assessment.candidateNames) can take over."
+            let none =
+                assessment.failoverCandidates.isEmpty ? "No replica can be promoted if \(leader.name) fails. " : ""
+            let some = assessment.failoverCandidates.isEmpty ? "" : " \(assessment.failoverCandidatesText)"
             if problems.count == 1 {
                 return Headline(.warning, assessment.healthySummary, "\(none)\(first.message) \(first.advice)\(some)")
             }
             return Headline(
                 .warning, assessment.healthySummary,
-                "\(none)\(problems.count) of \(others.count) replicas are not well.\(some)",
+                "\(none)\(problems.count) of \(others.count) replicas are unhealthy.\(some)",
                 details: problems.prefix(5).map { "\($0.message) \($0.advice)" })
         },
         HeadlineRule("no-successor") { assessment in
             guard let leader = assessment.leader, assessment.failoverCandidates.isEmpty else { return nil }
             if assessment.members.count == 1 {
                 return Headline(
-                    .good, assessment.healthySummary, "Nothing to do. There is no replica that could take over.")
+                    .good, assessment.healthySummary,
+                    "No action needed. The cluster has no replicas, so failover is not possible.")
             }
             if assessment.delayedReplicaNotes.count == assessment.members.count - 1 {
                 return Headline(
                     .warning, assessment.healthySummary,
-                    "No replica can take over if \(leader.name) fails. Add a replica without a delay.",
+                    """
+                    No replica can be promoted if \(leader.name) fails. All replicas are delayed. Add a replica \
+                    without recovery_min_apply_delay.
+                    """,
                     details: assessment.delayedReplicaNotes)
             }
             let why =
                 assessment.lacksSynchronousStandby
-                ? "none is synchronous. Wait some seconds; if it stays so, take the tag nosync off one of them"
-                : "their tags forbid it. Take nofailover off one of them, or add a replica"
+                ? """
+                There is no synchronous standby. If this lasts longer than a few seconds, remove the nosync tag \
+                from a replica
+                """
+                : "The replicas' tags prevent promotion. Remove the nofailover tag from a replica, or add a replica"
             return Headline(
-                .warning, assessment.healthySummary, "No replica can take over if \(leader.name) fails: \(why).")
+                .warning, assessment.healthySummary, "No replica can be promoted if \(leader.name) fails. \(why).")
         },
         HeadlineRule("restart-is-due") { assessment in
             let names = assessment.members.filter { $0.overviewRow?.pendingRestart == true }.map(\.name.text)
             if names.isEmpty { return nil }
             return Headline(
                 .good, assessment.healthySummary,
-                "Nothing urgent. Changed settings wait for a restart\(assessment.actionHint(hotkey: "r", command: "restart")) of \(names.joinedAsList("and"))."
+                """
+                Pending restart on \(names.joinedAsList("and")). Restart when convenient to apply the changed \
+                settings\(assessment.actionHint(hotkey: "r", command: "restart")).
+                """
             )
         },
         HeadlineRule("all-is-well") { assessment in
             assessment.leader.map { _ in
                 Headline(
-                    .good, assessment.healthySummary, "Nothing to do. \(assessment.candidateNames) can take over.",
+                    .good, assessment.healthySummary, "No action needed. \(assessment.failoverCandidatesText)",
                     details: assessment.delayedReplicaNotes)
             }
         },

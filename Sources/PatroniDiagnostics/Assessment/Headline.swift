@@ -50,7 +50,7 @@ struct HeadlineRule: Sendable {
 extension Assessment {
     package var headline: Headline {
         for rule in Self.rules { if let headline = rule.evaluate(self) { return addingEtcdStatus(headline) } }
-        return Headline(.unknown, "Whether writes work is not known.", "Ask patronictl why.")
+        return Headline(.unknown, "Write status unknown.", "Run \"patronictl why\" for details.")
     }
 
     /// Returns the headline with the remaining lease time filled in, for output that is not refreshed. If the leader
@@ -60,7 +60,7 @@ extension Assessment {
         guard headline.adviceNeedsLeaseCountdown else { return headline }
         let remaining = facts.lease.map { $0.expiresAt - now } ?? settings.ttl
         headline.advice +=
-            remaining > .zero ? ", in \(remaining.secondsRoundedUp) s at the latest." : ": any moment now."
+            remaining > .zero ? ", in \(remaining.secondsRoundedUp) s at the latest." : ", which is imminent."
         headline.adviceNeedsLeaseCountdown = false
         return headline
     }
@@ -82,8 +82,8 @@ extension Assessment {
                     return nil
                 }
                 return Headline(
-                    .bad, "Writes are unavailable. The upgrade to PostgreSQL \(plan.targetVersion) is stalled.",
-                    "Correct the cause on that node, and the upgrade continues.", details: [plan.statusMessage])
+                    .bad, "Writes unavailable. The upgrade to PostgreSQL \(plan.targetVersion) is stalled.",
+                    "Fix the error below. The upgrade will then resume automatically.", details: [plan.statusMessage])
             },
             HeadlineRule("nobody-leads") { assessment in assessment.leader == nil ? assessment.noLeaderHeadline : nil },
             HeadlineRule("major-upgrade") { assessment in
@@ -93,11 +93,11 @@ extension Assessment {
                 {
                     return nil
                 }
-                let writes = plan.blocksWrites ? "Writes wait" : "Writes work"
+                let writes = plan.blocksWrites ? "Writes blocked" : "Writes OK"
                 return Headline(
                     plan.blocksWrites ? .bad : .warning,
-                    "\(writes). The cluster is going to PostgreSQL \(plan.targetVersion).",
-                    "\(plan.statusMessage). patronictl upgrade --continue tells how it gets on.")
+                    "\(writes). An upgrade to PostgreSQL \(plan.targetVersion) is in progress.",
+                    "\(plan.statusMessage.withFullStop) To follow the progress, run \"patronictl upgrade --continue\".")
             },
         ] + leaderAvailabilityRules + writeAvailabilityRules + warningRules
 
@@ -132,6 +132,12 @@ extension Assessment {
             ? "One of \(failoverCandidates.count) replicas" : failoverCandidates.map(\.name.text).joinedAsList("or")
     }
 
+    var failoverCandidatesText: String {
+        if failoverCandidates.count > 4 { return "\(failoverCandidates.count) replicas are failover candidates." }
+        let names = failoverCandidates.map(\.name.text).joined(separator: ", ")
+        return "Failover \(failoverCandidates.count == 1 ? "candidate" : "candidates"): \(names)."
+    }
+
     private var dcsErrorDetails: [String] { facts.dcsError.map { [$0] } ?? [] }
 
     // MARK: DCS or agents unreachable
@@ -139,12 +145,12 @@ extension Assessment {
     private var noMembersHeadline: Headline {
         guard facts.dcsError != nil else {
             return Headline(
-                .unknown, "The store knows no member of \(facts.scope).",
-                "Is that the cluster's name (scope), and does patroni run?")
+                .unknown, "No members of cluster \"\(facts.scope)\" were found in the DCS.",
+                "Check the cluster name (scope), and check that patroni is running.")
         }
         return Headline(
-            .unknown, "Whether writes work is not known: the store does not answer.",
-            "Bring the store back. Asking again.", details: dcsErrorDetails)
+            .unknown, "Write status unknown. The DCS is unreachable.",
+            "Check that the DCS is running and reachable from this host.", details: dcsErrorDetails)
     }
 
     private var agentsUnreachableHeadline: Headline {
@@ -152,62 +158,83 @@ extension Assessment {
         // that this process has no address for.
         let only = members.count == 1 ? members.first?.name : nil
         let silent =
-            only.map { facts.dcsError == nil ? "\($0) does not answer" : "Neither the store nor \($0) answers" }
-            ?? "None of the \(members.count) agents answers"
-        let message = "Whether writes work is not known. \(silent)."
+            only.map { facts.dcsError == nil ? "\($0) is not responding" : "The DCS and \($0) are unreachable" }
+            ?? "None of the \(members.count) agents is responding"
+        let message = "Write status unknown. \(silent)."
         let dcs =
             facts.dcsError == nil
-            ? leader.map { "The store still names \($0.name) as the leader." } ?? "The store names no leader."
+            ? leader.map { "\($0.name) still holds the leader lock." } ?? "No member holds the leader lock."
             : only == nil
-                ? "The store does not answer either: is this machine cut off?" : "Is this machine cut off?"
+                ? "The DCS is also unreachable, so this host might be isolated by a network partition."
+                : "This host might be isolated by a network partition."
         return Headline(
-            .unknown, message, "\(dcs) Look at the members: are their machines up, does patroni run there?",
+            .unknown, message, "\(dcs) Check that the database nodes are up and patroni is running.",
             details: dcsErrorDetails)
     }
 
     private var dcsDownHeadline: Headline {
-        let bring = "Bring the store back"
+        let action = "Bring the DCS back online."
         guard let writer = reachableMembers.first(where: { facts.responses[$0.name]?.acceptsWrites == true }) else {
             let readable = reachableMembers.filter { facts.responses[$0.name]?.statusPage?["state"] == "running" }.map(
                 \.name.text)
-            let reads = readable.isEmpty ? "" : " Reads work on \(readable.joinedAsList("and"))."
+            let reads = readable.isEmpty ? "" : " Reads are available on \(readable.joinedAsList("and"))."
             if settings.isStandbyCluster {
                 return Headline(
-                    .warning, "The store does not answer. This standby cluster goes on receiving.\(reads)",
-                    "\(bring): until then no other member can take over.", details: dcsErrorDetails)
+                    .warning, "The DCS is unreachable. This standby cluster continues to replicate.\(reads)",
+                    "\(action) Failover is not possible until then.", details: dcsErrorDetails)
             }
             let silent = members.filter { facts.responses[$0.name]?.statusPage == nil }.map(\.name.text)
             if !silent.isEmpty {
                 return Headline(
                     .unknown,
-                    "Whether writes work is not known. Neither the store nor \(silent.joinedAsList("or")) answers.\(reads)",
-                    "Is this machine cut off? Then \(silent.joinedAsList("or")) may lead on the other side. If not, bring the store back.",
+                    """
+                    Write status unknown. The DCS is unreachable, and there is no response from \
+                    \(silent.joinedAsList("or")).\(reads)
+                    """,
+                    """
+                    Check for a network partition: \(silent.joinedAsList("or")) might be the leader on the other \
+                    side. If there is no partition, bring the DCS back online.
+                    """,
                     details: dcsErrorDetails)
             }
             return Headline(
-                .bad, "The store does not answer, so writes don't work.\(reads)",
-                "\(bring): a leader is elected as soon as it answers.", details: dcsErrorDetails)
+                .bad, "Writes unavailable. The DCS is unreachable.\(reads)",
+                "\(action) A leader will then be elected automatically.", details: dcsErrorDetails)
         }
         for rule in Self.writeAvailabilityRules {
             guard var headline = rule.evaluate(self) else { continue }
-            headline.details.append("The store does not answer either" + (facts.dcsError.map { ": \($0)" } ?? "."))
+            headline.details.append("The DCS is also unreachable" + (facts.dcsError.map { ": \($0)" } ?? "."))
             return headline
         }
         if facts.responses[writer.name]?.isFailsafeActive == true {
             return Headline(
-                .warning, "The store does not answer. \(writer.name) takes writes all the same, as all members agree.",
-                "\(bring): until then no other member can take over, and writes stop when one of them falls silent.",
+                .warning, "The DCS is unreachable. \(writer.name) is still accepting writes in failsafe mode.",
+                """
+                \(action) Until then, failover is not possible, and writes will stop if any member becomes \
+                unreachable.
+                """,
                 details: dcsErrorDetails)
         }
         return Headline(
-            .warning, "The store does not answer. \(writer.name) still takes writes.",
-            "\(bring): writes stop when the lease ends", details: dcsErrorDetails, adviceNeedsLeaseCountdown: true)
+            .warning, "The DCS is unreachable. \(writer.name) is still accepting writes.",
+            "\(action) Otherwise writes will stop before the leader lock expires", details: dcsErrorDetails,
+            adviceNeedsLeaseCountdown: true)
     }
 
     // MARK: No leader
 
+    var maintenanceModeAdvice: String {
+        let failover = actionHint(hotkey: "s", command: "failover")
+        let resume = actionHint(hotkey: "p", command: "resume")
+        return
+            """
+            Automatic failover is disabled in maintenance mode. Fail over manually\(failover), or turn off \
+            maintenance mode\(resume).
+            """
+    }
+
     private var noLeaderHeadline: Headline {
-        let message = "Writes don't work. No member leads."
+        let message = "Writes unavailable. The cluster has no leader."
         if settings.isPaused,
             let primary = promotionObstacles.first(where: { $0.word == PromotionObstacle.primaryWithoutLock.code })?
                 .name
@@ -215,19 +242,22 @@ extension Assessment {
             return Headline(
                 .bad, "\(primary) is running as a primary without the leader lock.",
                 "Restore the connection between \(primary) and the DCS, or stop its PostgreSQL. "
-                    + "A failover before that causes split-brain.")
+                    + "Do not fail over until then, because that would cause split-brain.")
         }
         if settings.isPaused {
             return Headline(
                 .bad, message,
-                "Maintenance mode is on, so no member takes over. Choose a leader\(actionHint(hotkey: "s", command: "failover")), or end it\(actionHint(hotkey: "p", command: "resume"))."
+                maintenanceModeAdvice
             )
         }
         let against = promotionObstacles
         if !against.isEmpty, against.allSatisfy({ $0.word == "no_data" }), against.count >= members.count {
             return Headline(
-                .bad, "Writes don't work. No member has data, but the store remembers the cluster.",
-                "Restore a backup, or begin a new, empty cluster: patronictl remove \(facts.scope), then restart the agents."
+                .bad, "Writes unavailable. The cluster exists in the DCS, but no member has any data.",
+                """
+                Restore a backup. To create a new, empty cluster instead, run \"patronictl remove \(facts.scope)\" \
+                and restart the agents.
+                """
             )
         }
         let able = reachableMembers.filter { member in
@@ -238,13 +268,16 @@ extension Assessment {
         }
         if able.isEmpty {
             let items = against.isEmpty ? members.map(ineligibilityReason) : against.map(describePromotionObstacle)
-            return Headline(.bad, message, "No member can take over. Mend one of these:", details: items)
+            return Headline(.bad, message, "No member can be promoted. Fix one of these problems:", details: items)
         }
         let failures = promotionFailureMessages
         if !failures.isEmpty { return Headline(.bad, message, Self.failedPromotionAdvice, details: failures) }
         return Headline(
             .bad, message,
-            "Wait: \(able.map(\.name.text).joinedAsList("or")) takes over, usually within \(settings.loopWait.roundedDescription).",
+            """
+            Wait for the election. \(able.map(\.name.text).joinedAsList("or")) will be promoted, usually within \
+            \(settings.loopWait.roundedDescription).
+            """,
             details: against.map(describePromotionObstacle))
     }
 
@@ -260,7 +293,7 @@ extension Assessment {
 
     private func ineligibilityReason(_ member: Member) -> String {
         if let trouble = member.problem { return trouble.message }
-        return "\(member.name) may not lead (nofailover or failover_priority: 0)."
+        return "\(member.name) is not eligible for promotion (nofailover or failover_priority: 0)."
     }
 
     /// The codes of the ``PromotionObstacle`` cases that resolve themselves within seconds.

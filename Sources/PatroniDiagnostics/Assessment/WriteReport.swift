@@ -73,10 +73,10 @@ package struct WriteReport: Sendable, Hashable {
     package var blockedReason: String? {
         switch outcome {
         case .written, .loginRefused: nil
-        case .unconfirmedByStandbys: "no standby confirms its commits"
+        case .unconfirmedByStandbys: "no synchronous standby is confirming commits"
         case .readOnly(let setting): "\(setting) is on"
-        case .connectionRefused(let why): "PostgreSQL refuses new clients: \(why)"
-        case .timedOut(let why): why.isEmpty ? "PostgreSQL gives a new client no answer" : why
+        case .connectionRefused(let why): "PostgreSQL is rejecting new clients: \(why)"
+        case .timedOut(let why): why.isEmpty ? "PostgreSQL is not responding to new clients" : why
         }
     }
 

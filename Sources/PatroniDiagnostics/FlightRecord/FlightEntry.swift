@@ -91,18 +91,18 @@ extension FlightEntry {
     /// Parses a line. The checksum detects any single changed byte.
     package init(line: String) throws(RecordDecodingError) {
         guard let mark = line.ranges(of: Self.checksumPrefix).last else {
-            throw RecordDecodingError("it has no checksum: it is no line of a flight record, or its end is missing")
+            throw RecordDecodingError("missing checksum: the line is truncated or is not a flight record entry")
         }
         let text = line[..<mark.lowerBound]
         guard line[mark.upperBound...] == Self.checksum(text) + "\"}" else {
-            throw RecordDecodingError("its checksum is wrong: it was damaged or changed")
+            throw RecordDecodingError("checksum mismatch: the line is corrupt or was modified")
         }
         let json: JSON
         do throws(JSONError) { json = try JSON.parse(text + "}") } catch {
             throw RecordDecodingError(error.description)
         }
         guard let format = json["format"]?.int, format <= Self.formatVersion else {
-            throw RecordDecodingError("it was written by a newer version, in a format that this one does not know")
+            throw RecordDecodingError("unsupported format: the line was written by a newer version")
         }
         self = try json.decoded(FlightEntry.self)
         if json["last_is_current"] == true, case .cycle(var cycle) = event {

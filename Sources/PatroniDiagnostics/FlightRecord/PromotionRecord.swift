@@ -57,26 +57,27 @@ package struct PromotionRecord: Sendable, Hashable, Codable {
     private func describe(_ step: Step) -> String? {
         switch step.event {
         case .fencerAndWatchdogArmed, .standbyNamesSet, .retryDelayElapsed, .serverStopped: nil
-        case .prePromoteScriptSucceeded: step.took >= .milliseconds(10) ? "pre_promote has ended" : nil
-        case .fencerOrWatchdogNotArmed(let why): "no promotion: \(why)"
-        case .prePromoteScriptFailed(let why): "no promotion, pre_promote failed: \(why)"
-        case .noInterveningLeader: "no other member has led since the members were asked"
+        case .prePromoteScriptSucceeded: step.took >= .milliseconds(10) ? "the pre_promote script succeeded" : nil
+        case .fencerOrWatchdogNotArmed(let why): "promotion aborted: \(why)"
+        case .prePromoteScriptFailed(let why): "promotion aborted because the pre_promote script failed: \(why)"
+        case .noInterveningLeader: "verified that no other member has been the leader since the election"
         case .interveningLeader(let change):
-            "no promotion, another member has led since the members were asked: \(change)"
-        case .dcsUnreachable(let failure): "no promotion yet, the store does not answer: \(failure)"
-        case .syncWritten(.written, _): "/sync names us as the leader"
-        case .syncWritten(.conflict, _): "no promotion yet, /sync has changed meanwhile"
-        case .syncWritten(.unknown(let failure), _): "no promotion yet, /sync may not be written: \(failure)"
-        case .standbyNamesNotSet(let why): "synchronous_standby_names could not be set: \(why)"
+            "promotion aborted because another member has been the leader since the election: \(change)"
+        case .dcsUnreachable(let failure): "promotion postponed because the DCS is unreachable: \(failure)"
+        case .syncWritten(.written, _): "recorded this member as the leader in /sync"
+        case .syncWritten(.conflict, _): "promotion postponed because /sync was changed concurrently"
+        case .syncWritten(.unknown(let failure), _):
+            "promotion postponed because the DCS did not confirm the write to /sync: \(failure)"
+        case .standbyNamesNotSet(let why): "could not set synchronous_standby_names: \(why)"
         case .timelineIDReserved(let claim):
             claim.skippedTimelines.isEmpty
-                ? nil : "begins timeline \(claim.newTimeline): those in between were given to other promotions"
-        case .timelineIDNotReserved(let why): "no promotion yet, the new timeline has no number: \(why)"
-        case .promoted: "PostgreSQL accepts writes"
-        case .promotionFailed(let why, _): "PostgreSQL was not promoted: \(why)"
-        case .serverNotStopped(let why): "PostgreSQL could not be stopped either: \(why)"
-        case .lockReleased: "gave the leader key away"
-        case .leaseExpiredOrJobCancelled(let why): "no promotion: \(why)"
+                ? nil : "reserved timeline \(claim.newTimeline), skipping IDs reserved by other promotions"
+        case .timelineIDNotReserved(let why): "promotion postponed because no timeline ID could be reserved: \(why)"
+        case .promoted: "PostgreSQL is accepting writes"
+        case .promotionFailed(let why, _): "could not promote PostgreSQL: \(why)"
+        case .serverNotStopped(let why): "could not stop PostgreSQL after the failed promotion: \(why)"
+        case .lockReleased: "released the leader lock"
+        case .leaseExpiredOrJobCancelled(let why): "promotion aborted: \(why)"
         }
     }
 }

@@ -11,11 +11,11 @@ extension FlightEntry {
             [TransitionReport.Line(at: at, text: text, took: took)]
         }
         switch event {
-        case .agentStarted(let version): return line("the agent has started, version \(version)")
+        case .agentStarted(let version): return line("agent started (version \(version))")
         case .jobRequested(let job):
             return [
                 TransitionReport.Line(
-                    at: at, text: "an operator asked for it; began: \(job.name)", kind: .operatorRequest)
+                    at: at, text: "an operator asked for this operation: \(job.name)", kind: .operatorRequest)
             ]
         case .jobEnded(let job, let outcome, took: let took): return line("\(job.name): \(outcome.text)", took: took)
         case .noLeader(let report): return line(report.text)
@@ -23,11 +23,16 @@ extension FlightEntry {
         case .promotion(let record): return record.reportLines
         case .fenced(let processes, ago: let ago):
             let text =
-                "the fencer ended PostgreSQL (\(processes) processes): another member could lead, the agent stood still"
+                """
+                the fencer killed PostgreSQL (\(processes) processes) to prevent split-brain: the agent did not \
+                stop it in time
+                """
             return [TransitionReport.Line(at: at - ago, text: text)]
         case .primarySuspended:
-            return line("PostgreSQL was made to stand still: neither enough standbys nor the store answered")
-        case .primaryResumed(after: let span): return line("PostgreSQL goes on: they answer again", took: span)
+            return line(
+                "suspended PostgreSQL to prevent split-brain: the DCS was unreachable and too few standbys responded")
+        case .primaryResumed(after: let span):
+            return line("resumed PostgreSQL: the DCS or enough standbys are responding again", took: span)
         case .transactionsLost(let sentence): return line(sentence)
         case .cycle(let cycle): return cycle.reportLines(after: previous)
         }
@@ -72,29 +77,35 @@ extension CycleRecord {
 
     private func describe(_ learned: CycleStepResult) -> String? {
         switch learned {
-        case .peerStatuses(let peers): peers.isEmpty ? nil : "asked " + peers.map(describe).joined(separator: "; ")
+        case .peerStatuses(let peers):
+            // Older releases search this line for the prefix "asked " and for "NAME: no answer".
+            peers.isEmpty
+                ? nil : "asked the other members for their status; " + peers.map(describe).joined(separator: "; ")
         case .membersReachingLeader(let names):
             names.isEmpty
-                ? "asked who still hears the leader: no member"
-                : "asked who still hears the leader: \(names.map(\.text).joined(separator: ", "))"
-        case .ownPrimaryLiveness(.noSignOfLife): "checked PostgreSQL again: no sign of life"
-        case .ownPrimaryLiveness(.seen(let sign, _)): "checked PostgreSQL again, last sign of life: \(sign.text)"
+                ? "members that can still reach the leader: none"
+                : "members that can still reach the leader: \(names.map(\.text).joined(separator: ", "))"
+        case .ownPrimaryLiveness(.noSignOfLife): "rechecked PostgreSQL: no activity detected"
+        case .ownPrimaryLiveness(.seen(let sign, _)): "rechecked PostgreSQL, last activity: \(sign.text)"
         case .upstreamSettingsChecked(.upToDate): nil
-        case .upstreamSettingsChecked: "the recovery settings have to change"
+        case .upstreamSettingsChecked: "the recovery settings need to be updated"
         case .leaderLockOutcome(.acquireLeaderLock, let outcome, _),
             .leaderLockOutcome(.reclaimLockAfterDCSRestore, let outcome, _):
-            "the leader key: \(outcome.text)"
-        case .leaderLockOutcome(.takeOverInSealedFailover, let outcome, _): "/sync and the leader key: \(outcome.text)"
-        case .leaderLockOutcome(_, let outcome, _): "renewing the leader key: \(outcome.text)"
+            "acquiring the leader lock: \(outcome.text)"
+        case .leaderLockOutcome(.takeOverInSealedFailover, let outcome, _):
+            "updating /sync and acquiring the leader lock: \(outcome.text)"
+        case .leaderLockOutcome(_, let outcome, _): "renewing the leader lock: \(outcome.text)"
         case .dcsWriteOutcome(let action, .written): action.text
-        case .dcsWriteOutcome(let action, .conflict): "\(action.text): refused, another member was faster"
-        case .dcsWriteOutcome(let action, .unknown(let failure)): "\(action.text): no answer, \(failure)"
-        case .cancelledJobEnded(let action, .succeeded): "\(action.text), which had succeeded already"
+        case .dcsWriteOutcome(let action, .conflict):
+            "could not \(action.attemptText): another member changed the key first"
+        case .dcsWriteOutcome(let action, .unknown(let failure)):
+            "tried to \(action.attemptText), but the DCS did not confirm the write: \(failure)"
+        case .cancelledJobEnded(let action, .succeeded): "\(action.text), but it had already succeeded"
         case .actionPerformed(let action), .cancelledJobEnded(let action, _): action.text
         case .failsafeResponses(let responses, _):
             responses.haveAllAccepted
-                ? "asked all members whether we may go on without the store: all agree"
-                : "asked all members whether we may go on without the store: "
+                ? "failsafe check succeeded: all members accepted this member as the leader"
+                : "failsafe check failed: "
                     + responses.objections.sorted { $0.key < $1.key }.map { "\($0.key): \($0.value)" }.joined(
                         separator: "; ")
         }
@@ -104,10 +115,10 @@ extension CycleRecord {
         guard let response = peer.response else { return "\(peer.name): no answer" }
         guard let position = response.position else { return "\(peer.name): PostgreSQL is not running" }
         let timeline = response.timeline.map { " on timeline \($0)" } ?? ""
-        let place = "\(peer.name): \(response.isInRecovery ? "" : "a primary at ")\(position)\(timeline)"
+        let place = "\(peer.name): \(response.isInRecovery ? "" : "primary at ")LSN \(position)\(timeline)"
         guard let own = observation.server.running?.position else { return place }
         let ahead = own.lag(behind: position)
-        return place + (ahead > .zero ? ", \(ahead) ahead" : ", not ahead")
+        return place + (ahead > .zero ? ", \(ahead) ahead of this member" : ", not ahead of this member")
     }
 
     // MARK: Observed changes
@@ -134,11 +145,11 @@ extension CycleRecord {
 
     private var leaderLockText: String? {
         switch observation.dcs {
-        case .unreachable: "the store gives no answer"
-        case .cluster(let cluster) where cluster.isLeaderLockFree: "no member holds the leader key"
+        case .unreachable: "the DCS is unreachable"
+        case .cluster(let cluster) where cluster.isLeaderLockFree: "no member holds the leader lock"
         case .cluster(let cluster):
             cluster.leader.map {
-                $0.name == observation.me ? "we hold the leader key" : "\($0.name) holds the leader key"
+                $0.name == observation.me ? "this member holds the leader lock" : "\($0.name) holds the leader lock"
             }
         }
     }
@@ -149,7 +160,7 @@ extension CycleRecord {
         case .cluster(let cluster) where cluster.isLeaderLockFree:
             guard let former = observation.lastClusterWithLeader?.leader?.name else { return "" }
             let seen = leaderLastSeen.map { ", last seen \((observation.now - $0).preciseDescription) ago" } ?? ""
-            return " (it was \(former)'s\(seen), ttl \(observation.settings.ttl.wholeSeconds) s)"
+            return " (previous leader: \(former)\(seen), ttl \(observation.settings.ttl.wholeSeconds) s)"
         case .cluster: return ""
         }
     }
@@ -158,14 +169,14 @@ extension CycleRecord {
         switch observation.server {
         case .stopped:
             if case .initialized(let control) = observation.dataDirectory {
-                "PostgreSQL is not running, pg_control says \"\(control.state.rawValue)\""
+                "PostgreSQL is not running (pg_control state: \"\(control.state.rawValue)\")"
             } else {
-                "there is no database"
+                "the data directory does not contain a usable database"
             }
         case .starting: "PostgreSQL is starting"
-        case .unresponsive(let why): "PostgreSQL does not answer: \(why)"
+        case .unresponsive(let why): "PostgreSQL is not responding: \(why)"
         case .running(let running):
-            "PostgreSQL runs as a \(running.isPrimary ? "primary" : "standby") at \(running.position)"
+            "PostgreSQL is running as a \(running.isPrimary ? "primary" : "replica") at LSN \(running.position)"
                 + (running.timeline.map { " on timeline \($0)" } ?? "")
         }
     }
@@ -190,14 +201,14 @@ extension ShutdownRecord {
                 TransitionReport.Line(at: wallTime(of: step.began + step.took), text: text, took: took)
             }
             switch (step.step, step.event) {
-            case (.requestStop(let mode), _): return line("told PostgreSQL to stop, \(mode.rawValue)")
+            case (.requestStop(let mode), _): return line("requested PostgreSQL shutdown (\(mode.rawValue) mode)")
             case (_, .checkpointWritten(let checkpoint, _)):
-                return line("PostgreSQL has written its last record at \(checkpoint.lastLeaderLSN)", took: step.took)
-            case (_, .serverStopped): return line("PostgreSQL has stopped", took: step.took)
-            case (_, .stopFailed(let why)): return line("PostgreSQL did not stop: \(why)")
-            case (.releaseLock, .lockReleased(.written)): return line("gave the leader key away", took: step.took)
-            case (.releaseLock, .lockReleased): return line("the leader key could not be given away", took: step.took)
-            case (.finished(.leftRunning), _): return line("PostgreSQL is left running")
+                return line("PostgreSQL wrote its last WAL record at LSN \(checkpoint.lastLeaderLSN)", took: step.took)
+            case (_, .serverStopped): return line("PostgreSQL stopped", took: step.took)
+            case (_, .stopFailed(let why)): return line("could not stop PostgreSQL: \(why)")
+            case (.releaseLock, .lockReleased(.written)): return line("released the leader lock", took: step.took)
+            case (.releaseLock, .lockReleased): return line("could not release the leader lock", took: step.took)
+            case (.finished(.leftRunning), _): return line("left PostgreSQL running")
             default: return nil
             }
         }
@@ -209,12 +220,12 @@ extension JobOutcome {
         switch self {
         case .succeeded: "done"
         case .failed(let why): "failed: \(why)"
-        case .cancelled: "called off"
-        case .divergenceChecked(.none): "our WAL is a beginning of the leader's"
-        case .divergenceChecked(.diverged): "we have something that the leader never had"
-        case .divergenceChecked(.comparisonFailed(let why)): "not known yet: \(why)"
-        case .divergenceChecked(.needsReinit(let why)): "only a new copy helps: \(why)"
-        case .divergenceChecked: "not known yet"
+        case .cancelled: "cancelled"
+        case .divergenceChecked(.none): "not diverged from the leader"
+        case .divergenceChecked(.diverged): "diverged: this member has WAL that the leader never received"
+        case .divergenceChecked(.comparisonFailed(let why)): "no result yet: \(why)"
+        case .divergenceChecked(.needsReinit(let why)): "this member must be reinitialized: \(why)"
+        case .divergenceChecked: "no result yet"
         }
     }
 }
@@ -223,9 +234,9 @@ extension RewindOutcome {
     package var text: String {
         switch self {
         case .rewound: "done"
-        case .postponed(let why): "not now: \(why)"
+        case .postponed(let why): "postponed: \(why)"
         case .failed(let why, isFinal: _): "failed: \(why)"
-        case .cancelled: "called off"
+        case .cancelled: "cancelled"
         }
     }
 }
@@ -233,35 +244,51 @@ extension RewindOutcome {
 extension LeaderLockOutcome {
     fileprivate var text: String {
         switch self {
-        case .held: "it is ours"
-        case .lostTo(let other): other.map { "it went to \($0)" } ?? "another member has it"
-        case .unknown(let failure): "no answer, \(failure)"
+        case .held: "succeeded"
+        case .lostTo(let other): other.map { "failed, \($0) holds the lock" } ?? "failed, another member holds the lock"
+        case .unknown(let failure): "not confirmed by the DCS: \(failure)"
         }
     }
 }
 
 extension Action {
+    /// A DCS write as an infinitive, for reporting that it failed.
+    fileprivate var attemptText: String {
+        switch self {
+        case .releaseLeaderLock: "release the leader lock"
+        case .clearFailoverRequest: "remove the failover or switchover request"
+        case .createInitializeKey: "acquire the initialize key"
+        case .writeInitializeKey: "write the system identifier to the initialize key"
+        case .removeInitializeKey: "release the initialize key"
+        case .writeMissingDynamicConfiguration: "write the dynamic configuration"
+        case .recordTimelineHistory: "record the timeline history"
+        case .rewriteKeysAfterDCSRestore: "rewrite /sync and the timeline claim in the restored DCS"
+        default: "write to the DCS"
+        }
+    }
+
     /// A description of the action in the past tense.
     package var text: String {
         switch self {
-        case .renewLeaderLock: "renewed the leader key"
-        case .acquireLeaderLock: "took the leader key"
-        case .releaseLeaderLock: "gave the leader key away"
-        case .clearFailoverRequest: "removed the operator's request"
-        case .createInitializeKey: "claimed the right to create the cluster"
-        case .writeInitializeKey: "wrote the cluster's identity"
-        case .removeInitializeKey: "gave up the right to create the cluster"
+        case .renewLeaderLock: "renewed the leader lock"
+        case .acquireLeaderLock: "acquired the leader lock"
+        case .releaseLeaderLock: "released the leader lock"
+        case .clearFailoverRequest: "removed the failover or switchover request"
+        case .createInitializeKey: "acquired the initialize key to bootstrap the cluster"
+        case .writeInitializeKey: "wrote the system identifier to the initialize key"
+        case .removeInitializeKey: "released the initialize key"
         case .writeMissingDynamicConfiguration: "wrote the dynamic configuration"
-        case .recordTimelineHistory: "recorded the timeline's history"
-        case .announceRole(let role), .setRoleAfterBootstrap(let role): "told callbacks and store: \(role.rawValue)"
-        case .startJob(let job): "began: \(job.name)"
-        case .cancelJob: "called the running task off"
-        case .resumeReplay: "looked whether PostgreSQL waits for higher settings before it goes on replaying"
-        case .disconnectUpstream: "ended the WAL receiver"
-        case .sealAgainstLeader(let seal): "sealed against \(seal.leader): nothing more is received from it"
+        case .recordTimelineHistory: "recorded the timeline history"
+        case .announceRole(let role), .setRoleAfterBootstrap(let role):
+            "reported the role \"\(role.rawValue)\" to the DCS and the callbacks"
+        case .startJob(let job): "started operation: \(job.name)"
+        case .cancelJob: "cancelled the running operation"
+        case .resumeReplay: "checked whether WAL replay is paused because of insufficient parameter settings"
+        case .disconnectUpstream: "terminated the WAL receiver"
+        case .sealAgainstLeader(let seal): "stopped receiving WAL from \(seal.leader) (sealed failover)"
         case .reclaimLockAfterDCSRestore: "reclaimed the leader lock"
         case .rewriteKeysAfterDCSRestore: "rewrote /sync and the timeline claim in the restored DCS"
-        case .takeOverInSealedFailover: "asked for the key of the silent leader"
+        case .takeOverInSealedFailover: "tried to take over the leader lock from the unreachable leader"
         }
     }
 }

@@ -80,16 +80,16 @@ package struct TransitionReport: Sendable, Hashable {
     /// A one-sentence summary without a full stop.
     package var title: String {
         switch (stateBefore, stateAfter) {
-        case (nil, .leading): "\(member) came up as the leader"
-        case (.following(let old), .leading): "\(member) became the leader after \(old)"
+        case (nil, .leading): "\(member) started as the leader"
+        case (.following(let old), .leading): "\(member) replaced \(old) as the leader"
         case (.leading, .leading): "\(member) is the leader again"
-        case (nil, .following(let new)): "\(member) came up and follows \(new)"
-        case (.leading, .following(let new)): "\(member) led before and follows \(new) now"
-        case (.following(let old), .following(let new)) where old == new: "\(member) follows \(new) again"
-        case (.following(let old), .following(let new)): "\(member) follows \(new) after \(old)"
-        case (.leading, nil): "\(member) led before, and has not settled yet"
-        case (.following(let old), nil): "\(member) followed \(old), and has not settled yet"
-        case (nil, nil): "\(member) has not settled yet"
+        case (nil, .following(let new)): "\(member) started as a replica of \(new)"
+        case (.leading, .following(let new)): "\(member) was demoted and is now following \(new)"
+        case (.following(let old), .following(let new)) where old == new: "\(member) is following \(new) again"
+        case (.following(let old), .following(let new)): "\(member) is now following \(new) instead of \(old)"
+        case (.leading, nil): "\(member) was the leader and has not reached a stable state yet"
+        case (.following(let old), nil): "\(member) was following \(old) and has not reached a stable state yet"
+        case (nil, nil): "\(member) has not reached a stable state yet"
         }
     }
 }

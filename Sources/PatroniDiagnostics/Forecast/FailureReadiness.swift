@@ -61,13 +61,15 @@ package struct FailureReadiness: Sendable, Hashable {
         if !unusableSlots.isEmpty { verdict = .notReady }
         guard let leader = live.leader else {
             currentProblem = Problem(
-                text: "nobody leads", advice: "patronictl why tells what stands against each member")
+                text: "The cluster has no leader.",
+                advice: "Run \"patronictl why\" to see why each member cannot be promoted.")
             verdict = .notReady
             return
         }
         if unreachableMembers.contains(leader) {
             currentProblem = Problem(
-                text: "\(leader) leads and can't be asked", advice: "see whether its REST API can be reached from here")
+                text: "The leader \(leader) is unreachable.",
+                advice: "Check that its REST API is reachable from this host.")
             verdict = .unknown
         }
     }
@@ -94,8 +96,11 @@ package struct FailureReadiness: Sendable, Hashable {
         live.cluster.members.flatMap { member in
             let advice =
                 member.name == live.leader
-                ? "correct the slots setting (patronictl edit-config) or create what the slot requires"
-                : "check that the slot's consumer is running; the log of \(member.name) has details"
+                ? """
+                Correct the slots setting with \"patronictl edit-config\", or create the database or plugin \
+                that the slot requires.
+                """
+                : "Check that the slot's consumer is running. The log of \(member.name) has the details."
             return (live.reports[member.name]?.slotProblems ?? [:]).sorted { $0.key < $1.key }.map { slot, problem in
                 Problem(text: "replication slot \"\(slot)\" on \(member.name) \(problem)", advice: advice)
             }
@@ -123,7 +128,11 @@ package struct FailureReadiness: Sendable, Hashable {
                 let span = Duration.zero...pause
                 found.append(
                     Problem(
-                        text: "nothing could be written for \(span.formatted), allowed are \(most.wholeSeconds) s",
+                        text:
+                            """
+                            write downtime would be \(span.formatted), which exceeds the limit of \
+                            \(most.wholeSeconds) s
+                            """,
                         advice: downtimeAdvice(forecast, live)))
             }
         } else {
@@ -132,40 +141,51 @@ package struct FailureReadiness: Sendable, Hashable {
         if case .unreplicatedWAL(_, let limit) = forecast.loss, let most = budget.maximumDataLoss, limit > most {
             found.append(
                 Problem(
-                    text: "up to \(limit) of acknowledged changes could be lost, allowed are \(most)",
-                    advice: "synchronous_mode: on or quorum loses nothing"
-                        + (most == .zero ? "" : "; or set maximum_lag_on_failover to \(most.bytes)")))
+                    text: "up to \(limit) of committed changes could be lost, which exceeds the limit of \(most)",
+                    advice: "To prevent data loss, set synchronous_mode to \"on\" or \"quorum\"."
+                        + (most == .zero ? "" : " Alternatively, set maximum_lag_on_failover to \(most.bytes).")))
         }
         return found
     }
 
     private static func permanentOutageProblem(_ forecast: Forecast, _ live: LiveCluster) -> Problem {
         if live.settings.isPaused, forecast.possibleNextLeaders.isEmpty {
-            return Problem(text: "nobody would be promoted in maintenance mode", advice: "patronictl resume ends it")
+            return Problem(
+                text: "no replica would be promoted, because maintenance mode is on",
+                advice: "Run \"patronictl resume\" to turn off maintenance mode.")
         }
         if !forecast.possibleNextLeaders.isEmpty {
             return Problem(
-                text: "every commit would wait, as no synchronous standby were left",
-                advice: "add a standby, or switch synchronous_mode_strict off")
+                text: "all commits would block, because no synchronous standby would remain",
+                advice: "Add a replica, or turn off synchronous_mode_strict.")
         }
         let obstacles = forecast.ineligibleMembers.map(\.text).joined(separator: "; ")
         return Problem(
-            text: "nobody could take over" + (obstacles.isEmpty ? "" : ": \(obstacles)"),
-            advice: obstacles.isEmpty ? "add a standby" : "put that right, or add a standby that may lead")
+            text: "no replica could be promoted" + (obstacles.isEmpty ? "" : ": \(obstacles)"),
+            advice: obstacles.isEmpty
+                ? "Add a replica." : "Fix the cause, or add a replica that is eligible for promotion.")
     }
 
     private static func downtimeAdvice(_ forecast: Forecast, _ live: LiveCluster) -> String {
         guard forecast.possibleNextLeaders != [forecast.formerLeader] else {
-            return "lower ttl: commits wait for a silent standby for half of it; or use synchronous_mode: quorum"
+            return
+                """
+                Commits wait for an unresponsive synchronous standby for half of ttl. Reduce ttl, or set \
+                synchronous_mode to \"quorum\".
+                """
         }
         switch live.cluster.sealedFailoverObstacleForReports(live.settings) {
         case nil where live.settings.effectiveSealedFailoverSilence > Heartbeat.noTakeoverPromiseDuration:
-            return "lower sealed_failover_silence"
-        case nil: return "that is as quick as it gets"
+            return "Reduce sealed_failover_silence."
+        case nil: return "No setting can reduce the downtime further."
         case .asynchronousReplication?:
             return
-                "with synchronous_mode on or quorum, or sealed_failover: always, standbys take over within seconds; or lower ttl"
-        case let obstacle?: return "sealed failover would take seconds, but \(obstacle); or lower ttl"
+                """
+                For a failover within seconds, set synchronous_mode to \"on\" or \"quorum\", or set sealed_failover \
+                to \"always\". Alternatively, reduce ttl.
+                """
+        case let obstacle?:
+            return "Sealed failover (fast failover) is not possible, because \(obstacle). Fix the cause, or reduce ttl."
         }
     }
 }
@@ -174,19 +194,19 @@ extension FailureReadiness {
     package var lines: [String] {
         var lines: [String] = []
         switch verdict {
-        case .ready: lines.append("Ready: any one member may be lost.\(worstCaseText)")
+        case .ready: lines.append("Ready: the cluster can tolerate the failure of any single member.\(worstCaseText)")
         case .notReady: lines.append("Not ready.")
-        case .unknown: lines.append("Unknown.")
+        case .unknown: lines.append("Readiness unknown.")
         }
         if let currentProblem { lines += ["  \(currentProblem.text)", "    \(currentProblem.advice)"] }
         for problem in unusableSlots { lines += ["  \(problem.text)", "    \(problem.advice)"] }
         for finding in findings where finding.verdict != .ready {
-            let doubt = finding.verdict == .unknown ? " (unless \(unreachableNames) live)" : ""
+            let doubt = finding.verdict == .unknown ? " (assuming that the unreachable members are down)" : ""
             for problem in finding.problems {
-                lines += ["  If \(finding.member) died, \(problem.text)\(doubt)", "    \(problem.advice)"]
+                lines += ["  If \(finding.member) failed, \(problem.text)\(doubt)", "    \(problem.advice)"]
             }
         }
-        if !unreachableMembers.isEmpty { lines.append("  \(unreachableNames) can't be asked") }
+        if !unreachableMembers.isEmpty { lines.append("  Unreachable members: \(unreachableNames)") }
         return lines
     }
 
@@ -194,7 +214,7 @@ extension FailureReadiness {
 
     private var worstCaseText: String {
         guard let most = findings.compactMap(\.forecast.maximumDowntime).max(), most > .zero else { return "" }
-        return " At worst nothing could be written for \((Duration.zero...most).formatted)."
+        return " Worst-case write downtime: \((Duration.zero...most).formatted)."
     }
 
     package var json: JSONObject {

@@ -11,18 +11,25 @@ extension Forecast {
         if case .switchover = event, possibleNextLeaders == [formerLeader].compactMap({ $0 }) { lines = [] }
         if let lostWriteWindow {
             lines.append(
-                "Clients that still reach \(formerLeader?.text ?? "it") could write there for \(lostWriteWindow.formatted), and would lose it."
+                """
+                Clients that can still reach \(formerLeader?.text ?? "the old primary") could keep writing to it \
+                for \(lostWriteWindow.formatted). Those writes would be lost.
+                """
             )
         }
         if !possibleNextLeaders.isEmpty, possibleNextLeaders != [formerLeader] { lines.append(lossText) }
         if let downtimeAfterDCSReturns {
-            lines.append("When the store is back, writes would go on after \(downtimeAfterDCSReturns.formatted).")
+            lines.append("Writes would resume \(downtimeAfterDCSReturns.formatted) after the DCS recovers.")
         }
         if let remainingFailoverCandidates, let leader = formerLeader {
             lines.append(
                 remainingFailoverCandidates.isEmpty
-                    ? "After that nobody could replace \(leader)."
-                    : "After that \(Self.joinedWithOr(remainingFailoverCandidates)) could still replace \(leader).")
+                    ? "No failover candidate would remain to replace \(leader)."
+                    : """
+                    If \(leader) then failed, \(Self.joinedWithOr(remainingFailoverCandidates)) could still be \
+                    promoted.
+                    """
+            )
         }
         lines += remarks.map { $0.prefix(1).uppercased() + $0.dropFirst() + "." }
         lines += ineligibleMembers.map { "  \($0.text)" }
@@ -32,32 +39,39 @@ extension Forecast {
     private static func joinedWithOr(_ names: [MemberName]) -> String { names.map(\.text).joined(separator: " or ") }
 
     private var leadershipText: String {
-        if possibleNextLeaders.isEmpty { return "Nobody would lead." }
+        if possibleNextLeaders.isEmpty { return "The cluster would have no leader." }
         if possibleNextLeaders == [formerLeader] {
-            return "\(Self.joinedWithOr(possibleNextLeaders)) would go on leading."
+            return "\(Self.joinedWithOr(possibleNextLeaders)) would remain the leader."
         }
-        let choice = possibleNextLeaders.count > 1 ? ", whoever is first" : ""
+        let choice = possibleNextLeaders.count > 1 ? ", whichever acquires the leader lock first" : ""
         let ahead =
             leadersIfTheyHadMoreWAL.isEmpty
-            ? "" : "; or \(Self.joinedWithOr(leadersIfTheyHadMoreWAL)), having received more by then"
-        return "\(Self.joinedWithOr(possibleNextLeaders)) would lead\(choice)\(ahead)."
+            ? ""
+            : """
+             \(Self.joinedWithOr(leadersIfTheyHadMoreWAL)) would be promoted instead if it had received more \
+            WAL by then.
+            """
+        return "\(Self.joinedWithOr(possibleNextLeaders)) would become the leader\(choice).\(ahead)"
     }
 
     private var downtimeText: String {
         switch writes {
-        case .uninterrupted: "Writes would go on."
-        case .pause(let span): "Nothing could be written for \(span.formatted)."
-        case .stop(let after) where after.upperBound == .zero: "Nothing could be written from then on."
-        case .stop(let after): "After \(after.formatted) nothing could be written any more."
+        case .uninterrupted: "Writes would not be interrupted."
+        case .pause(let span): "Expected write downtime: \(span.formatted)."
+        case .stop(let after) where after.upperBound == .zero: "Writes would stop and would not resume automatically."
+        case .stop(let after): "Writes would stop after \(after.formatted)."
         }
     }
 
     private var lossText: String {
         switch loss {
-        case .nothing: "Nothing that was acknowledged would be lost."
+        case .nothing: "Expected data loss: none."
         case .unreplicatedWAL(let now, let limit):
-            "What \(possibleNextLeaders.count == 1 ? "it" : "the new leader") has not received by then would be lost: "
-                + "\(now == .zero ? "nothing" : "\(now)") at this moment, \(limit) at most beyond the last report (maximum_lag_on_failover)."
+            """
+            Expected data loss: any WAL that the new leader has not received (currently \
+            \(now == .zero ? "none" : "\(now)")). The limit is \(limit) (maximum_lag_on_failover), plus the WAL \
+            written since the leader last reported its LSN.
+            """
         }
     }
 

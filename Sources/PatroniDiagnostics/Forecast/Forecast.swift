@@ -131,7 +131,7 @@ extension LiveCluster {
         {
             return obstacle
         }
-        return rehearsal[member.name]?.promotionObstacle ?? .other("doesn't take over")
+        return rehearsal[member.name]?.promotionObstacle ?? .other("would not be promoted")
     }
 
     /// Returns the possible data loss. In synchronous mode there is none, because the winner of the race has every
@@ -144,14 +144,21 @@ extension LiveCluster {
     }
 
     private func remarks(_ winners: Set<MemberName>) -> [String] {
-        if settings.isPaused { return ["maintenance mode is on: nobody is promoted until patronictl resume"] }
+        if settings.isPaused {
+            return ["maintenance mode is on, so automatic failover is disabled until you run \"patronictl resume\""]
+        }
         if winners.isEmpty { return [] }
-        if settings.isStandbyCluster { return ["in a standby cluster nothing is written: replication pauses instead"] }
+        if settings.isStandbyCluster {
+            return ["a standby cluster is read-only, so the downtime applies to replication, not to writes"]
+        }
         guard let obstacle = cluster.sealedFailoverObstacleForReports(settings) else {
-            return ["sealed failover: nobody waits for the lease"]
+            return ["sealed failover (fast failover) would be used, without waiting for the leader lock to expire"]
         }
         return [
-            "the others wait for the end of the lease (ttl \(settings.ttl.wholeSeconds) s), as \(obstacle.description)"
+            """
+            the failover would wait for the leader lock to expire (ttl \(settings.ttl.wholeSeconds) s), because \
+            \(obstacle.description)
+            """
         ]
     }
 
@@ -164,7 +171,9 @@ extension LiveCluster {
         forecast.remainingFailoverCandidates = leader.map {
             rest.forecastLeaderLoss(.hostFailure($0), .dead).possibleNextLeaders
         }
-        if leader == nil { forecast.remarks = ["nobody leads now; patronictl why tells why"] }
+        if leader == nil {
+            forecast.remarks = ["the cluster currently has no leader. Run \"patronictl why\" for the reason"]
+        }
         return forecast
     }
 
@@ -228,14 +237,16 @@ extension LiveCluster {
             writes: stop.range.map { .stop(after: $0) } ?? .uninterrupted)
         forecast.downtimeAfterDCSReturns = recovery.range
         if settings.isPaused {
-            forecast.remarks = ["maintenance mode is on: nothing is stopped, and nobody is promoted"]
+            forecast.remarks = ["maintenance mode is on, so no member would be demoted or promoted"]
         } else if settings.isFailsafeModeEnabled {
             forecast.remarks =
                 stop.range == nil
-                ? ["failsafe mode: the leader goes on as long as every member agrees"]
-                : ["failsafe mode helps only while every member answers"]
+                ? ["failsafe mode keeps the primary running as long as it can reach all other members"]
+                : ["failsafe mode keeps the primary running only if it can reach all other members"]
         } else if stop.range != nil {
-            forecast.remarks = ["with failsafe_mode the leader goes on as long as every member agrees"]
+            forecast.remarks = [
+                "if you enable failsafe_mode, the primary keeps running as long as it can reach all other members"
+            ]
         }
         return forecast
     }
@@ -270,9 +281,12 @@ extension LiveCluster {
         if isPossible { return forecast }
         if case .noHealthyCandidate(_, let obstacles)? = refusal {
             forecast.ineligibleMembers = obstacles.map { .init($0.key, $0.value) }.sorted { $0.name < $1.name }
-            forecast.remarks = ["nothing would happen, as nobody who is asked for can take over"]
+            forecast.remarks = ["the switchover would be rejected, because no candidate can be promoted"]
         } else {
-            forecast.remarks = ["nothing would happen: " + (refusal?.logLine(for: leader ?? "") ?? "nobody leads")]
+            forecast.remarks = [
+                "the switchover would be rejected: "
+                    + (refusal?.logLine(for: leader ?? "") ?? "the cluster has no leader")
+            ]
         }
         return forecast
     }

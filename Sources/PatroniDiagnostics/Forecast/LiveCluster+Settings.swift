@@ -51,10 +51,12 @@ extension LiveCluster {
         if let leader, settings.isSynchronous {
             let standbys = with(settings).cluster.sync.standbys
             if standbys.isEmpty, settings.isSynchronousModeStrict {
-                lines.append("no standby could be synchronous, so every commit would wait (synchronous_mode_strict)")
+                lines.append(
+                    "all commits would block: synchronous_mode_strict is on and no replica can be a synchronous standby"
+                )
             } else if !self.settings.isSynchronous {
-                let names = standbys.isEmpty ? "nobody at the moment" : standbys.map(\.text).joined(separator: ", ")
-                lines.append("\(leader): commits would wait for \(names)")
+                let names = standbys.isEmpty ? "none available" : standbys.map(\.text).joined(separator: ", ")
+                lines.append("\(leader): synchronous replication would be enabled (synchronous standbys: \(names))")
             }
         }
         return lines

@@ -11,6 +11,17 @@ package enum WhatIf: Sendable, Hashable {
     /// A switchover to the given member, or to the best candidate if it is nil.
     case switchover(to: MemberName?)
 
+    /// The event as a clause that follows "if".
+    package var conditionText: String {
+        switch self {
+        case .hostFailure(let name): "\(name) fails"
+        case .networkPartition(let name): "\(name) is isolated by a network partition"
+        case .dcsOutage: "the DCS becomes unreachable"
+        case .switchover(let name): "you switch over" + (name.map { " to \($0)" } ?? "")
+        }
+    }
+
+    /// The event in the syntax of `patronictl what-if`, which is also its value in JSON output.
     package var text: String {
         switch self {
         case .hostFailure(let name): "\(name) dies"

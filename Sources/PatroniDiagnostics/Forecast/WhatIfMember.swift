@@ -43,7 +43,7 @@ struct WhatIfMember {
         tags = member.tags
         nextCycleTime = now
         connectivity = report == nil ? .dead : .connected
-        watchdogProblem = report?.hasWatchdogFailed == true ? "it says so itself" : nil
+        watchdogProblem = report?.hasWatchdogFailed == true ? "the member reports a watchdog failure" : nil
         server = report.map { $0.status } ?? .stopped
         wasRunningInitially = report?.position != nil
         let isPrimary = server.isPrimary

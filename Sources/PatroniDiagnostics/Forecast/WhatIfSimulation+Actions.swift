@@ -36,7 +36,7 @@ extension WhatIfSimulation {
 
     private mutating func failsafeResponse(of name: MemberName, to asker: WhatIfMember) -> FailsafeReply.Response {
         guard asker.isConnected, let index = members.firstIndex(where: { $0.name == name && $0.isConnected }) else {
-            return .unreachable("no answer")
+            return .unreachable("no response")
         }
         let situation = Situation(observation(index), members[index].ruleState)
         if let refusal = situation.failsafeRefusal(to: asker.name, isAcquiringLock: false) {

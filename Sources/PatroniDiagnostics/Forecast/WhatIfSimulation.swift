@@ -226,7 +226,7 @@ struct WhatIfSimulation {
         return observation
     }
 
-    static let outageError = DCSError(.unreachable, "it is away in this rehearsal")
+    static let outageError = DCSError(.unreachable, "simulated DCS outage")
 
     private mutating func runCycle(_ index: Int) {
         if isDCSAvailable, members[index].isConnected, !dcs.isLeaderLockFree {

@@ -36,7 +36,9 @@ package struct ClusterEventMonitor: Sendable, Hashable {
         else { return [] }
         var notices: [OperatorNotification] = []
         if let leader, leader != leading.name {
-            notices.append(OperatorNotification(.leaderChanged, leading.name, "\(leading.name) leads after \(leader)"))
+            notices.append(
+                OperatorNotification(
+                    .leaderChanged, leading.name, "the leader changed from \(leader) to \(leading.name)"))
             writeProblem = nil
         }
         leader = leading.name
@@ -68,14 +70,14 @@ package struct ClusterEventMonitor: Sendable, Hashable {
         guard isBlocked else {
             defer { writeProblem = nil }
             return writeProblem?.isReported == true
-                ? [OperatorNotification(.writesWorkAgain, leader, "writes on \(leader) get through again")] : []
+                ? [OperatorNotification(.writesWorkAgain, leader, "writes on \(leader) have resumed")] : []
         }
         let trouble = writeProblem ?? OngoingProblem(since: now)
         writeProblem = trouble
         if trouble.isReported || now - trouble.since < Self.reportDelay(settings) { return [] }
         writeProblem?.isReported = true
         let why = writes.blockedReason.map { ": \($0)" } ?? ""
-        return [OperatorNotification(.writesBlocked, leader, "writes on \(leader) don't get through\(why)")]
+        return [OperatorNotification(.writesBlocked, leader, "writes on \(leader) are blocked\(why)")]
     }
 
     private mutating func trackMemberProblem(
@@ -83,7 +85,7 @@ package struct ClusterEventMonitor: Sendable, Hashable {
     ) -> [OperatorNotification] {
         guard let problem else {
             guard let trouble = memberProblems.removeValue(forKey: name), trouble.isReported else { return [] }
-            return [OperatorNotification(.memberFollowsAgain, name, "\(name) is in order again")]
+            return [OperatorNotification(.memberFollowsAgain, name, "\(name) is healthy again")]
         }
         let trouble = memberProblems[name] ?? OngoingProblem(since: now)
         memberProblems[name] = trouble
@@ -105,25 +107,32 @@ package struct ClusterEventMonitor: Sendable, Hashable {
         if isReplaceable {
             defer { redundancyProblem = nil }
             return redundancyProblem?.isReported == true
-                ? [OperatorNotification(.redundancyRestored, leader, "\(leader) could be replaced again if it failed")]
+                ? [
+                    OperatorNotification(
+                        .redundancyRestored, leader, "redundancy restored: a replica can be promoted if \(leader) fails"
+                    )
+                ]
                 : []
         }
         let trouble = redundancyProblem ?? OngoingProblem(since: now)
         redundancyProblem = trouble
         if trouble.isReported || now - trouble.since < delay { return [] }
         redundancyProblem?.isReported = true
-        return [OperatorNotification(.redundancyLost, leader, "no standby could replace \(leader) if it failed")]
+        return [
+            OperatorNotification(
+                .redundancyLost, leader, "redundancy lost: no replica can be promoted if \(leader) fails")
+        ]
     }
 
     /// Returns the member's problem, or nil if it is replicating or still being created.
     private static func problem(_ name: MemberName, _ cluster: Cluster) -> String? {
-        guard let member = cluster.member(name) else { return "is gone" }
+        guard let member = cluster.member(name) else { return "is missing from the DCS" }
         switch member.state {
         case .creatingReplica, .initializing, .runningCustomBootstrap: return nil
         case .running: break
-        default: return "doesn't run: \(member.state?.rawValue ?? "its state is unknown")"
+        default: return "is not running (state: \(member.state?.rawValue ?? "unknown"))"
         }
-        if member.replicationState == nil { return "runs and receives nothing" }
+        if member.replicationState == nil { return "is running, but is not receiving WAL" }
         return nil
     }
 }

@@ -54,11 +54,11 @@ extension IntegrationTests {
 
                 let whileLeading = try await replica.control("top").output
                 #expect(
-                    whileLeading.contains("Writes work. \(leader.name) leads.")
-                        || whileLeading.contains("\(leader.name) still takes writes."), "\(whileLeading)")
+                    whileLeading.contains("Writes OK. Leader: \(leader.name).")
+                        || whileLeading.contains("\(leader.name) is still accepting writes."), "\(whileLeading)")
 
                 let names = cluster.members.map(\.name).sorted().joinedAsList("and")
-                let truth = "The store does not answer, so writes don't work. Reads work on \(names)."
+                let truth = "Writes unavailable. The DCS is unreachable. Reads are available on \(names)."
                 try await eventually("top says that writes don't work", within: .seconds(90)) {
                     try await replica.control("top").output.contains(truth) ? true : nil
                 }

@@ -13,7 +13,7 @@ struct HeadlineRow: Sendable {
         for line in try await Shell.check("cat \(Lab.root)/docs/headlines.md").split(separator: "\n") {
             if line.hasPrefix("## ") { section = String(line.dropFirst(3)) }
             let cells = line.split(separator: "|").map(\.trimmed)
-            guard cells.count == 4, cells[1] != "", !cells[1].hasPrefix("-") else { continue }
+            guard cells.count == 4, cells[1] != "Level", !cells[1].hasPrefix("-") else { continue }
             rows.append(
                 HeadlineRow(
                     section: section, situation: cells[0], level: cells[1], says: cells[2],

@@ -7,7 +7,7 @@ extension RealSituation {
     private static let refused = ["etcd: connection refused": "…"]
 
     static let leaderless: [RealSituation] = [
-        RealSituation("No member leads", "something stands against each member") { stage in
+        RealSituation("No leader", "No member is eligible for promotion") { stage in
             try await stage.configure("tags: {nofailover: true}", stage.pg2)
             try await stage.freezeReceiver(of: stage.pg3)
             try await stage.fill(megabytes: 20)
@@ -16,145 +16,151 @@ extension RealSituation {
             try await stage.thaw(stage.pg3)
         },
         RealSituation(
-            "No member leads", "the script before promotions fails", ["pg2: the pre": "…the pre"]
+            "No leader", "The pre_promote script fails", ["pg2: the pre": "…the pre"]
         ) { stage in
             try await stage.refusePromotions()
             try await stage.leader.killNode()
         },
-        RealSituation("No member leads", "maintenance mode") { stage in
+        RealSituation("No leader", "Maintenance mode") { stage in
             try await stage.change(#"{"pause": true}"#)
             try await stage.leader.killNode()
         },
-        RealSituation("No member leads", "all data are gone, and the store remembers the cluster") { stage in
+        RealSituation("No leader", "All data directories are empty, but the cluster exists in the DCS") { stage in
             for member in stage.cluster.members { try await member.stop() }
             for member in stage.cluster.members {
                 try await Shell.check("mv \(member.dataDirectory) \(member.dataDirectory).away")
                 try member.start()
             }
         },
-        RealSituation("No member leads", "PostgreSQL starts nowhere, and has said why", ["FATAL: \(typo)": typo + "…"])
-        {
+        RealSituation(
+            "No leader", "PostgreSQL fails to start on all members with an error", ["FATAL: \(typo)": typo + "…"]
+        ) {
             stage in try await stage.misspell(stage.leader, stage.pg2, stage.pg3)
         },
     ]
 
     static let withoutStore: [RealSituation] = [
-        RealSituation(section, "the store is gone; failsafe mode keeps the primary", refused) { stage in
+        RealSituation(section, "DCS outage in failsafe mode", refused) { stage in
             try await stage.change(#"{"failsafe_mode": true}"#)
             try await stage.cutOff(stage.leader, stage.pg2, stage.pg3)
         },
-        RealSituation(section, "the store is gone; the lease still runs", refused) { stage in
+        RealSituation(section, "DCS outage, before the leader lock expires", refused) { stage in
             try await stage.change(#"{"ttl": 120}"#)
             try await stage.cutOff(stage.leader, stage.pg2, stage.pg3)
         },
-        RealSituation(section, "the store is gone for longer than the lease", refused) { stage in
+        RealSituation(section, "DCS outage, after the leader lock has expired", refused) { stage in
             try await stage.cutOff(stage.leader, stage.pg2, stage.pg3)
         },
-        RealSituation(section, "the store is gone, and of the members only a replica answers", refused) { stage in
+        RealSituation(section, "DCS outage, and only one replica is reachable", refused) { stage in
             try await stage.cutOff(stage.leader, stage.pg2, stage.pg3)
             // The members have to know of it, or they would be asked in vain for longer than they last.
             try await Task.sleep(for: .seconds(8))
             for member in [stage.leader, stage.pg3] { member.agent?.send(SIGSTOP) }
         },
-        RealSituation(section, "the store is gone, and the leader lets no new client in", refused) { stage in
+        RealSituation(section, "DCS outage, and new connections to the primary hang", refused) { stage in
             try await stage.change(#"{"ttl": 120}"#)
             try await stage.cutOff(stage.leader, stage.pg2, stage.pg3)
             try await stage.leader.killPostmaster(SIGSTOP)
         },
-        RealSituation(section, "only the observer can't reach the store", refused) { stage in
+        RealSituation(section, "Only the local host cannot reach the DCS", refused) { stage in
             try await stage.change(#"{"ttl": 120}"#)
             try await stage.cutOff(stage.pg2)
         },
-        RealSituation(section, "only the leader can't reach the store") { stage in
+        RealSituation(section, "Only the leader cannot reach the DCS") { stage in
             try await stage.change(#"{"ttl": 120}"#)
             try await stage.cutOff(stage.leader)
         },
-        RealSituation(section, "only a replica can't reach the store") { stage in
+        RealSituation(section, "Only a replica cannot reach the DCS") { stage in
             try await stage.change(#"{"ttl": 120}"#)
             try await stage.cutOff(stage.pg3)
         },
-        RealSituation(section, "no agent answers", views: [.top, .ready, .why]) { stage in
+        RealSituation(section, "All agents are unreachable", views: [.top, .ready, .why]) { stage in
             try await stage.change(#"{"ttl": 120}"#)
             for member in stage.cluster.members { member.agent?.send(SIGSTOP) }
         },
         RealSituation(
-            section, "the same, and the observer knows only the member on its machine", refused,
+            section, "The DCS and the local agent are unreachable, and no other member is known", refused,
             views: [.top, .ready, .why]
         ) { stage in
             try await stage.cutOff(stage.leader, stage.pg2, stage.pg3)
             for member in stage.cluster.members { member.agent?.send(SIGSTOP) }
         },
-        RealSituation(section, "the store has answered nothing yet", refused, views: [.top, .ready]) { stage in
+        RealSituation(section, "The DCS has not responded since the command started", refused, views: [.top, .ready]) {
+            stage in
             // An operator's machine, on which no member runs.
             try await stage.configureControl(scope: "shop", of: stage.pg2)
             try await stage.cutOff(stage.pg2)
         },
-        RealSituation(section, "the store knows no such cluster", ["of shop": "of shoe"], views: [.top, .ready]) {
+        RealSituation(
+            section, "The cluster does not exist in the DCS", ["\"shop\"": "\"shoe\""], views: [.top, .ready]
+        ) {
             stage in
             try await stage.configureControl(scope: "shoe", of: stage.pg2)
         },
-        RealSituation(section, "the store has come back, and a member's key is missing still", views: [.page]) {
+        RealSituation(section, "The DCS has recovered, but a member has not registered again yet", views: [.page]) {
             stage in
             try await stage.cutOff(stage.pg3)
         },
     ]
-    private static let section = "The store or the agents are gone"
+    private static let section = "DCS or agents unreachable"
 
     static let replicas: [RealSituation] = [
-        RealSituation("Replicas", "a replica's machine has died") { stage in
+        RealSituation("Replica problems", "A replica's node has failed") { stage in
             try await stage.change(#"{"ttl": 120}"#)
             try await stage.pg3.killNode()
         },
-        RealSituation("Replicas", "a replica's agent has died, its PostgreSQL streams") { stage in
+        RealSituation("Replica problems", "A replica's agent has crashed, but PostgreSQL is still streaming") { stage in
             try await stage.change(#"{"ttl": 120}"#)
             try await stage.pg3.killAgent()
         },
-        RealSituation("Replicas", "a replica has been gone for some minutes", views: [.page]) { stage in
+        RealSituation("Replica problems", "A replica has been down for several minutes", views: [.page]) { stage in
             try await stage.pg3.killNode()
         },
         RealSituation(
-            "Replicas", "a member went away before the observer looked", ["pg-4": "pg3", "pg2 or pg3 can": "pg2 can"],
+            "Replica problems", "A member left the DCS before the command started",
+            ["pg-4": "pg3", "candidates: pg2, pg3": "candidate: pg2"],
             views: [.top, .ready, .why]
         ) { stage in try await stage.pg3.killNode() },
         RealSituation(
-            "Replicas", "a member's key is missing since before the observer looked, and it streams",
+            "Replica problems", "A member left the DCS before the command started, but is still streaming",
             views: [.top, .ready, .why]
         ) { stage in try await stage.cutOff(stage.pg3) },
-        RealSituation("Replicas", "both replicas have died", from: 1) { stage in
+        RealSituation("Replica problems", "Both replicas have failed", from: 1) { stage in
             try await stage.change(#"{"ttl": 120}"#)
             for member in [stage.pg2, stage.pg3] { try await member.killNode() }
         },
-        RealSituation("Replicas", "a replica is being copied") { stage in
+        RealSituation("Replica problems", "A replica is taking a base backup") { stage in
             let answer = try await stage.pg2.control("reinit shop pg3 --force")
             guard answer.succeeded else { throw CommandFailed(result: answer) }
         },
-        RealSituation("Replicas", "a replica can't start, and has said why", ["FATAL: \(typo)": typo + "…"]) { stage in
+        RealSituation("Replica problems", "A replica fails to start with an error", ["FATAL: \(typo)": typo + "…"]) {
+            stage in
             try await stage.misspell(stage.pg3)
         },
         RealSituation(
-            "Replicas", "a replica's data can't be read, and long ago a task failed there",
+            "Replica problems", "A replica's data directory is unreadable (an earlier failure is not shown)",
             ["pg_control:": "…pg_control:"]
         ) { stage in
             try await Shell.check("chmod 0 \(stage.pg3.dataDirectory)/global")
             try await stage.pg3.killPostmaster()
         },
-        RealSituation("Replicas", "replay is paused, 33 MB behind") { stage in
+        RealSituation("Replica problems", "WAL replay is paused with 33 MB of lag") { stage in
             try await stage.pg3.sql("SELECT pg_wal_replay_pause()")
             try await stage.fill(megabytes: 33)
         },
-        RealSituation("Replicas", "a replica is far behind") { stage in
+        RealSituation("Replica problems", "A replica has high replication lag") { stage in
             try await stage.freezeReceiver(of: stage.pg3)
             try await stage.fill(megabytes: 50)
         },
         RealSituation(
-            "Replicas", "a replica does not stream, and knows why",
+            "Replica problems", "A replica is not streaming and reports the cause",
             ["pg1 has no pg_hba.conf entry for replication": "no pg_hba.conf entry for replication…"]
         ) { stage in
             let lines = Stage.accessLines.dropLast().map { "\"\($0)\"" }.joined(separator: ", ")
             try await stage.change("{\"postgresql\": {\"pg_hba\": [\(lines)]}}")
             try await stage.reconnect(stage.pg3)
         },
-        RealSituation("Replicas", "the replication login's password was changed") { stage in
+        RealSituation("Replica problems", "The replication password was changed") { stage in
             try await stage.leader.sql("ALTER ROLE replicator PASSWORD 'another'")
             try await stage.reconnect(stage.pg3)
         },

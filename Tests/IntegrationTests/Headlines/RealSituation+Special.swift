@@ -8,29 +8,33 @@ extension RealSituation {
 
     /// One after the other, on a cluster whose primary is elsewhere.
     static let standbyClusters: [RealSituation] = [
-        RealSituation("Standby clusters", "it receives") { _ in },
-        RealSituation("Standby clusters", "its store is gone", ["etcd: connection refused": "…"]) { stage in
+        RealSituation("Standby clusters", "Healthy standby cluster") { _ in },
+        RealSituation("Standby clusters", "DCS outage in the standby cluster", ["etcd: connection refused": "…"]) {
+            stage in
             try await stage.cutOff(stage.leader, stage.pg2, stage.pg3)
         },
     ]
 
     /// Played when the primary elsewhere has died.
-    static let forsakenStandbyCluster = RealSituation("Standby clusters", "it receives nothing, and knows why") { _ in }
+    static let forsakenStandbyCluster = RealSituation(
+        "Standby clusters", "The standby leader is not receiving WAL and reports the cause"
+    ) { _ in }
 
     static let patroni: [RealSituation] = [
         RealSituation(
-            "Writes work", "the leader runs Patroni, which can't be asked to write", views: [.top, .ready]
+            "Writes available", "The leader runs Patroni, which has no write probe", views: [.top, .ready]
         ) { _ in },
         // Its key may have expired by then.
         RealSituation(
-            "No member leads", "the remaining members may not lead", ["pg1 does not answer": "pg1 …"],
+            "No leader", "The remaining members are tagged nofailover", ["pg1 is not responding": "pg1 …"],
             views: [.top, .ready]
         ) { stage in
             try await stage.configure("tags: {nofailover: true}", stage.pg2, stage.pg3)
             try await stage.leader.killNode()
         },
         RealSituation(
-            "Writes don't get through", "strict mode, and the leader can't be asked to write", views: [.top, .ready]
+            "Writes blocked or rejected",
+            "Strict synchronous mode without a standby, and the leader has no write probe", views: [.top, .ready]
         ) { stage in
             try await stage.change(#"{"synchronous_mode": "quorum", "synchronous_mode_strict": true}"#)
             for member in [stage.pg2, stage.pg3] { try await member.killNode() }

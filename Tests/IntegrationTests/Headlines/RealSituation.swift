@@ -35,8 +35,8 @@ struct RealSituation: Sendable, CustomTestStringConvertible {
     /// A few that are made quickly, one for each kind of answer: these run with the ordinary tests.
     static let quick = all.filter { situation in
         [
-            "default_transaction_read_only is on", "remote_apply, and replay is paused on both standbys",
-            "the store is gone; the lease still runs",
+            "default_transaction_read_only is on", "remote_apply with WAL replay paused on both standbys",
+            "DCS outage, before the leader lock expires",
         ].contains(situation.row)
     }
 }
@@ -99,12 +99,14 @@ extension Stage {
 
     /// Whatever is said of writes has to be true for an ordinary client.
     private func compareWithClient(_ row: HeadlineRow) async throws {
-        if ["not known", "may not work", "no writes", "knows no member", "receives nothing"].contains(
-            where: row.says.contains)
+        if ["status unknown", "might be unavailable", "read-only standby", "No members of", "not receiving WAL"]
+            .contains(
+                where: row.says.contains)
         {
             return
         }
-        let isPromised = row.says.hasPrefix("Writes work.") || row.says.contains("takes writes")
+        let isPromised = ["Writes OK.", "is still accepting writes", "reports that it is the primary"].contains(
+            where: row.says.contains)
         let ports = cluster.members.map { String($0.postgresPort) }.joined(separator: ",")
         let address = "host=127.0.0.1,127.0.0.1,127.0.0.1 port=\(ports) user=app password=secret-s dbname=postgres"
         let write = try await Shell.run(

@@ -107,7 +107,7 @@ final class Stage: Sendable {
         try await lead(leader)
         try await eventually("nothing is to do", within: .seconds(60)) {
             let said = try await pg2.control("top", with: cluster.lab.ours).output
-            if said.contains("Nothing to do. pg2 or pg3 can take over.") { return true }
+            if said.contains("No action needed. Failover candidates: pg2, pg3.") { return true }
             throw Missing(what: "health: \(said)")
         }
     }

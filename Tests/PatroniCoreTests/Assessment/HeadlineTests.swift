@@ -21,7 +21,7 @@ import Testing
 
     @Test func `writes are said to work only after one got through`() {
         let scenes = Scene.all.flatMap(\.scenes).filter {
-            Assessment($0.facts).headline.message.contains("Writes work")
+            Assessment($0.facts).headline.message.contains("Writes OK")
         }
         #expect(!scenes.isEmpty)
         for scene in scenes {
@@ -32,7 +32,7 @@ import Testing
     @Test func `waiting is the advice only while a member can take over`() {
         let scenes = Scene.all.flatMap(\.scenes).filter { scene in
             let advice = Assessment(scene.facts).headline.advice
-            return advice.hasPrefix("Wait") && advice.contains("takes over")
+            return advice.hasPrefix("Wait") && advice.contains("will be promoted")
         }
         #expect(!scenes.isEmpty)
         for scene in scenes {
@@ -66,14 +66,17 @@ import Testing
 
     private static var page: String {
         var text = """
-            # Headlines
+            # Status messages
 
-            What `patronictl top`, `why` and the dashboard say first, for a cluster of `pg1`, which leads, `pg2` and `pg3`.
-            Written from the program by `make docs`; the tests compare both.
+            `patronictl top`, `patronictl why` and the dashboard begin with a status message and a recommended action.
+            This page lists them by situation. The example cluster `shop` has the leader `pg1` and the replicas `pg2`
+            and `pg3`.
+
+            `make docs` generates this page from the program, and a test checks that it is up to date.
 
             """
         for (title, scenes) in Scene.all {
-            text += "\n## \(title)\n\n| situation | | headline | what to do |\n|---|---|---|---|\n"
+            text += "\n## \(title)\n\n| Situation | Level | Status message | Recommended action |\n|---|---|---|---|\n"
             for scene in scenes {
                 let headline = Assessment(scene.facts).headline
                 let todo = headline.advice + (headline.adviceNeedsLeaseCountdown ? ", in 21 s at the latest." : "")
