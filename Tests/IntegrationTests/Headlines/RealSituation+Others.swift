@@ -16,7 +16,7 @@ extension RealSituation {
             try await stage.thaw(stage.pg3)
         },
         RealSituation(
-            "No leader", "The pre_promote script fails", ["pg2: the pre": "…the pre"]
+            "No leader", "The pre_promote script fails", ["pg2: Promotion": "…Promotion"]
         ) { stage in
             try await stage.refusePromotions()
             try await stage.leader.killNode()

@@ -146,7 +146,9 @@ extension Scene {
         },
         Scene("The pre_promote script fails") { now in
             now.loseLeader()
-            now.fail("pg2", "promote", "the pre-promote script failed: pre_promote ended with exit code 1")
+            now.fail(
+                "pg2", "promote",
+                "Promotion cancelled because the pre-promote script failed: pre_promote failed with exit code 1")
         },
         Scene("No member is eligible for promotion") { now in
             now.loseLeader()
