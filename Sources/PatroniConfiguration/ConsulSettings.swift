@@ -37,7 +37,8 @@ extension ConsulSettings {
             try read(url: text)
         } else if let text = reader.nonEmptyText("consul.host") {
             guard let split = HostPortParser.split(text, defaultPort: endpoint.port), !split.host.isEmpty else {
-                throw ConfigurationError("consul.host: '\(text)' is not allowed, expected host or host:port")
+                throw ConfigurationError(
+                    "invalid value \"\(text)\" for setting \"consul.host\": expected host or host:port")
             }
             endpoint = Endpoint(host: split.host, port: split.port)
         }
@@ -64,7 +65,10 @@ extension ConsulSettings {
         if let slash = rest.firstIndex(of: "/") { rest = rest[..<slash] }
         guard rest.startIndex != text.startIndex,
             let split = HostPortParser.split(String(rest), defaultPort: endpoint.port), !split.host.isEmpty
-        else { throw ConfigurationError("consul.url: '\(text)' is not allowed, expected http(s)://host[:port]") }
+        else {
+            throw ConfigurationError(
+                "invalid value \"\(text)\" for setting \"consul.url\": expected http(s)://host[:port]")
+        }
         endpoint = Endpoint(host: split.host, port: split.port)
     }
 }

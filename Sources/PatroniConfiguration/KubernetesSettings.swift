@@ -63,7 +63,11 @@ extension KubernetesSettings {
         self.init(labels: labels("kubernetes.labels"))
         if self.labels.isEmpty {
             throw ConfigurationError(
-                "kubernetes.labels is not defined: labels that this cluster's pods have and other pods have not")
+                """
+                required setting "kubernetes.labels" is missing. HINT: Specify labels that only the pods of this \
+                cluster have.
+                """
+            )
         }
         func text(_ name: String) -> String? { reader.nonEmptyText("kubernetes.\(name)") }
         namespace = text("namespace")
@@ -85,7 +89,11 @@ extension KubernetesSettings {
         for code in reader.list("kubernetes.retriable_http_codes") ?? [] {
             guard let number = Int(code) else {
                 throw ConfigurationError(
-                    "kubernetes.retriable_http_codes: '\(code)' is not allowed, expected whole numbers")
+                    """
+                    invalid value "\(code)" for setting "kubernetes.retriable_http_codes": expected a list of \
+                    integers
+                    """
+                )
             }
             retriableHTTPStatusCodes.insert(number)
         }
@@ -93,7 +101,11 @@ extension KubernetesSettings {
     }
 
     private static func ports(_ value: JSON) throws(ConfigurationError) -> [Port] {
-        let message = "kubernetes.ports: expected a list of {name: …, port: …}, the port from 1 to 65535"
+        let message =
+            """
+            invalid value for setting "kubernetes.ports": expected a list of {name: ..., port: ...}, with ports \
+            from 1 to 65535
+            """
         guard let list = value.array else { throw ConfigurationError(message) }
         var ports: [Port] = []
         for item in list {

@@ -51,9 +51,12 @@ package struct WatchdogSettings: Sendable, Equatable {
     /// A warning if `watchdog.mode` or `watchdog.driver` is invalid and the watchdog is therefore not used.
     package var warning: String? {
         if let unknownMode {
-            return "watchdog.mode is '\(unknownMode)', allowed are off, automatic and required: no watchdog is used"
+            return """
+                the watchdog is disabled: invalid value "\(unknownMode)" for setting "watchdog.mode": expected \
+                off, automatic or required
+                """
         }
         guard mode == .automatic, case .unknown(let driver) = driver else { return nil }
-        return "there is no watchdog.driver '\(driver)': no watchdog is used"
+        return "the watchdog is disabled: unrecognized value \"\(driver)\" for setting \"watchdog.driver\""
     }
 }

@@ -54,7 +54,7 @@ extension ZooKeeperSettings {
         if section == "exhibitor" {
             let hosts = reader.list("exhibitor.hosts") ?? []
             guard !hosts.isEmpty, let port = reader.integer("exhibitor.port") else {
-                throw ConfigurationError("exhibitor: expected hosts and port, where Exhibitor's REST API is")
+                throw ConfigurationError("settings \"exhibitor.hosts\" and \"exhibitor.port\" are both required")
             }
             let interval = Duration.seconds(reader.integer("exhibitor.poll_interval") ?? 300)
             self.init(servers: .exhibitor(ExhibitorSettings(hosts: hosts, port: port, pollInterval: interval)))
@@ -82,12 +82,18 @@ extension ZooKeeperSettings {
                 !split.host.contains(" ")
             else {
                 throw ConfigurationError(
-                    "zookeeper.hosts: '\(address)' is not allowed, expected host or host:port, the port from 1 to 65535"
+                    """
+                    invalid value "\(address)" for setting "zookeeper.hosts": expected host or host:port, with a \
+                    port from 1 to 65535
+                    """
                 )
             }
             endpoints.append(Endpoint(host: split.host, port: split.port))
         }
-        if endpoints.isEmpty { throw ConfigurationError("zookeeper: no server is named, expected hosts") }
+        if endpoints.isEmpty {
+            throw ConfigurationError(
+                "no ZooKeeper server is configured: setting \"zookeeper.hosts\" is missing or empty")
+        }
         return (endpoints, root.isEmpty ? "" : "/" + root)
     }
 
@@ -114,7 +120,11 @@ extension ZooKeeperSettings {
         for word in Setting.stringList(from: pair.value) ?? [] {
             guard let right = Self.permissionBits[word.uppercased()] else {
                 throw ConfigurationError(
-                    "set_acls: '\(word)' is no right on ZooKeeper, expected CREATE, READ, WRITE, DELETE, ADMIN or ALL")
+                    """
+                    invalid ZooKeeper permission "\(word)" in setting "set_acls": expected CREATE, READ, WRITE, \
+                    DELETE, ADMIN or ALL
+                    """
+                )
             }
             rights |= right
         }

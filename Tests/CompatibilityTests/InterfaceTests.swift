@@ -1,5 +1,6 @@
 // Names that users, scripts and flight records depend on: the command line, the rules and the systemd units.
 
+import ArgumentParser
 import FoundationEssentials
 import Glibc
 import PatroniHA
@@ -23,18 +24,36 @@ import Testing
         }
     }
 
-    /// The subcommands of `patroni` are listed here because its help has no `SUBCOMMANDS` section.
+    /// `care` and `door` are listed here because `patroni --help` omits them.
     @Test(.fewAtATime) func `the help of every command`() async throws {
-        let subcommands = [
-            "init", "join", "leave", "remove", "token", "unregister", "etcd", "care", "door", "replay", "preflight",
+        let commands = [
+            "patroni", "patroni care", "patroni door", "patronictl", "patroni_barman --api-url URL",
+            "patroni_wale_restore", "patroni_aws",
         ]
-        let commands =
-            ["patroni"] + subcommands.map { "patroni \($0)" }
-            + ["patronictl", "patroni_barman --api-url URL", "patroni_wale_restore", "patroni_aws"]
-        let directory = URL(filePath: try FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe"))
-            .deletingLastPathComponent().path
+        let directory = try Self.binaryDirectory()
         let text = await offPool { commands.map { Self.help(of: $0, in: directory) }.joined() }
         #expect(try Fixture("Interfaces/help.txt").differences(from: text) == [])
+    }
+
+    @Test(.fewAtATime) func `the help of patroni lists every subcommand except the internal ones`() async throws {
+        let directory = try Self.binaryDirectory()
+        let lines = await offPool { Self.output(of: "'\(directory)/patroni' --help") }.split(separator: "\n")
+        let section = lines.drop { $0 != "SUBCOMMANDS:" }.dropFirst()
+        // A line matches only if the name is followed by a description.
+        let listed = section.dropLast().map { $0.wholeMatch(of: /[ ]{2}([a-z]+)[ ]{2,}[A-Z].+/).map { String($0.1) } }
+        let nodeCommands = NodeCommandLine.Subcommand.allCases.filter { $0 != .care && $0 != .door }
+        let expected: [String?] = nodeCommands.map(\.rawValue) + ["preflight", "replay"]
+        #expect(listed == expected)
+        for (line, command) in zip(section, nodeCommands) {
+            let abstract = command.commandType.configuration.abstract
+            #expect(line.hasSuffix("  \(abstract)"))
+        }
+        #expect(section.last?.contains("patroni <subcommand> --help") == true)
+    }
+
+    private static func binaryDirectory() throws -> String {
+        URL(filePath: try FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe"))
+            .deletingLastPathComponent().path
     }
 
     /// Returns the help of `command` and of all its subcommands, printed by the binaries in `directory`. Blocking.

@@ -62,9 +62,9 @@ import Testing
 
     static var settings: String {
         var sections: [(name: String, settings: [Setting])] = []
-        // What may stand in both is told once, with the file's settings.
+        // A setting that is allowed in both configurations is listed once, with the local settings.
         for setting in Schema.localSettings + Schema.dynamicSettings.filter({ $0.allowedIn == .dynamic }) {
-            let name = setting.allowedIn == .dynamic ? "Shared by the cluster" : section(of: setting)
+            let name = setting.allowedIn == .dynamic ? "Dynamic configuration" : section(of: setting)
             if let index = sections.firstIndex(where: { $0.name == name }) {
                 sections[index].settings.append(setting)
             } else {
@@ -72,13 +72,15 @@ import Testing
             }
         }
         return sections.map { section in
-            "## \(section.name)\n\n| setting | value | default | change | variable | |\n|---|---|---|---|---|---|\n"
-                + section.settings.map(row).joined()
+            "## \(section.name)\n\n\(tableHeader)" + section.settings.map(row).joined()
         }.joined(separator: "\n")
     }
 
+    private static let tableHeader =
+        "| Setting | Type | Default | Takes effect | Environment variable | Description |\n|---|---|---|---|---|---|\n"
+
     private static func section(of setting: Setting) -> String {
-        setting.pathComponents.count > 1 ? setting.pathComponents[0] : "The member"
+        setting.pathComponents.count > 1 ? setting.pathComponents[0] : "General settings"
     }
 
     private static func row(_ setting: Setting) -> String {
@@ -93,32 +95,37 @@ import Testing
 
     private static func words(for kind: Setting.SettingValueType) -> String {
         switch kind {
-        case .text: "text"
-        case .boolean: "on or off"
+        case .text: "string"
+        case .boolean: "boolean"
         case .integer(let range, let unit):
-            "number" + (range.lowerBound == .min ? "" : " from \(range.lowerBound)")
-                + (range.upperBound >= Int64(Int32.max) ? "" : " to \(range.upperBound)")
-                + (unit.map { ", \($0)" } ?? "")
+            "integer\(unit.map { " (\(unitNames[$0] ?? $0))" } ?? "")\(words(for: range))"
         case .choice(let choices): choices.joined(separator: ", ")
-        case .address(let port): port.map { "host:port, port \($0)" } ?? "host:port"
-        case .hostListWithPort(let port): "addresses:port, port \(port)"
+        case .address(let port): port.map { "host:port (default port \($0))" } ?? "host:port"
+        case .hostListWithPort(let port): "host[,host...]:port (default port \(port))"
         case .list: "list"
-        case .lines: "list of lines"
-        case .mapping: "names with values"
-        case .listOfMappings: "list of names with values"
-        case .commandLineOptions: "options"
-        case .textOrList: "text or list"
+        case .lines: "list of strings"
+        case .mapping: "mapping"
+        case .listOfMappings: "list of mappings"
+        case .commandLineOptions: "list or mapping"
+        case .textOrList: "string or list"
         case .anything: "any"
         }
+    }
+
+    private static let unitNames = ["s": "seconds", "B": "bytes"]
+
+    private static func words(for range: ClosedRange<Int64>) -> String {
+        if range.upperBound < Int64(Int32.max) { return ", \(range.lowerBound) to \(range.upperBound)" }
+        return range.lowerBound == .min ? "" : ", minimum \(range.lowerBound)"
     }
 
     private static func words(for effect: Setting.ChangeAppliedAt) -> String {
         switch effect {
         case .reload: "reload"
-        case .agentRestart: "restart"
+        case .agentRestart: "agent restart"
         case .bootstrap: "bootstrap"
-        case .nextCycle: "next turn"
-        case .postgresRestart: "pending restart"
+        case .nextCycle: "next cycle"
+        case .postgresRestart: "PostgreSQL restart"
         }
     }
 }

@@ -80,8 +80,10 @@ struct ConfigurationDraft {
         let reference =
             FileReading.exists(EditorJSONSchema.installedPath) ? EditorJSONSchema.yamlLanguageServerComment + "\n" : ""
         return """
-            \(reference)# Replace every \(Self.placeholder), then see what `patroni --validate-config` and `patroni preflight` say of this file.
-            # `bootstrap` counts once, when the cluster is created. Later `patronictl edit-config` changes `bootstrap.dcs`.
+            \(reference)# Replace every \(Self.placeholder), and then check this file with \
+            "patroni --validate-config" and "patroni preflight".
+            # The bootstrap section is used only once, when the cluster is created.
+            # After that, change the settings under bootstrap.dcs with "patronictl edit-config".
             \(administratorNotes.map { "# \($0)\n" }.joined())\(sections.joined(separator: "\n"))
             """
     }
@@ -93,7 +95,7 @@ struct ConfigurationDraft {
         for part in path.components.dropLast() {
             directory.append(part)
             if !FileReading.exists(directory), mkdir(directory.string, 0o755) != 0 {
-                throw FileError("make", directory, .last)
+                throw FileError("create directory", directory, .last)
             }
         }
         try AtomicFile.write(path, text, mode: 0o600)

@@ -39,7 +39,7 @@ struct RunningServerConfiguration: Sendable {
         do throws(SQLError) {
             let connection = try await SQLConnection.open(login, by: deadline)
             guard let facts = try await connection.query(instanceDetailsQuery, by: deadline).first else {
-                throw .connectionLost("no answer about the server")
+                throw .connectionLost("the query for the server settings returned no rows")
             }
             let settings =
                 facts["super"] == "on"
@@ -54,11 +54,16 @@ struct RunningServerConfiguration: Sendable {
             await connection.close()
         } catch {
             throw ConfigurationGenerationError(
-                "PostgreSQL can't be asked: \(error); --dsn and PGPASSWORD say how to log in")
+                """
+                could not query PostgreSQL: \(error)\nHINT: Specify the connection parameters with "--dsn" and the \
+                password with PGPASSWORD.
+                """
+            )
         }
         guard server.instanceDetails["super"] == "on" else {
-            let user = server.instanceDetails["login"] ?? "this user"
-            throw ConfigurationGenerationError("\(user) is no superuser, and PostgreSQL shows others not everything")
+            let user = server.instanceDetails["login"] ?? "unknown"
+            throw ConfigurationGenerationError(
+                "role \"\(user)\" is not a superuser and cannot read all server settings")
         }
         return server
     }

@@ -31,8 +31,11 @@ extension ConfigurationDraft {
             let binaries = BinDirectoryLocator.directory(ofServerIn: data)
         else {
             throw ConfigurationGenerationError(
-                "its process can't be found by \(facts["data"] ?? "its data directory")/postmaster.pid: run this on the"
-                    + " server's machine, as the user that PostgreSQL runs as")
+                """
+                could not find the PostgreSQL process from "\(facts["data"] ?? "PGDATA")/postmaster.pid"\nHINT: \
+                Run this command on the database host, as the user that runs PostgreSQL.
+                """
+            )
         }
         let port = facts["port"] ?? "5432"
         let listen = facts["listen"].flatMap { $0.isEmpty ? nil : $0 } ?? address ?? "0.0.0.0"
@@ -97,8 +100,11 @@ extension ConfigurationDraft {
             tree.apply(patch: ["postgresql": ["authentication": ["replication": ["username": .string(name)]]]])
         } else {
             administratorNotes.append(
-                "Before other members join, this server needs the user of postgresql.authentication.replication:"
-                    + " CREATE ROLE replicator LOGIN REPLICATION PASSWORD '…'")
+                """
+                Before you add members, create the role specified in postgresql.authentication.replication: CREATE \
+                ROLE replicator LOGIN REPLICATION PASSWORD '…'
+                """
+            )
         }
         let isOpen = access.contains { line in
             let words = line.split(separator: " ")
@@ -107,8 +113,11 @@ extension ConfigurationDraft {
         }
         if !isOpen {
             administratorNotes.append(
-                "Before other members join, pg_hba has to let them replicate:"
-                    + " host replication replicator <their network> scram-sha-256")
+                """
+                Before you add members, allow their replication connections in pg_hba: host replication replicator \
+                <member network> scram-sha-256
+                """
+            )
         }
     }
 
@@ -139,7 +148,7 @@ extension ConfigurationDraft {
         guard let path, !path.isEmpty else { return [] }
         let text: String
         do throws(FileError) { text = try FileReading.text(path) } catch {
-            throw ConfigurationGenerationError("\(error): run this as the user that PostgreSQL runs as")
+            throw ConfigurationGenerationError("\(error)\nHINT: Run this command as the user that runs PostgreSQL.")
         }
         return text.split(separator: "\n").map { line in
             // A line with quotes is kept as it is, because a quoted name can contain any character.

@@ -25,7 +25,10 @@ final class FlightRecorder: FlightRecording {
             ? RotatingLineFile.Destination(path: settings.path, maximumFileSize: settings.maximumFileSize) : nil
         file = RotatingLineFile(place) { problem in
             logger.warning(
-                "the flight record has gaps: \(problem) (flight_record.path says where it is, flight_record.enabled: false switches it off)"
+                """
+                could not write the flight record, so some entries are missing: \(problem). HINT: Check \
+                "flight_record.path", or set "flight_record.enabled" to false.
+                """
             )
         }
         recordTailFromPreviousRun = Mutex(

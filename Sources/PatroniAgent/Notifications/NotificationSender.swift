@@ -58,7 +58,7 @@ final class NotificationSender: Notifier {
             }
             return true
         }
-        if !isAccepted { log.error("notification dropped, too many wait already: \(notice.text)") }
+        if !isAccepted { log.error("notification dropped because the delivery queue is full: \(notice.text)") }
     }
 
     /// Waits until every notification has been delivered or abandoned. Used by tests.
@@ -66,7 +66,7 @@ final class NotificationSender: Notifier {
 
     private func deliver(_ notice: OperatorNotification, _ settings: NotificationSettings, at: WallTime) async {
         if let url = settings.url {
-            await deliverWithRetries("the webhook", notice) { await self.post(notice, to: url, at: at) }
+            await deliverWithRetries("notifications.url", notice) { await self.post(notice, to: url, at: at) }
         }
         if let command = settings.command {
             await deliverWithRetries("notifications.command", notice) { await self.run(command, notice) }
@@ -88,9 +88,14 @@ final class NotificationSender: Notifier {
             switch await attempt() {
             case .delivered: return
             case .permanentFailure(let why):
-                return log.error("notification not delivered, \(what) refuses it: \(why); it was: \(notice.text)")
+                return log.error("could not deliver notification through \"\(what)\": \(why); message: \(notice.text)")
             case .retryableFailure(let why) where number == Self.maximumDeliveryAttempts:
-                return log.error("notification not delivered in \(number) attempts: \(why); it was: \(notice.text)")
+                return log.error(
+                    """
+                    could not deliver notification through "\(what)" after \(number) attempts: \(why); message: \
+                    \(notice.text)
+                    """
+                )
             case .retryableFailure: break
             }
             await time.sleep(until: time.now + pause)
@@ -113,7 +118,7 @@ final class NotificationSender: Notifier {
             let status = try result.get().status
             if (200..<300).contains(status) { return .delivered }
             let isTransient = status >= 500 || status == 408 || status == 429
-            return isTransient ? .retryableFailure("status \(status)") : .permanentFailure("status \(status)")
+            return isTransient ? .retryableFailure("HTTP status \(status)") : .permanentFailure("HTTP status \(status)")
         } catch {
             return .retryableFailure("\(error)".replacing(request.redactedURL, with: "webhook"))
         }
@@ -121,13 +126,13 @@ final class NotificationSender: Notifier {
 
     private func run(_ command: String, _ notice: OperatorNotification) async -> DeliveryResult {
         guard let words = ParsedCommand(command) else {
-            return .permanentFailure("can't make out the words of: \(command)")
+            return .permanentFailure("could not parse command \"\(command)\"")
         }
         let arguments = words.arguments + [notice.event.rawValue, notice.member.text, scope, notice.text]
         do throws(ProgramError) {
             let result = try await ProgramRun([words.executable] + arguments, output: .inherited)
                 .result(by: time.now + .seconds(60))
-            return result.isSuccess ? .delivered : .retryableFailure("it ended with \(result.termination)")
+            return result.isSuccess ? .delivered : .retryableFailure("the command failed (\(result.termination))")
         } catch {
             return .retryableFailure("\(error)")
         }

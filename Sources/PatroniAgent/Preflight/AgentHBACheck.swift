@@ -74,7 +74,10 @@ struct AgentHBACheck: Sendable {
 
     var denialMessage: String {
         let origin = clientAddresses.map { $0.map(\.description).joined(separator: " or ") } ?? "the Unix socket"
-        return "postgresql.pg_hba does not admit the agent (user \"\(user)\", database \"\(database)\", from \(origin))"
+        return """
+            the rules in postgresql.pg_hba reject the agent's connection (user "\(user)", database "\(database)", \
+            from \(origin))
+            """
     }
 
     /// Returns advice on which pg_hba rule to add and where. Pass `isLocal: true` if the local configuration file has
@@ -86,10 +89,10 @@ struct AgentHBACheck: Sendable {
             clientAddresses == nil
             ? "local all \(user) \(hasPassword && systemUser != user ? method : "peer")"
             : "host all \(user) samehost \(method)"
-        return "add \"\(rule)\" at the top of postgresql.pg_hba "
+        return "Add \"\(rule)\" at the top of postgresql.pg_hba "
             + (isLocal
-                ? "in the local configuration file, and run \"systemctl reload patroni\""
-                : "with \"patronictl edit-config\"")
+                ? "in the local configuration file, and run \"systemctl reload patroni\"."
+                : "with \"patronictl edit-config\".")
     }
 
     private func verdict(for transport: Transport) -> Verdict {

@@ -31,7 +31,7 @@ struct ConfiguredCommand: Sendable {
         let commands = all(local, standby: standby, isBootstrapped: isBootstrapped)
         let problems = commands.compactMap(\.findingIfNotExecutable)
         if commands.isEmpty || !problems.isEmpty { return problems }
-        return [.ok("commands", "found: \(commands.map(\.settingName).joined(separator: ", "))")]
+        return [.ok("commands", "executables found for \(commands.map(\.settingName).joined(separator: ", "))")]
     }
 
     private static func all(_ local: AgentConfiguration, standby: StandbyClusterSource?, isBootstrapped: Bool) -> [Self]
@@ -105,8 +105,8 @@ struct ConfiguredCommand: Sendable {
         return PreflightFinding(
             "commands", kind == .runWithoutShell ? .failure : .warning, "\(settingName): \(reasonNotExecutable)",
             remedy: kind == .bootstrapOnly
-                ? "the command is needed only to bootstrap a new cluster"
-                : "install the command on this node, or correct the setting")
+                ? "The command is needed only to bootstrap a new cluster."
+                : "Install the command on this node, or correct the setting.")
     }
 
     private var reasonNotExecutable: String? {

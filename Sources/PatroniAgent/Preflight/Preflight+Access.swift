@@ -30,11 +30,15 @@ extension Preflight {
             }
             guard access?.verdict == .allowed else {
                 return PreflightFinding(
-                    name, .failure, refusal.message, remedy: remedy ?? "add a rule for the agent to pg_hba.conf")
+                    name, .failure, refusal.message, remedy: remedy ?? "Add a rule for the agent to pg_hba.conf.")
             }
             return PreflightFinding(
                 name, .warning, refusal.message,
-                remedy: "postgresql.pg_hba admits the agent but is not loaded yet: run \"systemctl reload patroni\"")
+                remedy: """
+                    The rules in postgresql.pg_hba allow the connection, but are not loaded yet. Run "systemctl \
+                    reload patroni".
+                    """
+            )
         }
     }
 
@@ -43,7 +47,7 @@ extension Preflight {
             PreflightFinding(
                 "Debian cluster", .warning,
                 "the data directory is registered as \(cluster.version)/\(cluster.name): purging the package "
-                    + "postgresql-\(cluster.version) deletes it", remedy: "run \"patroni unregister\" as root")
+                    + "postgresql-\(cluster.version) deletes it", remedy: "Run \"patroni unregister\" as root.")
         }
         if await offPool({ EtcdMembership.read(EtcdMembership.path(scope: localConfiguration.scope)) })?.isRemoved
             == true

@@ -46,7 +46,8 @@ extension Preflight {
             findings.append(
                 PreflightFinding(
                     "store", .failure, text.hasPrefix(dcs.dcsType) ? text : "\(dcs.dcsType): \(text)",
-                    remedy: error.kind == .denied ? "it answers, and refuses us: see what it says" : nil))
+                    remedy: error.kind == .denied
+                        ? "The DCS is reachable but denied access. Check the credentials and permissions." : nil))
         }
         await dcs.close()
         let (rights, manifest) = Self.permissionFindings(
@@ -83,22 +84,28 @@ extension Preflight {
         switch rights {
         case .notApplicable: return ([], "")
         case .checkFailed(let failure):
-            return ([PreflightFinding("rights", .failure, "can't be asked for: \(failure)")], "")
+            return ([PreflightFinding("rights", .failure, "could not check the RBAC permissions: \(failure)")], "")
         case .checked(let missing, let all, let account):
             let who = "\(account.namespace)/\(account.name)"
-            if missing.isEmpty { return ([.ok("rights", "all \(all.count) that \(who) needs")], "") }
+            if missing.isEmpty {
+                return ([.ok("rights", "service account \"\(who)\" has all \(all.count) required permissions")], "")
+            }
             let needed = missing.filter { $0.necessity == .alwaysRequired }.map(\.displayText)
             var findings: [PreflightFinding] = []
             if !needed.isEmpty {
                 findings.append(
                     PreflightFinding(
-                        "rights", .failure, "\(who) may not: \(needed.joined(separator: ", "))", remedy: "see below"))
+                        "rights", .failure,
+                        "service account \"\(who)\" lacks required permissions: \(needed.joined(separator: ", "))",
+                        remedy: "Apply the manifest at the end of this report."))
             }
             for right in missing {
                 guard case .onlyForFeature(let purpose) = right.necessity else { continue }
                 findings.append(
                     PreflightFinding(
-                        "rights", .warning, "\(who) may not \(right.displayText)", remedy: "only needed for \(purpose)")
+                        "rights", .warning,
+                        "service account \"\(who)\" lacks an optional permission: \(right.displayText)",
+                        remedy: "This permission is needed only for \(purpose).")
                 )
             }
             // Print the complete Kubernetes Role for each namespace that lacks a permission. Applying a Role with only
@@ -116,9 +123,11 @@ extension Preflight {
         guard agentLeavesWhenStopped else { return .ok(name, "keeps its sessions when it is stopped") }
         return PreflightFinding(
             name, .warning,
-            "leaves when it is stopped, and takes the leader key with it: a restart of Consul beside the primary is a"
-                + " failover, with two primaries for a moment",
-            remedy: "set leave_on_terminate = false in the agent's configuration")
+            """
+            leaves the Consul cluster when it is stopped, which releases the leader lock: restarting Consul on the \
+            primary's node causes a failover and a brief split-brain
+            """,
+            remedy: "Set \"leave_on_terminate = false\" in the Consul agent's configuration.")
     }
 
     private func measureReads(
@@ -137,10 +146,10 @@ extension Preflight {
 
     private static func summary(_ cluster: Cluster) -> String {
         if cluster.members.isEmpty, cluster.initialize == .absent {
-            return "answers, knows nothing of this cluster yet"
+            return "reachable, cluster not initialized yet"
         }
         let leader = cluster.leader.map { "leader \($0.name)" } ?? "no leader"
-        return "answers, \(cluster.members.count) members, \(leader)"
+        return "reachable, \(cluster.members.count) member\(cluster.members.count == 1 ? "" : "s"), \(leader)"
     }
 
     /// Compares the measured DCS response times with `retry_timeout` and `loop_wait`. A primary that gets no DCS
@@ -148,19 +157,28 @@ extension Preflight {
     static func latencyFinding(_ times: [Duration], settings: ClusterSettings) -> PreflightFinding {
         let sorted = times.sorted()
         guard let worst = sorted.last else {
-            return PreflightFinding("store's speed", .warning, "there was no time to measure")
+            return PreflightFinding("store's speed", .warning, "not measured, because the timeout expired")
         }
         let median = sorted[sorted.count / 2]
         let detail =
-            "median \(median.preciseDescription), longest \(worst.preciseDescription) of \(times.count) reads; retry_timeout "
-            + "\(settings.retryTimeout.preciseDescription), loop_wait \(settings.loopWait.preciseDescription)"
+            """
+            median \(median.preciseDescription), maximum \(worst.preciseDescription) over \(times.count) reads \
+            (retry_timeout \(settings.retryTimeout.preciseDescription), loop_wait \
+            \(settings.loopWait.preciseDescription))
+            """
         if worst >= settings.retryTimeout {
             return PreflightFinding(
-                "store's speed", .failure, detail, remedy: "a primary would be demoted: make it faster, or raise ttl")
+                "store's speed", .failure, detail,
+                remedy: """
+                    A primary would be demoted at this latency. Reduce the DCS latency, or increase \
+                    "retry_timeout" and "ttl".
+                    """
+            )
         }
         if worst * 4 >= settings.retryTimeout || median * 10 >= settings.loopWait {
             return PreflightFinding(
-                "store's speed", .warning, detail, remedy: "slow disks under the store are the usual reason")
+                "store's speed", .warning, detail,
+                remedy: "Check the disks of the DCS servers. Slow storage is the usual cause.")
         }
         return .ok("store's speed", detail)
     }
@@ -169,11 +187,18 @@ extension Preflight {
     /// synchronized clocks, but certificates, tokens and schedules do.
     static func clockSkewFinding(_ difference: Duration) -> PreflightFinding {
         let distance = difference < .zero ? .zero - difference : difference
-        let detail = "ours is \(distance.preciseDescription) \(difference < .zero ? "behind" : "ahead of") the store's"
+        let detail =
+            """
+            the local clock is \(distance.preciseDescription) \(difference < .zero ? "behind" : "ahead of") the \
+            DCS clock
+            """
         // Tolerate two seconds, because the DCS reports its time in whole seconds.
-        if distance <= .seconds(2) { return .ok("clock", "agrees with the store's") }
+        if distance <= .seconds(2) { return .ok("clock", "in sync with the DCS clock") }
         let remedy =
-            "let something like chrony set it: certificates and tokens are refused, schedules come at wrong times"
+            """
+            Synchronize the clock, for example with chrony. Clock skew can cause certificates and tokens to be \
+            rejected, and scheduled operations to run at the wrong time.
+            """
         return PreflightFinding("clock", distance > .seconds(60) ? .failure : .warning, detail, remedy: remedy)
     }
 
@@ -203,18 +228,20 @@ extension Preflight {
         let name = "cluster's identity"
         switch stored {
         case .absent:
-            guard let ours else { return .ok(name, "not made yet") }
-            return .ok(name, "not in the store yet; our data are of system \(ours)")
-        case .inProgress: return .ok(name, "somebody is making the cluster")
+            guard let ours else { return .ok(name, "none, the cluster is not initialized yet") }
+            return .ok(name, "\(ours) in the data directory, not stored in the DCS yet")
+        case .inProgress: return .ok(name, "a member is bootstrapping the cluster")
         case .invalid(let text):
             return PreflightFinding(
-                name, .failure, "the store's initialize key is no system identifier: \(text)",
-                remedy: "if the cluster is to be made anew: patronictl remove \(scope)")
+                name, .failure, "the \"initialize\" key in the DCS does not contain a valid system identifier: \(text)",
+                remedy: "To re-create the cluster, first delete its DCS keys with \"patronictl remove \(scope)\".")
         case .done(let theirs):
-            guard let ours, ours != theirs else { return .ok(name, "system \(theirs)") }
+            guard let ours, ours != theirs else { return .ok(name, "\(theirs)") }
             return PreflightFinding(
-                name, .failure, "our data are of system \(ours), the cluster's of \(theirs)",
-                remedy: "another cluster's data directory, or another cluster's scope: check scope and data_dir")
+                name, .failure,
+                "system identifier mismatch: the data directory has \(ours), but the cluster has \(theirs)",
+                remedy:
+                    "The data directory belongs to a different cluster. Check \"scope\" and \"postgresql.data_dir\".")
         }
     }
 }

@@ -21,14 +21,21 @@ extension Preflight {
             guard await offPool({ FileReading.exists(file) }) else { return nil }
             return PreflightFinding(
                 name, .failure, reason,
-                remedy: "chown it to uid \(SystemInfo.userID) and set its mode to 0600; the data are there")
+                remedy: """
+                    Change the owner of "\(file)" to UID \(SystemInfo.userID) and its mode to 0600. The data \
+                    directory does not need to be reinitialized.
+                    """
+            )
         case .initialized(let control): return .ok(name, control.state.rawValue)
         case .systemIdentifierUnreadable(let reason):
             return PreflightFinding(
                 name, .failure, reason,
-                remedy:
-                    "PostgreSQL can't start with it: \"patronictl reinit \(localConfiguration.scope) \(localConfiguration.name)\" copies the leader's "
-                    + "data, a backup brings back those of a cluster without one")
+                remedy: """
+                    PostgreSQL cannot start with this control file. Run "patronictl reinit \
+                    \(localConfiguration.scope) \(localConfiguration.name)" to reinitialize the member. If the \
+                    cluster has no leader, restore from a backup.
+                    """
+            )
         }
     }
 
@@ -41,16 +48,20 @@ extension Preflight {
             // The agent creates the directory and populates it from the data directory.
             let parent = Self.nearestExistingPath(directory)
             if (try? FileReading.kind(parent)) == .directory, SystemInfo.isWritable(parent) {
-                return .ok("config_dir", "\(directory) will be made")
+                return .ok("config_dir", "\"\(directory)\" will be created")
             }
             return PreflightFinding(
-                "config_dir", .failure, "\(directory) is not there",
-                remedy: "make it, owned by uid \(SystemInfo.userID), or correct postgresql.config_dir")
+                "config_dir", .failure, "\"\(directory)\" does not exist and cannot be created",
+                remedy: """
+                    Create the directory with UID \(SystemInfo.userID) as its owner, or correct \
+                    "postgresql.config_dir".
+                    """
+            )
         }
         guard SystemInfo.isWritable(directory) else {
             return PreflightFinding(
-                "config_dir", .failure, "\(directory) can't be written to",
-                remedy: "chown it to uid \(SystemInfo.userID)")
+                "config_dir", .failure, "\"\(directory)\" is not writable",
+                remedy: "Change the owner of the directory to UID \(SystemInfo.userID).")
         }
         return .ok("config_dir", directory.string)
     }
@@ -63,7 +74,7 @@ extension Preflight {
         return CertificateProblem.find(in: localConfiguration, at: time.wallTime).map { problem in
             PreflightFinding(
                 "certificates", problem.isOutsideValidityPeriod ? .failure : .warning, problem.description,
-                remedy: "renew it; then \"patronictl reload\", or SIGHUP, makes a running member read it")
+                remedy: "Renew the certificate. If the agent is running, load it with \"patronictl reload\" or SIGHUP.")
         } + [named].compactMap(\.self)
     }
 }

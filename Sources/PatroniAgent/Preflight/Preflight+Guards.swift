@@ -28,8 +28,16 @@ extension Preflight {
         let name = "guards"
         if fencer == .required, let fencerObstacle {
             return PreflightFinding(
-                name, .failure, "fencer.mode is required, and this member may not lead: \(fencerObstacle)",
-                remedy: "let this user see PostgreSQL's processes (hidepid of /proc), or set fencer.mode to automatic")
+                name, .failure,
+                """
+                this member cannot become leader, because "fencer.mode" is "required" and the fencer is \
+                unavailable: \(fencerObstacle)
+                """,
+                remedy: """
+                    Make the PostgreSQL processes visible to this user (check the hidepid mount option of /proc), \
+                    or set "fencer.mode" to "automatic".
+                    """
+            )
         }
         let isFenced = fencer != .off && fencerObstacle == nil
         let summary = LeaseGuards.summary(
@@ -37,12 +45,16 @@ extension Preflight {
         guard let problem else { return .ok(name, summary) }
         if watchdog == .required {
             return PreflightFinding(
-                name, .failure, "watchdog.mode is required, and this member may not lead: \(problem.finding)",
-                remedy: "\(problem.remedy),\nor set watchdog.mode to automatic")
+                name, .failure,
+                """
+                this member cannot become leader, because "watchdog.mode" is "required" and the watchdog is \
+                unavailable: \(problem.finding)
+                """,
+                remedy: "\(problem.remedy)\nAlternatively, set \"watchdog.mode\" to \"automatic\".")
         }
-        if isFenced { return .ok(name, "\(summary); no watchdog: \(problem.finding)") }
+        if isFenced { return .ok(name, "\(summary) (watchdog not in use: \(problem.finding))") }
         return PreflightFinding(
-            name, .warning, "\(summary). When this program hangs, PostgreSQL may accept writes beside another primary",
-            remedy: fencerObstacle == nil ? "set fencer.mode to automatic" : nil)
+            name, .warning, "\(summary). If the agent hangs, nothing stops the primary, which can cause split-brain",
+            remedy: fencerObstacle == nil ? "Set \"fencer.mode\" to \"automatic\"." : nil)
     }
 }

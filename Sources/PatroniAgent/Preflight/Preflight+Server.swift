@@ -14,13 +14,13 @@ extension Preflight {
         let user = SystemInfo.userID
         if user == 0 {
             return PreflightFinding(
-                "user", .failure, "root, as whom PostgreSQL refuses to run",
-                remedy: "start patroni as the user that owns the data directory")
+                "user", .failure, "PostgreSQL cannot run as root",
+                remedy: "Start patroni as the user that owns the data directory.")
         }
-        if let found = SystemUser.current { return .ok("user", "\(found.name) (uid \(user))") }
+        if let found = SystemUser.current { return .ok("user", "\(found.name) (UID \(user))") }
         let isNeeded = !FileReading.exists(postgresSettings.dataDirectory.appending("PG_VERSION"))
         return PreflightFinding(
-            "user", isNeeded ? .failure : .warning, "uid \(user) has no name",
+            "user", isNeeded ? .failure : .warning, "UID \(user) has no user name",
             remedy: BootstrapError.missingUserNameHint)
     }
 
@@ -30,11 +30,15 @@ extension Preflight {
         if !missing.isEmpty {
             return PreflightFinding(
                 "programs", .failure, "not found: \(missing.joined(separator: ", "))",
-                remedy:
-                    "set postgresql.bin_dir (or PATRONI_POSTGRESQL_BIN_DIR) to the folder with PostgreSQL's programs")
+                remedy: """
+                    Set "postgresql.bin_dir" or PATRONI_POSTGRESQL_BIN_DIR to the directory that contains the \
+                    PostgreSQL binaries.
+                    """
+            )
         }
         guard let version else {
-            return PreflightFinding("programs", .failure, "\(binaries.path(.postgres)) does not tell its version")
+            return PreflightFinding(
+                "programs", .failure, "could not determine the version of \"\(binaries.path(.postgres))\"")
         }
         if let obstacle = OldestSupportedVersion.unsupportedReason(version) {
             return PreflightFinding("programs", .failure, obstacle)
@@ -51,8 +55,12 @@ extension Preflight {
             return [
                 PreflightFinding(
                     "data directory", .failure,
-                    "\(path) belongs to the system: it would never be emptied for a new copy",
-                    remedy: "set postgresql.data_dir to a directory of its own, without .. in it")
+                    "\"\(path)\" is not safe to delete, so this member could never be reinitialized",
+                    remedy: """
+                        Set "postgresql.data_dir" to a dedicated directory. The path must not be a system \
+                        directory or contain "..".
+                        """
+                )
             ]
         }
         do throws(FileError) {
@@ -73,11 +81,14 @@ extension Preflight {
     /// nearest existing parent.
     private func absentDirectoryFinding(_ path: FilePath) -> PreflightFinding {
         let parent = Self.nearestExistingPath(path)
-        if SystemInfo.isWritable(parent) { return .ok("data directory", "\(path) will be made") }
+        if SystemInfo.isWritable(parent) { return .ok("data directory", "\"\(path)\" will be created") }
         return PreflightFinding(
-            "data directory", .failure, "\(path) is not there, and uid \(SystemInfo.userID) may not write to \(parent)",
+            "data directory", .failure,
+            """
+            "\(path)" does not exist and cannot be created: "\(parent)" is not writable by UID \(SystemInfo.userID)
+            """,
             remedy:
-                "give the volume to us: securityContext.fsGroup on Kubernetes, or chown \(SystemInfo.userID) \(parent)"
+                "Run \"chown \(SystemInfo.userID) \(parent)\". On Kubernetes, set \"securityContext.fsGroup\"."
         )
     }
 
@@ -93,23 +104,29 @@ extension Preflight {
         guard found.userID == user else {
             let obstacle = DataDirectoryAccessError.wrongOwner(path: path, owner: found.userID, us: user)
             return PreflightFinding(
-                "data directory", .failure, "mode \(mode), owned by uid \(found.userID)", remedy: obstacle.description)
+                "data directory", .failure, "owned by another user (UID \(found.userID)), mode \(mode)",
+                remedy: obstacle.description)
         }
         if DataDirectoryAccess.isModeAcceptedByPostgres(found.mode) {
-            return .ok("data directory", "\(path), mode \(mode), ours")
+            return .ok("data directory", "\"\(path)\", mode \(mode), owned by this user")
         }
         return PreflightFinding(
-            "data directory", .warning, "\(path) has mode \(mode), which PostgreSQL refuses",
-            remedy: "it is corrected at the start; to keep a volume's fsGroup from doing it again: "
-                + "fsGroupChangePolicy: OnRootMismatch")
+            "data directory", .warning, "\"\(path)\" has mode \(mode), but PostgreSQL requires 0700 or 0750",
+            remedy: """
+                The agent corrects the mode at startup. On Kubernetes, set "fsGroupChangePolicy: OnRootMismatch" \
+                so that fsGroup does not change it again.
+                """
+        )
     }
 
     static func versionFinding(dataVersion data: Int?, binaryVersion binaries: Int?) -> PreflightFinding {
-        guard let data else { return .ok("data", "none yet: a new cluster, or a copy of the leader") }
-        guard let binaries, data != binaries else { return .ok("data", "of PostgreSQL \(data)") }
+        guard let data else {
+            return .ok("data", "no data yet: the member will bootstrap a new cluster or clone the leader")
+        }
+        guard let binaries, data != binaries else { return .ok("data", "PostgreSQL \(data)") }
         return PreflightFinding(
-            "data", .failure, "of PostgreSQL \(data), but the programs are version \(binaries)",
-            remedy: "use the programs of \(data), or upgrade the data with pg_upgrade")
+            "data", .failure, "the data directory is from PostgreSQL \(data), but the binaries are version \(binaries)",
+            remedy: "Use the PostgreSQL \(data) binaries, or upgrade the data directory with pg_upgrade.")
     }
 
     /// Checks the free space on the file system of `path`. This call blocks.
@@ -124,13 +141,14 @@ extension Preflight {
         if space.isReadOnly { return PreflightFinding("free space", .failure, "the file system is mounted read-only") }
         if space.availableBytes < 64 << 20 {
             return PreflightFinding(
-                "free space", .failure, detail, remedy: "PostgreSQL stops when it can't write its WAL: make room")
+                "free space", .failure, detail,
+                remedy: "Free up disk space. PostgreSQL shuts down if it cannot write WAL.")
         }
         // Warn if less than 1 GiB or less than 5% of the volume is free. 1 GiB leaves room for sixteen WAL segments and
         // a checkpoint.
         if space.availableBytes < 1 << 30 || space.availableBytes < space.totalBytes / 20 {
             return PreflightFinding(
-                "free space", .warning, detail, remedy: "a replica that is away lets the WAL grow: make room")
+                "free space", .warning, detail, remedy: "Free up disk space. WAL accumulates while a replica is down.")
         }
         return .ok("free space", detail)
     }
@@ -156,12 +174,16 @@ extension Preflight {
             places.append(("unix_socket_directories", FilePath(String(directory.drop { $0 == " " }))))
         }
         let refused = places.filter { !$0.1.isEmpty && !SystemInfo.isWritable(Self.nearestExistingPath($0.1)) }
-        if refused.isEmpty { return [.ok("places", "all that is written to can be written to")] }
+        if refused.isEmpty { return [.ok("places", "all required paths are writable")] }
         return refused.map { name, directory in
             PreflightFinding(
                 "places", name == "flight_record.path" ? .warning : .failure,
-                "\(name): \(directory) can't be written to",
-                remedy: "let \(name) point to a volume; with a read-only root file system to an emptyDir")
+                "\(name): \"\(directory)\" is not writable",
+                remedy: """
+                    Set "\(name)" to a writable location. In a pod with a read-only root file system, use an \
+                    emptyDir volume.
+                    """
+            )
         }
     }
 
@@ -169,7 +191,9 @@ extension Preflight {
 
     func postgresPortFinding(_ server: Postmaster?) async -> PreflightFinding {
         let port = postgresSettings.port
-        if let server { return .ok("PostgreSQL's port", "\(port): our PostgreSQL runs (pid \(server.pid))") }
+        if let server {
+            return .ok("PostgreSQL's port", "\(port) is in use by this member's PostgreSQL server (PID \(server.pid))")
+        }
         let first = postgresSettings.listenAddresses.split(separator: ",").first.map(String.init)
         return await portFinding("PostgreSQL's port", port, at: first ?? "")
     }
@@ -183,18 +207,22 @@ extension Preflight {
         {
             let name = patroni["name"]?.string ?? "?"
             if name == localConfiguration.name.text, patroni["scope"]?.string == localConfiguration.scope {
-                return .ok("REST API's port", "\(port): this member's agent runs already")
+                return .ok("REST API's port", "\(port) is in use by this member's agent")
             }
             return PreflightFinding(
-                "REST API's port", .failure, "\(port) belongs to member \(name)", remedy: "set restapi.listen")
+                "REST API's port", .failure, "\(port) is already in use by member \"\(name)\"",
+                remedy: "Specify a different port in \"restapi.listen\".")
         }
         return await portFinding("REST API's port", port, at: listen.host)
     }
 
     private func portFinding(_ name: String, _ port: Int, at host: String) async -> PreflightFinding {
-        guard let number = UInt16(exactly: port) else { return PreflightFinding(name, .failure, "\(port) is no port") }
+        guard let number = UInt16(exactly: port) else {
+            return PreflightFinding(name, .failure, "\(port) is not a valid port")
+        }
         if await offPool({ SystemInfo.isPortFree(number, at: host) }) { return .ok(name, "\(port) is free") }
         return PreflightFinding(
-            name, .failure, "\(port) is used by somebody else", remedy: "ss -ltnp 'sport = :\(port)' tells by whom")
+            name, .failure, "\(port) is already in use by another process",
+            remedy: "Run \"ss -ltnp 'sport = :\(port)'\" to identify the process.")
     }
 }

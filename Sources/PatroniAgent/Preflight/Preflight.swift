@@ -30,7 +30,7 @@ struct Preflight: Sendable {
         let search = await Postmaster.find(
             dataDirectory: postgresSettings.dataDirectory, binaries: binaries, by: time.now + .seconds(2), time: time)
         let server: Postmaster? = if case .found(let postmaster) = search { postmaster } else { nil }
-        var findings = [configurationFinding, restAPIProtectionFinding, systemUserFinding]
+        var findings = configurationFindings + [restAPIProtectionFinding, systemUserFinding]
         findings.append(binariesFinding(version))
         findings += await offPool { dataDirectoryFindings(binaryVersion: version) }
         findings += [await controlDataFinding()].compactMap { $0 }
@@ -56,17 +56,17 @@ struct Preflight: Sendable {
             + report.problems.map { PreflightFinding("etcd", .warning, $0) }
     }
 
-    private var configurationFinding: PreflightFinding {
+    private var configurationFindings: [PreflightFinding] {
         let warnings = configuration.warnings
         if warnings.isEmpty {
-            return .ok("configuration", "cluster \(localConfiguration.scope), member \(localConfiguration.name)")
+            return [.ok("configuration", "cluster \(localConfiguration.scope), member \(localConfiguration.name)")]
         }
-        return PreflightFinding("configuration", .warning, warnings.joined(separator: "; "))
+        return warnings.map { PreflightFinding("configuration", .warning, $0) }
     }
 
     private var restAPIProtectionFinding: PreflightFinding {
         guard let openness = configuration.unprotectedAPIWarning else {
-            return .ok("REST API's access", "not open to everybody")
+            return .ok("REST API's access", "access is restricted")
         }
         return PreflightFinding("REST API's access", .warning, openness)
     }

@@ -9,19 +9,24 @@ import PatroniSupport
 /// The exit status is 0 if the member can start, and 1 otherwise.
 struct PreflightCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "patroni preflight", abstract: "Check what a member needs, before it starts; nothing is changed.",
-        discussion: """
-            Looks at the user, the programs, the data directory and its volume, ports, places to write to, the store \
-            and how fast it answers, clocks, rights in Kubernetes. Exit status: 0 ready, 1 not ready.
-            """)
+        commandName: "patroni preflight", abstract: "Check whether a member can start on this host.",
+        discussion:
+            """
+            Checks the user, the PostgreSQL binaries, the data directory, free space, writable paths, ports, \
+            certificates, configured commands, DCS access and latency, clock skew and Kubernetes RBAC permissions. \
+            Nothing is modified.
 
-    @Argument(help: "The configuration file, or a directory of them, as patroni itself gets it.")
+            Exit status: 0 if the member is ready to start, 1 if a check failed.
+            """
+    )
+
+    @Argument(help: "Configuration file or directory, as passed to the agent.")
     var configfile: String?
 
-    @Flag(name: .customLong("json"), help: "Print one JSON document instead.")
+    @Flag(name: .customLong("json"), help: "Print the results as JSON.")
     var json = false
 
-    @Option(name: .customLong("timeout"), help: "Seconds that the store may take in all.")
+    @Option(name: .customLong("timeout"), help: "Total timeout for the DCS checks, in seconds.")
     var timeout = 15
 
     func run() async throws {

@@ -12,6 +12,7 @@ struct PreflightFinding: Sendable, Equatable {
         case failure = "FAIL"
     }
 
+    /// The identifier of the check. It is part of the JSON output, so it must not change.
     var checkName: String
     var verdict: Verdict
     /// What the check found.
@@ -25,6 +26,17 @@ struct PreflightFinding: Sendable, Equatable {
         self.detail = detail
         self.remedy = remedy
     }
+
+    /// The name of the check in the text output.
+    var label: String { Self.labelsByCheckName[checkName] ?? checkName }
+
+    private static let labelsByCheckName = [
+        "REST API's access": "REST API access", "programs": "binaries", "data": "data version",
+        "control data": "control file", "places": "writable paths", "PostgreSQL's port": "PostgreSQL port",
+        "REST API's port": "REST API port", "store": "DCS", "store's speed": "DCS latency",
+        "cluster's identity": "system identifier", "cluster's place": "cluster location", "rights": "permissions",
+        "Consul's agent": "Consul agent",
+    ]
 
     static func ok(_ check: String, _ saw: String) -> PreflightFinding { PreflightFinding(check, .ok, saw) }
 }
@@ -40,11 +52,11 @@ struct PreflightReport: Sendable {
     var exitStatus: Int32 { isReady ? 0 : 1 }
 
     var text: String {
-        let width = findings.map(\.checkName.count).max() ?? 0
+        let width = findings.map(\.label.count).max() ?? 0
         var lines: [String] = []
         for finding in findings {
             let verdict = finding.verdict.rawValue
-            let name = finding.checkName + String(repeating: " ", count: width - finding.checkName.count)
+            let name = finding.label + String(repeating: " ", count: width - finding.label.count)
             lines.append("\(verdict)\(String(repeating: " ", count: 6 - verdict.count))\(name)  \(finding.detail)")
             if let remedy = finding.remedy {
                 lines += remedy.split(separator: "\n").map { String(repeating: " ", count: width + 8) + "→ \($0)" }
@@ -52,10 +64,13 @@ struct PreflightReport: Sendable {
         }
         let bad = findings.count { $0.verdict == .failure }
         let doubtful = findings.count { $0.verdict == .warning }
-        let warnings = doubtful == 0 ? "" : ", \(doubtful) warnings"
+        let warnings = doubtful == 0 ? "" : ", \(doubtful) warning\(doubtful == 1 ? "" : "s")"
         lines.append(bad == 0 ? "ready\(warnings)" : "not ready: \(bad) of \(findings.count) checks failed\(warnings)")
         if !missingPermissionsManifest.isEmpty {
-            lines += ["", "# kubectl apply -f - grants what is missing:", missingPermissionsManifest]
+            lines += [
+                "", "# To grant the missing permissions, apply this manifest with \"kubectl apply -f -\":",
+                missingPermissionsManifest,
+            ]
         }
         return lines.joined(separator: "\n") + "\n"
     }

@@ -84,7 +84,8 @@ actor ClusterPathGuard: DCSClient {
         let response = currentSearch()
         guard let (clusterLocation, text) = await response.value(by: deadline, time: time) else {
             throw DCSError(
-                .unavailable, "there is no cluster in \(configuredLocation), and other places are asked for it")
+                .unavailable,
+                "no cluster found in \(configuredLocation); still checking whether it exists at another DCS location")
         }
         guard let text else { return }
         logClusterLocation(text, clusterLocation)

@@ -10,47 +10,49 @@ import SystemPackage
 /// `patroni [options] [configfile]` (CFG-001, CFG-289 to CFG-297).
 package struct PatroniCommand: AsyncParsableCommand {
     package static let configuration = CommandConfiguration(
-        commandName: "patroni", abstract: "Keeps one PostgreSQL server part of a highly available cluster.",
-        discussion: """
-            patroni init, join, leave, remove, token and etcd set up a cluster's machines; see patroni init --help.
-            patroni replay FILE prints what a member has written down about its decisions, and checks that this version \
-            decides the same; see patroni replay --help.
-            patroni preflight CONFIG checks what a member needs before it starts; see patroni preflight --help.
-            """,
+        commandName: "patroni", abstract: "Run the high availability agent for one PostgreSQL server.",
         version: "patroni \(PatroniVersion.text) (\(ProgramVersion.current))")
 
     @Argument(
-        help:
-            "The configuration file, or a directory of them; PATRONI_* variables lie over it. With --generate-*: the new file.",
+        help: """
+            Configuration file or directory. PATRONI_* environment variables override its settings. With \
+            --generate-sample-config or --generate-config, the file to write.
+            """,
         completion: .file(extensions: ["yml", "yaml"]))
     var configfile: String?
 
-    @Flag(name: .customLong("validate-config"), help: "Check the configuration and end; status 0 when it is right.")
+    @Flag(
+        name: .customLong("validate-config"),
+        help: "Validate the configuration and exit. The exit status is 0 if it is valid.")
     var validateConfig = false
 
     @Flag(
         name: [.customShort("i"), .customLong("ignore-listen-port")],
-        help: "With --validate-config; ports in use are never held against a configuration.")
+        help: "With --validate-config, ignore ports that are already in use.")
     var ignoreListenPort = false
 
     @Flag(
         name: [.customShort("p"), .customLong("print")],
-        help: "With --validate-config: print the local configuration, PATRONI_* variables included.")
+        help: """
+            With --validate-config, print the local configuration, including settings from PATRONI_* environment \
+            variables.
+            """
+    )
     var printsConfiguration = false
 
     @Flag(
         name: .customLong("generate-sample-config"),
-        help: "Write a first configuration file, with #FIXME where only you know, and end.")
+        help: "Generate a sample configuration file and exit. Values that you must supply are marked #FIXME.")
     var generateSampleConfig = false
 
     @Flag(
         name: .customLong("generate-config"),
-        help: "The same from a PostgreSQL server that runs here, so that it becomes the first member.")
+        help: "Generate a configuration file from a running local PostgreSQL server and exit.")
     var generateConfig = false
 
     @Option(
         name: .customLong("dsn"),
-        help: "With --generate-config: how to log in to that server as a superuser, as key=value key=value.")
+        help: "With --generate-config, the superuser connection string, in \"key=value key=value\" format.")
     var dsn: String?
 
     package init() {}
@@ -58,9 +60,9 @@ package struct PatroniCommand: AsyncParsableCommand {
     package func validate() throws {
         if [validateConfig, generateSampleConfig, generateConfig].count(where: \.self) > 1 {
             throw ValidationError(
-                "--validate-config, --generate-sample-config and --generate-config exclude each other")
+                "options --validate-config, --generate-sample-config and --generate-config cannot be used together")
         }
-        if dsn != nil, !generateConfig { throw ValidationError("--dsn is for --generate-config") }
+        if dsn != nil, !generateConfig { throw ValidationError("option --dsn requires --generate-config") }
     }
 
     package func run() async throws {
@@ -119,34 +121,65 @@ package struct PatroniCommand: AsyncParsableCommand {
     }
 
     /// Runs the command. Invalid arguments cause exit status 2, as in Patroni (CFG-290).
-    static func runOrExit() async {
+    private static func runOrExit(nodeCommands: [SubcommandSummary]) async {
         do {
             var command = try parseAsRoot(Self.commandLineArguments(droppingFirst: 1))
             if var command = command as? any AsyncParsableCommand { try await command.run() } else { try command.run() }
         } catch {
+            // ArgumentParser reports `--help` as an error, and its help text lacks the manually dispatched subcommands.
+            let message = fullMessage(for: error)
+            if exitCode(for: error) == .success, message.hasPrefix("OVERVIEW:") {
+                let subcommands = subcommandHelp(nodeCommands + AgentSubcommand.allCases.map(\.summary))
+                return Output.write(message + "\n" + subcommands, to: STDOUT_FILENO)
+            }
             guard exitCode(for: error) == .validationFailure else { exit(withError: error) }
-            Output.printError(fullMessage(for: error))
+            Output.printError(message)
             exit(withError: ExitCode(2))
         }
     }
 
-    /// The entry point of the executable, on its main thread.
-    package static func start() -> Never {
+    /// Returns the `SUBCOMMANDS` section of the help text, with one line per subcommand.
+    private static func subcommandHelp(_ subcommands: [SubcommandSummary]) -> String {
+        let width = subcommands.map(\.name.count).max() ?? 0
+        let lines = subcommands.map { name, abstract in
+            "  \(name)\(String(repeating: " ", count: width - name.count))  \(abstract)\n"
+        }
+        return "SUBCOMMANDS:\n\(lines.joined())\n  Run \"patroni <subcommand> --help\" for help on a subcommand.\n"
+    }
+
+    /// The entry point of the executable, on its main thread. `nodeCommands` are the subcommands that the caller
+    /// dispatches itself. They are only listed in the help text.
+    package static func start(nodeCommands: [SubcommandSummary]) -> Never {
         AsyncMain.run {
-            await dispatchCommandLine()
+            await dispatchCommandLine(nodeCommands: nodeCommands)
             exit()
         }
     }
 
-    private static func dispatchCommandLine() async {
+    private static func dispatchCommandLine(nodeCommands: [SubcommandSummary]) async {
         // As PID 1 of a container, the process has to reap children and forward signals (HA-002).
         if SystemInfo.processID == 1 { exit(withError: ExitCode(await ContainerInit().run())) }
         // Dispatch `replay` and `preflight` manually instead of as ArgumentParser subcommands, because any other first
         // argument is the name of a configuration file, as in Patroni.
-        switch CommandLine.arguments.dropFirst().first {
-        case "replay": ReplayCommand.main(ReplayCommand.commandLineArguments(droppingFirst: 2))
-        case "preflight": await PreflightCommand.main(PreflightCommand.commandLineArguments(droppingFirst: 2))
-        default: await runOrExit()
+        switch CommandLine.arguments.dropFirst().first.flatMap(AgentSubcommand.init) {
+        case .replay: ReplayCommand.main(ReplayCommand.commandLineArguments(droppingFirst: 2))
+        case .preflight: await PreflightCommand.main(PreflightCommand.commandLineArguments(droppingFirst: 2))
+        case nil: await runOrExit(nodeCommands: nodeCommands)
+        }
+    }
+}
+
+/// The name and the one-line description of a subcommand, for `patroni --help`.
+package typealias SubcommandSummary = (name: String, abstract: String)
+
+/// The subcommands that ``PatroniCommand`` dispatches.
+enum AgentSubcommand: String, CaseIterable {
+    case preflight, replay
+
+    var summary: SubcommandSummary {
+        switch self {
+        case .preflight: (rawValue, PreflightCommand.configuration.abstract)
+        case .replay: (rawValue, ReplayCommand.configuration.abstract)
         }
     }
 }

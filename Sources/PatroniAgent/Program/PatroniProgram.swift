@@ -35,7 +35,12 @@ struct PatroniProgram: Sendable {
         for warning in configuration.warnings { log.warning("\(warning)") }
         if let openness = configuration.unprotectedAPIWarning { log.warning("\(openness)") }
         if SystemInfo.isSuperuser {
-            log.critical("PostgreSQL refuses to run as root: start patroni as the user that owns the data directory")
+            log.critical(
+                """
+                cannot run as root, because PostgreSQL does not allow it. HINT: Start patroni as the user that \
+                owns the data directory.
+                """
+            )
             return 1
         }
         do throws(StartFailure) {
@@ -102,7 +107,10 @@ struct PatroniProgram: Sendable {
         }
         let isDone =
             await withDeadline(time.now + Self.callbackDrainTimeout) { await ports.callbacks.waitForCallbacks() } != nil
-        if !isDone { log.warning("a callback still runs: the agent ends without it, and it goes on alone") }
+        if !isDone {
+            log.warning(
+                "timed out waiting for a callback to finish: the agent is exiting and leaves the callback running")
+        }
     }
 
     private static let dcsCloseTimeout: Duration = .seconds(5)
@@ -123,7 +131,7 @@ struct PatroniProgram: Sendable {
                 for problem in problems {
                     log.log(
                         level: problem.isOutsideValidityPeriod ? .error : .warning,
-                        "\(problem): renew it, then reload patroni")
+                        "\(problem). HINT: Renew the certificate, and then reload the agent.")
                 }
                 lastLogged = (problems, time.now)
             }
@@ -138,7 +146,7 @@ struct PatroniProgram: Sendable {
         while !Task.isCancelled {
             let postgres = await agent.localConfiguration.postgres
             if postgres != checked, let access = await AgentHBACheck(postgres), access.verdict == .denied {
-                log.warning("\(access.denialMessage). Run \"patroni preflight\" for the rule to add")
+                log.warning("\(access.denialMessage). HINT: Run \"patroni preflight\" to see which rule to add.")
             }
             checked = postgres
             await time.sleep(until: time.now + .seconds(10))
@@ -163,7 +171,7 @@ struct PatroniProgram: Sendable {
             members = try MemberClient(localConfiguration.apiClient, time: time, logger: Logger(label: "patroni.api")) {
                 status.current.identity
             }
-        } catch { throw StartFailure("ctl: \(error)") }
+        } catch { throw StartFailure("could not set up the REST API client from the \"ctl\" settings: \(error)") }
         let database = await DatabaseFactory.make(
             BaseComponents(
                 localConfiguration, cluster: configuration.cluster, time: time,
@@ -200,7 +208,7 @@ struct PatroniProgram: Sendable {
     private func signalStream() throws(StartFailure) -> AsyncStream<ProcessSignal> {
         do throws(Errno) {
             return try SignalStream.start([.hangUp, .interrupt, .terminate, .quit])
-        } catch { throw StartFailure("signals can't be received: \(error)") }
+        } catch { throw StartFailure("could not install signal handlers: \(error)") }
     }
 
     /// Reloads the configuration on SIGHUP. Any other signal shuts the agent down, once (HA-003 to HA-005).

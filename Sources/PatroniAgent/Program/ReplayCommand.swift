@@ -12,16 +12,29 @@ import SystemPackage
 struct ReplayCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "patroni replay",
-        abstract: "Print a flight record as a story, and check that today's rules decide the same.",
-        discussion: "Exit status: 0 the same, 1 something is decided otherwise, 2 something can't be read.")
+        abstract: "Print a flight record and replay its decisions.",
+        discussion:
+            """
+            A flight record is the file in which an agent records its decisions. This command prints the recorded \
+            events, and checks whether this version would make the same decisions.
 
-    @Argument(help: "The record: data_dir with .flight.jsonl behind it, unless flight_record.path says otherwise.")
+            Exit status: 0 if all decisions match, 1 if a decision differs, 2 if the file or one of its lines could \
+            not be read.
+            """
+    )
+
+    @Argument(
+        help: """
+            Flight record file (see the setting flight_record.path). By default, it is patroni.flight.jsonl in \
+            log.dir, or the path of the data directory with the suffix .flight.jsonl.
+            """
+    )
     var file: String
 
-    @Flag(name: .customLong("quiet"), help: "Print only the verdict.")
+    @Flag(name: .customLong("quiet"), help: "Print only the result of the check.")
     var quiet = false
 
-    @Flag(name: .customLong("json"), help: "Print one JSON document instead.")
+    @Flag(name: .customLong("json"), help: "Print the output as JSON.")
     var json = false
 
     func run() throws {
@@ -65,7 +78,7 @@ struct FlightRecordReplay {
             }
         }
         if entries.isEmpty, parseErrors.isEmpty, !isLastLineTruncated { parseErrors.append((1, "the file is empty")) }
-        if entries.isEmpty, isLastLineTruncated { parseErrors.append((1, "it is no flight record")) }
+        if entries.isEmpty, isLastLineTruncated { parseErrors.append((1, "the file is not a flight record")) }
     }
 
     var exitStatus: Int32 { decisionMismatches.isEmpty ? parseErrors.isEmpty ? 0 : 2 : 1 }
@@ -80,19 +93,21 @@ struct FlightRecordReplay {
                 decisionMismatches.append(
                     (
                         line,
-                        "step \(found.step) was decided by \(found.recorded.summary(entry.member)), "
-                            + "and would be by \(found.replayed.summary(entry.member)) now"
+                        """
+                        step \(found.step) differs: the recorded rule is \(found.recorded.summary(entry.member)), \
+                        but this version applies \(found.replayed.summary(entry.member))
+                        """
                     ))
             }
         case .shutdown(let record):
             decisionCount += record.steps.count
             if let step = record.firstStepDifferingOnReplay() {
-                decisionMismatches.append((line, "step \(step) of letting the leadership go would be another one now"))
+                decisionMismatches.append((line, "step \(step) of stepping down as leader differs in this version"))
             }
         case .promotion(let record):
             decisionCount += record.steps.count
             if let step = record.firstStepDifferingOnReplay() {
-                decisionMismatches.append((line, "step \(step) of the promotion would be another one now"))
+                decisionMismatches.append((line, "step \(step) of the promotion differs in this version"))
             }
         case .agentStarted, .jobRequested, .jobEnded, .noLeader, .fenced, .primarySuspended, .primaryResumed,
             .transactionsLost:
@@ -102,13 +117,16 @@ struct FlightRecordReplay {
 
     var verdict: String {
         var lines = parseErrors.map { "line \($0.line): \($0.problem)\n" }
-        if isLastLineTruncated { lines.append("the last line is torn: the agent ended while it wrote it\n") }
+        if isLastLineTruncated {
+            lines.append("the last line is incomplete: the agent was interrupted while writing it\n")
+        }
         if let first = decisionMismatches.first { lines.append("line \(first.line): \(first.text)\n") }
-        let summary = "\(cycleCount) turns, \(decisionCount) decisions"
+        let summary = "\(cycleCount) HA loop cycles, \(decisionCount) decisions"
         switch (decisionMismatches.count, parseErrors.count) {
-        case (0, 0): lines.append("\(summary): this version decides the same\n")
-        case (0, let count): lines.append("\(summary): this version decides the same; \(count) lines can't be read\n")
-        case (let count, _): lines.append("\(summary): this version decides \(count) turns otherwise\n")
+        case (0, 0): lines.append("\(summary): all decisions match this version\n")
+        case (0, let count): lines.append("\(summary): all decisions match this version; unreadable lines: \(count)\n")
+        case (let count, _):
+            lines.append("\(summary): this version decides differently in \(count) of the recorded entries\n")
         }
         return lines.joined()
     }
@@ -151,12 +169,13 @@ extension RuleVerdict {
     fileprivate func summary(_ me: MemberName) -> String {
         let what =
             switch decision {
-            case .fetch(.statusOfPeers): "ask the others"
-            case .fetch: "ask for a fact"
+            case .fetch(.statusOfPeers): "query the other members"
+            case .fetch: "fetch more information"
             case .act(let action, _): action.text
             case .endCycle(let reason, let again):
-                "settled: \(reason.logLine(for: me))" + (again.map { ", again in \($0.preciseDescription)" } ?? "")
-            case .exitAgent(let reason), .exitLeavingPostgresUntouched(let reason): "end: \(reason.logLine(for: me))"
+                "end of cycle: \(reason.logLine(for: me))"
+                    + (again.map { ", next cycle in \($0.preciseDescription)" } ?? "")
+            case .exitAgent(let reason), .exitLeavingPostgresUntouched(let reason): "exit: \(reason.logLine(for: me))"
             }
         return "\(ruleName) (\(what))"
     }

@@ -40,7 +40,7 @@ struct SystemHost: AgentHost {
             }
             return nil
         }
-        return result ?? "the disk doesn't answer"
+        return result ?? "the disk write timed out"
     }
 
     func saveDynamicConfiguration(
@@ -73,7 +73,7 @@ struct SystemHost: AgentHost {
     {
         await write(
             Self.otherMembersMarkerFile(directory),
-            "This server's cluster has had other members, who may come back and take over.\n",
+            "This file records that the cluster has had other members, which might return and be promoted.\n",
             by: deadline, time: time)
     }
 
@@ -95,13 +95,18 @@ struct SystemHost: AgentHost {
             let log = Logger(label: "patroni")
             let end = SystemClock().now + .seconds(10)
             if let problem = await DCSFactory.reloadCredentials(of: clients.dcs, configuration.dcs, by: end) {
-                log.error("the store's new login: \(problem)")
+                log.error("could not apply the new DCS credentials: \(problem)")
             }
             if let groups = clients.groups {
                 _ = await DCSFactory.reloadCredentials(of: groups, configuration.dcs, by: end)
             }
             do throws(HTTPFailure) { try await clients.members.reload(configuration.apiClient) } catch {
-                log.error("ctl keeps its old login: \(error)")
+                log.error(
+                    """
+                    could not apply the new "ctl" settings, so the previous REST API client credentials remain in \
+                    use: \(error)
+                    """
+                )
             }
         }
     }

@@ -114,7 +114,7 @@ struct ConfigurationCheck: Sendable {
             return "data dir for the cluster is not empty, but doesn't contain \"pg_wal\" directory"
         }
         guard let installed = await binaries.majorVersion(by: SystemClock().now + .seconds(10)) else {
-            return "\(binaries.path(.postgres)) does not tell its version"
+            return "could not determine the version of \"\(binaries.path(.postgres))\""
         }
         if installed == version { return nil }
         return "data_dir directory postgresql version (\(version)) doesn't match with 'postgres --version' output"

@@ -17,14 +17,15 @@ package struct DynamicSettings: Sendable, Hashable {
         settings = ClusterSettings()
         for key in ["ttl", "loop_wait", "retry_timeout"] {
             if let value = values[key], !value.isNull, SettingNumberParser.integer(value, unit: "s") == nil {
-                throw ConfigurationError("\(key): \(value.pythonRepresentation) is not allowed, expected whole seconds")
+                throw ConfigurationError(
+                    value.invalidValueMessage(at: key, expectation: "expected an integer (in seconds)"))
             }
         }
         if let parameters = values.value("postgresql.parameters"), parameters.object == nil {
             throw ConfigurationError("postgresql.parameters is not a dictionary")
         }
         let problems = Schema.problems(in: values, settings: Schema.dynamicSettings.withoutRangeLimits)
-        warnings += problems.map { $0 + "; the default is used" }
+        warnings += problems.map { $0 + "; using the default" }
         let reader = SettingsReader(values, declarationsByPath: Schema.dynamicSettingsByPath)
         readTimings(reader)
         readLimits(reader, values)
@@ -53,7 +54,8 @@ package struct DynamicSettings: Sendable, Hashable {
             let corrected = (ttl - 1) / 2
             warnings.append(
                 "Violated the rule \"loop_wait + 2*retry_timeout <= ttl\", where ttl=\(ttl)."
-                    + " Adjusting loop_wait from \(loopWait) to 1 and retry_timeout from \(retryTimeout) to \(corrected)"
+                    + " Adjusting loop_wait from \(loopWait) to 1"
+                    + " and retry_timeout from \(retryTimeout) to \(corrected)"
             )
             loopWait = 1
             retryTimeout = corrected

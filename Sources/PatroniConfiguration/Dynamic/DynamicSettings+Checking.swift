@@ -36,11 +36,14 @@ extension DynamicSettings {
         (values["slots"]?.object ?? [:]).pairs.compactMap { name, value in
             if PermanentSlots.parseSlotKind(value) != nil { return nil }
             guard value.object != nil else {
-                return "slots.\(name): expected names with values, such as type: physical"
+                return "invalid value for setting \"slots.\(name)\": expected a mapping, such as {type: physical}"
             }
-            if value["type"] == "logical" { return "slots.\(name): a logical slot needs database and plugin" }
+            if value["type"] == "logical" {
+                return
+                    "invalid value for setting \"slots.\(name)\": a logical slot requires \"database\" and \"plugin\""
+            }
             let type = value["type"]?.pythonText ?? ""
-            return "slots.\(name).type: '\(type)' makes no slot, expected physical or logical"
+            return "invalid value \"\(type)\" for setting \"slots.\(name).type\": expected physical or logical"
         }
     }
 
@@ -54,8 +57,10 @@ extension DynamicSettings {
             guard ParameterUnit(rawValue: unit) == nil,
                 let meant = ParameterUnit.allCases.first(where: { $0.rawValue.lowercased() == unit.lowercased() })
             else { return nil }
-            return
-                "postgresql.parameters.\(name): '\(text)' has no unit of PostgreSQL's; is \(text[...digit])\(meant.rawValue) meant?"
+            return """
+                invalid value "\(text)" for setting "postgresql.parameters.\(name)": units are case-sensitive. \
+                HINT: Did you mean "\(text[...digit])\(meant.rawValue)"?
+                """
         }
     }
 
@@ -90,14 +95,16 @@ extension DynamicSettings {
                 $0.properties.isAlphabetic || "0123456789_.$".unicodeScalars.contains($0)
             }
             if !isName || name.isEmpty {
-                return "postgresql.parameters: \(JSON.string(name).pythonRepresentation) is no name"
+                return "invalid parameter name \(name.quotedForMessage) in \"postgresql.parameters\""
             }
             if value.string?.contains(where: \.isNewline) == true {
-                return
-                    "\(path): \(value.pythonRepresentation.truncatedForMessage) is not allowed, expected one line (in YAML, >- and |-"
-                    + " leave out the line break at the end)"
+                return """
+                    invalid value \(value.pythonText.truncatedForMessage.quotedForMessage) for setting "\(path)": \
+                    expected a single line. HINT: In YAML, use ">-" or "|-" to omit the trailing newline.
+                    """
             }
-            return value.object == nil ? nil : "\(path): expected one value, not names with values"
+            return value.object == nil
+                ? nil : "invalid value for setting \"\(path)\": expected a single value, not a mapping"
         }
     }
 }

@@ -14,7 +14,7 @@ extension PostgresSettings {
         for (key, value) in localSection.pairs where key != "use_slots" && key != "parameters" { merged[key] = value }
         let reader = SettingsReader(["postgresql": .object(merged)])
         guard let listen = reader.address("postgresql.listen"), let data = reader.text("postgresql.data_dir") else {
-            throw ConfigurationError("postgresql.listen and postgresql.data_dir are required")
+            throw ConfigurationError("settings \"postgresql.listen\" and \"postgresql.data_dir\" are required")
         }
         // Normalizes the paths, so that other code can append to them, compare them and derive sibling names from them.
         func normalized(_ path: String) -> FilePath { pathContext?.absolute(path) ?? FilePath(path).normalized }

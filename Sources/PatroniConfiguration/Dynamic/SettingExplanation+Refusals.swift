@@ -22,17 +22,23 @@ extension SettingExplanation {
             let local = Schema.localSettingsByPath[name]
             if let value = sources.file.value(name), let problem = local?.validationError(for: value) {
                 localFileRejectionMessage =
-                    "The file is refused: \(SettingExplanation.redactedText(of: value, forSetting: name)) is not allowed, \(problem). The member"
-                    + " keeps what it read before."
+                    """
+                    The local configuration file was rejected because \
+                    "\(SettingExplanation.redactedText(of: value, forSetting: name))" is not a valid value: \
+                    \(problem). The member keeps its previous configuration.
+                    """
             }
             let shared = Schema.dynamicSettingsByPath[name].flatMap { [$0].withoutRangeLimits.first } ?? local
             if let value = sources.dynamic.value(name), let problem = shared?.validationError(for: value) {
                 dynamicValueRejectionMessage =
-                    "The cluster's value is refused: \(SettingExplanation.redactedText(of: value, forSetting: name)) is not allowed, \(problem)."
+                    """
+                    The value "\(SettingExplanation.redactedText(of: value, forSetting: name))" in the dynamic \
+                    configuration is invalid and is ignored: \(problem).
+                    """
             }
             if let stored = sources.dynamicInDCS, let why = DynamicSettings.rejectionReason(stored, replacing: [:]) {
                 dynamicConfigurationRejection =
-                    "The store's new settings are refused, and the former ones stay in force: \(why)."
+                    "The dynamic configuration in the DCS was rejected, and the previous one remains in effect: \(why)."
             }
             recordTimingCorrection(of: name, in: sources.dynamic)
         }
@@ -65,7 +71,9 @@ extension SettingExplanation {
         /// Evaluates the dynamic value of a parameter that must be equal on all members.
         init(controlled parameter: String, _ value: JSON?) {
             let problem = value.flatMap { AgentControlledParameter.validatedValues(in: [parameter: $0]).warnings.first }
-            self = problem.map { ParameterOutcome.refused("The cluster's value is refused: \($0).") } ?? .applied
+            self =
+                problem.map { ParameterOutcome.refused("The value in the dynamic configuration is ignored: \($0).") }
+                ?? .applied
         }
 
         /// Determines whether the configured `value` of a per-member parameter reaches PostgreSQL. `written` is the
@@ -78,8 +86,11 @@ extension SettingExplanation {
             guard let written else {
                 if !hasOthers {
                     self = .refused(
-                        "postgresql.conf has no \(Redaction.redactText(text)): this server would refuse it, or has no use for it now."
-                            + " The agent's log tells which.")
+                        """
+                        The value "\(Redaction.redactText(text))" was not written to postgresql.conf, because it \
+                        is invalid or does not currently apply to this server. See the agent's log for the reason.
+                        """
+                    )
                 }
                 return
             }
@@ -87,7 +98,10 @@ extension SettingExplanation {
             let isSame = text == written || truth != nil && truth == Tags.parseBoolean(.string(written))
             if !isSame {
                 self = .refused(
-                    "The agent writes \(Redaction.redactText(written)) instead of \(Redaction.redactText(text)); its log tells why."
+                    """
+                    The agent wrote "\(Redaction.redactText(written))" to postgresql.conf instead of \
+                    "\(Redaction.redactText(text))". See the agent's log for the reason.
+                    """
                 )
             }
         }
@@ -111,6 +125,7 @@ extension SettingExplanation {
         }
         let meant = KnownSettingNames.mostSimilar(to: parameter.lowercased(), among: Schema.parameterNames)
         changeRequirement =
-            "PostgreSQL has no such parameter, so the agent leaves it out" + (meant.map { "; is \($0) meant?" } ?? ".")
+            "PostgreSQL does not recognize this parameter, so the agent does not write it to postgresql.conf."
+            + (meant.map { " Did you mean \"\($0)\"?" } ?? "")
     }
 }

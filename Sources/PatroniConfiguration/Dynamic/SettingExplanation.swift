@@ -114,13 +114,13 @@ package struct SettingExplanation: Sendable, Hashable {
 // MARK: Patroni settings
 
 extension SettingExplanation {
-    private static let environmentOriginLabel = "a variable of the agent"
-    static let localFileOriginLabel = "the member's own file"
-    static let dynamicOriginLabel = "what the cluster shares"
+    private static let environmentOriginLabel = "environment variable"
+    static let localFileOriginLabel = "local configuration file"
+    static let dynamicOriginLabel = "dynamic configuration"
     private static let defaultOriginLabel = "default"
-    private static let agentOriginLabel = "patroni itself"
-    private static let previousFileOriginLabel = "the file as it was read before"
-    private static let rejectedDynamicOriginLabel = "the store's new settings"
+    private static let agentOriginLabel = "set by the agent"
+    private static let previousFileOriginLabel = "previous local configuration"
+    private static let rejectedDynamicOriginLabel = "rejected dynamic configuration"
 
     private init(_ setting: Setting, _ sources: SettingSources) {
         let name = setting.path
@@ -181,14 +181,18 @@ extension SettingExplanation {
 
     private static func changeDescription(for effect: Setting.ChangeAppliedAt, isShared: Bool) -> String {
         switch effect {
-        case .nextCycle: "A change (patronictl edit-config) counts within loop_wait, without a reload or a restart."
+        case .nextCycle:
+            "A change made with \"patronictl edit-config\" takes effect within loop_wait, without a reload or restart."
         case .reload:
             isShared
-                ? "A change (patronictl edit-config) counts within loop_wait: the agents reload by themselves."
-                : "A change needs a reload (patronictl reload)."
-        case .agentRestart: "A change needs a restart of the agent."
-        case .bootstrap: "It counts only while a new cluster is made."
-        case .postgresRestart: "A change needs a restart of PostgreSQL (patronictl restart)."
+                ? """
+                A change made with "patronictl edit-config" takes effect within loop_wait. The agents reload \
+                automatically.
+                """
+                : "A change requires a reload (\"patronictl reload\")."
+        case .agentRestart: "A change requires a restart of the agent."
+        case .bootstrap: "This setting is used only when a new cluster is bootstrapped."
+        case .postgresRestart: "A change requires a restart of PostgreSQL (\"patronictl restart\")."
         }
     }
 
@@ -250,7 +254,7 @@ extension SettingExplanation {
             (Self.agentOriginLabel, byAgent ? written : nil, true),
         ]
         layers += others.reversed().map { ($0.file, $0.value, true) }
-        layers.append(("PostgreSQL's default", running?.defaultValue, true))
+        layers.append(("PostgreSQL default", running?.defaultValue, true))
         name = running?.name ?? parameter
         self.layers = Self.layersWithPrecedence(
             layers.map { origin, value, canApply in (origin, value.map(Redaction.redactText), canApply) })
@@ -269,22 +273,25 @@ extension SettingExplanation {
 
     private static func changeDescription(forContext context: String?) -> String {
         switch context {
-        case nil: "PostgreSQL does not answer, so what a change needs is not known."
-        case "postmaster": "A change needs a restart of PostgreSQL (patronictl restart)."
-        case "internal": "It can't be changed."
-        case "backend", "superuser-backend": "A change needs a reload, and counts for new connections."
-        default: "A change needs a reload: the agents do that by themselves after patronictl edit-config."
+        case nil: "Could not determine whether a change requires a restart, because PostgreSQL is not responding."
+        case "postmaster": "A change requires a restart of PostgreSQL (\"patronictl restart\")."
+        case "internal": "This parameter cannot be changed."
+        case "backend", "superuser-backend": "A change requires a reload, and applies only to new connections."
+        default: "A change requires a reload, which the agents perform automatically after \"patronictl edit-config\"."
         }
     }
 
     private static func parameterNotes(isControlled: Bool, running: ParameterReading?) -> [String] {
         var notes: [String] = []
         if isControlled {
-            notes.append("It must be the same on all members, so only what the cluster shares counts.")
+            notes.append(
+                "This parameter must be the same on all members, so it can be set only in the dynamic configuration.")
         }
         if let running {
-            if running.isPendingRestart { notes.append("Another value waits for a restart of PostgreSQL.") }
-            notes += running.roleAndDatabaseOverrides.map { "Other for \(Redaction.redactText($0))" }
+            if running.isPendingRestart {
+                notes.append("A new value is pending and takes effect when PostgreSQL is restarted.")
+            }
+            notes += running.roleAndDatabaseOverrides.map { "Overridden for \(Redaction.redactText($0))" }
         }
         return notes
     }

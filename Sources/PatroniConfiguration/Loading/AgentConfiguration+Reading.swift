@@ -17,7 +17,7 @@ extension AgentConfiguration {
         let dcs = try DCSSettings(tree: tree)
         guard let scope = reader.text("scope"), let name = reader.text("name"),
             let listen = reader.address("restapi.listen")
-        else { throw ConfigurationError("scope, name and restapi.listen are required") }
+        else { throw ConfigurationError("settings \"scope\", \"name\" and \"restapi.listen\" are required") }
         self.init(
             scope: scope, name: MemberName(name), restAPI: RestAPISettings(reader, listen: listen),
             postgres: try PostgresSettings(local: tree, dynamic: dynamic, at: pathContext), dcs: dcs)
@@ -40,7 +40,7 @@ extension AgentConfiguration {
         var problems: [String] = []
         for setting in Schema.localSettings where setting.isRequired {
             if case .missing = tree.lookUp(setting.pathComponents) {
-                problems.append("\(setting.path) is not defined: \(setting.help)")
+                problems.append("required setting \"\(setting.path)\" is missing: \(setting.help)")
             }
         }
         problems += Schema.problems(in: tree, settings: Schema.localSettings)
@@ -49,22 +49,32 @@ extension AgentConfiguration {
                 in: dcs, settings: Schema.dynamicSettings.withoutRangeLimits, prefix: "bootstrap.dcs.")
         }
         if tree["bootstrap"]?.isFalsy == false, tree["bootstrap"]?.object == nil {
-            problems.append("bootstrap: expected names with values")
+            problems.append("invalid value for setting \"bootstrap\": expected a mapping")
         }
         for option in tree.value("bootstrap.initdb").flatMap(CommandLineToolOption.read) ?? []
         where ["pgdata", "nosync", "pwfile", "sync-only", "version"].contains(option.name) {
-            problems.append("bootstrap.initdb: the option \(option.name) is not allowed, it is set by the agent")
+            problems.append(
+                """
+                option "\(option.name)" is not allowed in setting "bootstrap.initdb": the agent controls this \
+                option
+                """
+            )
         }
         if tree.value("postgresql.authentication") != nil,
             tree.value("postgresql.authentication.replication.username") == nil
         {
-            problems.append("postgresql.authentication.replication.username is not defined: \(replicationUserHelpText)")
+            problems.append(
+                """
+                required setting "postgresql.authentication.replication.username" is missing: \
+                \(replicationUserHelpText)
+                """
+            )
         }
         problems += IneffectiveProtectionChecks.problems(in: tree)
         if !problems.isEmpty { throw ConfigurationError(problems) }
     }
 
-    private static let replicationUserHelpText = "The user that standbys connect as."
+    private static let replicationUserHelpText = "Name of the role that replicas use for replication."
 
     /// Warnings about tags that contradict each other: `nofailover` and `failover_priority`, or `nosync` and
     /// `sync_priority` (CFG-034).

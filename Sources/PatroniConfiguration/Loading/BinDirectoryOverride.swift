@@ -49,8 +49,8 @@ package struct BinDirectoryOverride: Sendable, Hashable {
 
     var fileContents: String {
         """
-        # PostgreSQL was upgraded. While the configuration names the first folder as bin_dir, the second one counts.
-        # When the new one stands there, this file may be deleted.
+        # Written by a major upgrade. While postgresql.bin_dir equals instead_of, the agent uses bin_dir below.
+        # You can delete this file after you have set postgresql.bin_dir to the new directory.
         instead_of: \(JSON.string(configuredDirectory.string).text())
         bin_dir: \(JSON.string(replacementDirectory.string).text())
 
@@ -71,7 +71,12 @@ extension LocalConfiguration {
         values.set(.string(note.replacementDirectory.string), at: ["postgresql", "bin_dir"])
         if !warns { return }
         warnings.append(
-            "postgresql.bin_dir is from before the last upgrade: \(note.replacementDirectory) counts, as \(BinDirectoryOverride.filePath(forDataDirectory: data)) says"
+            """
+            setting "postgresql.bin_dir" has not been updated since the last major upgrade: using \
+            "\(note.replacementDirectory)", as recorded in \
+            "\(BinDirectoryOverride.filePath(forDataDirectory: data))". HINT: Set "postgresql.bin_dir" to the new \
+            directory.
+            """
         )
     }
 }

@@ -34,8 +34,9 @@ package enum ConfigurationFiles {
 extension ConfigurationError {
     fileprivate init(_ error: FileError) {
         switch error.cause {
-        case .system(let code): self.init("\(error.path): \(code)")
-        case .largerThan(let limit): self.init("\(error.path): larger than \(limit >> 20) MiB")
+        case .system(let code): self.init("could not read \"\(error.path)\": \(code)")
+        case .largerThan(let limit):
+            self.init("could not read \"\(error.path)\": the file is larger than \(limit >> 20) MiB")
         }
     }
 }

@@ -57,16 +57,23 @@ package struct ConfigurationLoader: Sendable {
         if let text = environment["PATRONI_CONFIGURATION"], !text.isEmpty {
             let value = try parse(Array(text.utf8), "PATRONI_CONFIGURATION")
             if let object = value.object, !object.isEmpty { return LocalConfiguration(values: object) }
-            if !value.isFalsy { throw ConfigurationError("PATRONI_CONFIGURATION: expected names with values") }
+            if !value.isFalsy {
+                throw ConfigurationError(
+                    "invalid value for environment variable \"PATRONI_CONFIGURATION\": expected a YAML mapping")
+            }
         }
         let reader = EnvironmentReader(environment)
         if reader.settingsTree.isEmpty, !allowsEmpty {
-            let reason = path.map { "\($0) does not exist and no PATRONI_* variable is set" }
+            let reason = path.map { "File \"\($0)\" does not exist, and no PATRONI_* environment variable is set" }
             throw ConfigurationError(
-                "Config is empty. " + (reason ?? "Name a configuration file or set PATRONI_* variables") + ".")
+                "Config is empty. " + (reason ?? "Specify a configuration file or set PATRONI_* environment variables")
+                    + ".")
         }
         // Do not warn about a missing file for patronictl, which reads a default path that often does not exist.
-        let missing = allowsEmpty ? nil : path.map { "\($0) does not exist: only PATRONI_* variables count" }
+        let missing =
+            allowsEmpty
+            ? nil
+            : path.map { "configuration file \"\($0)\" does not exist: using only PATRONI_* environment variables" }
         return LocalConfiguration(values: reader.settingsTree, warnings: [missing].compactMap(\.self) + reader.warnings)
     }
 
@@ -87,11 +94,11 @@ package struct ConfigurationLoader: Sendable {
         case .file: files = [FilePath(path)]
         case .directory: files = try ConfigurationFiles.yamlFiles(in: FilePath(path))
         case .link, .other:
-            throw ConfigurationError("\(path): invalid config path, it is neither a file nor a directory")
+            throw ConfigurationError("invalid config path \"\(path)\": not a file or directory")
         }
         for file in files {
             guard let object = try parse(ConfigurationFiles.contents(of: file), file.string).object else {
-                throw ConfigurationError("\(file): invalid config file, it does not hold names with values")
+                throw ConfigurationError("invalid config file \(file): expected a YAML mapping")
             }
             result.apply(patch: object)
         }

@@ -17,9 +17,11 @@ package enum ConfigurationWarnings {
     private static func slashInMemberNameWarning(in tree: JSONObject) -> String? {
         guard let name = tree.value("name")?.pythonText, name.contains("/") else { return nil }
         let better = name.split(separator: "/").joined(separator: "-")
-        return
-            "name is '\(name)': no member sees one with a slash in its name, so it is never listed and never leads."
-            + " Call it \(better.isEmpty ? "something else" : better)"
+        return """
+            member name "\(name)" contains a slash, so this member is invisible to the other members and cannot \
+            become leader. HINT: Set "name" to \
+            \(better.isEmpty ? "a name without a slash" : better.quotedForMessage).
+            """
     }
 
     /// Warns about passwords and tokens that end in a newline. Files and `echo` often add a trailing newline, which
@@ -29,9 +31,10 @@ package enum ConfigurationWarnings {
             guard setting.path.hasSuffix("password") || setting.path.hasSuffix("token"),
                 tree.value(setting.path)?.string?.last?.isNewline == true
             else { return nil }
-            return
-                "\(setting.path) ends in a line break, which counts as a part of it: logins with it will probably be refused."
-                + " Leave it out (in YAML >- and |- do, in a shell echo -n)"
+            return """
+                setting "\(setting.path)" ends with a newline, so authentication will probably fail. HINT: Remove \
+                the newline. Use ">-" or "|-" in YAML, or "echo -n" in a shell.
+                """
         }
     }
 }

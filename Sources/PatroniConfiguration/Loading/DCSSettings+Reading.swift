@@ -17,11 +17,14 @@ extension DCSSettings {
         guard let kind = Schema.supportedDCSTypes.first(where: { tree[$0]?.isFalsy == false }) else {
             let missing = Schema.unsupportedDCSTypes.filter { tree[$0]?.isFalsy == false }
             if missing.isEmpty {
-                throw ConfigurationError("no section of a configuration store found, expected one of \(available)")
+                throw ConfigurationError("no DCS is configured: expected one of the sections \(available)")
             }
             throw ConfigurationError(
-                "\(missing.joined(separator: ", ")): only Patroni itself can use this store, expected one of \(available)."
-                    + " For members that are all on one machine it is embedded; docs/migration.md tells how to move a cluster"
+                """
+                DCS type "\(missing.joined(separator: ", "))" is not supported: expected one of \(available). \
+                HINT: Use "embedded" if all members run on one host. See docs/migration.md for how to move a \
+                cluster to another DCS.
+                """
             )
         }
         try Self.rejectAmbiguousDCS(tree, kind)
@@ -32,14 +35,18 @@ extension DCSSettings {
             })
         if !problems.isEmpty { throw ConfigurationError(problems) }
         guard tree[kind]?.object != nil else {
-            throw ConfigurationError("\(kind): expected names with values")
+            throw ConfigurationError("invalid value for setting \"\(kind)\": expected a mapping")
         }
         let reader = SettingsReader(tree)
         switch kind {
         case "embedded":
             guard let path = reader.path("embedded.path") else {
                 throw ConfigurationError(
-                    "embedded.path is not defined: the file that the members on this machine share")
+                    """
+                    required setting "embedded.path" is missing. HINT: Specify the path of the DCS file that all \
+                    members on this host share.
+                    """
+                )
             }
             self = .embedded(EmbeddedStoreSettings(path: path))
         case "consul": self = .consul(try ConsulSettings(reader))
@@ -70,15 +77,21 @@ extension DCSSettings {
         let others = (Schema.unsupportedDCSTypes + Schema.supportedDCSTypes).filter { $0 != "embedded" }.sorted()
         if kind != "embedded", let other = others.first(where: { tree[$0] != nil && $0 < kind }) {
             throw ConfigurationError(
-                "\(other) and \(kind) are both there, and Patroni would use \(other): members with different stores would each"
-                    + " have a primary. Remove the section that is not used")
+                """
+                conflicting DCS sections "\(other)" and "\(kind)": Patroni would use "\(other)", and members that \
+                use different DCS types can cause split-brain. HINT: Remove the unused section.
+                """
+            )
         }
         // Reject `citus.group` without `citus.database`. Patroni ignores such an incomplete section, which would merge
         // all Citus groups into one cluster.
         if let group = tree.value("citus.group"), CitusSettings(SettingsReader(tree)) == nil {
             throw ConfigurationError(
-                "citus.group is \(group.pythonText), but citus.database is not set: without both there are no groups, and all"
-                    + " members would share one leader key. Set citus.database, or remove citus")
+                """
+                setting "citus.group" is \(group.pythonText), but "citus.database" is not set, so all Citus groups \
+                would compete for the same leader lock. HINT: Set "citus.database", or remove the "citus" section.
+                """
+            )
         }
     }
 }
@@ -105,7 +118,8 @@ extension Etcd3Settings {
             srvDiscoveryDomain = SRVDiscoveryDomain(name: domain, suffix: reader.nonEmptyText("\(section).srv_suffix"))
         }
         if endpoints.isEmpty, srvDiscoveryDomain == nil {
-            throw ConfigurationError("\(section): no server is named, expected host, hosts, url, srv or proxy")
+            throw ConfigurationError(
+                "no etcd server is configured in section \"\(section)\": expected host, hosts, url, srv or proxy")
         }
         tls.caFile = reader.path("\(section).cacert")
         tls.identity = reader.tlsIdentity("\(section).cert", key: "\(section).key")
@@ -121,7 +135,11 @@ extension Etcd3Settings {
             !split.host.contains(" "), !split.host.contains(",")
         else {
             throw ConfigurationError(
-                "\(section).hosts: '\(text)' is not allowed, expected host or host:port, the port from 1 to 65535")
+                """
+                invalid value "\(text)" for setting "\(section).hosts": expected host or host:port, with a port \
+                from 1 to 65535
+                """
+            )
         }
         return Endpoint(host: split.host, port: split.port)
     }
@@ -129,7 +147,8 @@ extension Etcd3Settings {
     private mutating func read(
         url text: String, setting: String, password: String?, defaultPort: Int
     ) throws(ConfigurationError) {
-        let message = "\(setting): '\(text)' is not allowed, expected http(s)://[user:password@]host[:port]"
+        let message =
+            "invalid value \"\(text)\" for setting \"\(setting)\": expected http(s)://[user:password@]host[:port]"
         var rest: Substring
         if text.hasPrefix("https://") {
             usesTLS = true

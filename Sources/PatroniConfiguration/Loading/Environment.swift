@@ -52,9 +52,14 @@ struct EnvironmentReader {
             if let meant = KnownSettingNames.mostSimilar(
                 to: variable, among: Self.declaredVariableNames, maximumDistance: variable.count < 8 ? 1 : 2)
             {
-                warnings.append("\(name): there is no such variable, it is ignored; is \(Self.prefix)\(meant) meant?")
+                warnings.append(
+                    """
+                    unrecognized environment variable "\(name)" is ignored. HINT: Did you mean \
+                    "\(Self.prefix)\(meant)"?
+                    """
+                )
             } else if let path = Self.settingsWithoutVariable[variable] {
-                warnings.append("\(name): there is no such variable, it is ignored; write \(path)")
+                warnings.append("unrecognized environment variable \"\(name)\" is ignored. HINT: Set \(path).")
             }
         }
     }
@@ -63,9 +68,9 @@ struct EnvironmentReader {
     private static let settingsWithoutVariable: [String: String] = {
         func name(_ setting: Setting) -> String { setting.path.replacing(".", with: "_").uppercased() }
         let shared = Schema.dynamicSettings.map {
-            (name($0), "\($0.path) into the cluster's settings (patronictl edit-config)")
+            (name($0), "\"\($0.path)\" in the dynamic configuration with \"patronictl edit-config\"")
         }
-        let local = Schema.localSettings.map { (name($0), "\($0.path) into the configuration file") }
+        let local = Schema.localSettings.map { (name($0), "\"\($0.path)\" in the local configuration file") }
         return Dictionary(shared + local) { $1 }
     }()
 
@@ -90,16 +95,20 @@ struct EnvironmentReader {
             let isSecret = name.hasSuffix("PASSWORD") || name.hasSuffix("TOKEN")
             let what: String
             if text.count > 1, last == "\"" || last == "'", text.first == last {
-                what = "stands in quotes"
+                what = "quotes"
             } else if last.isWhitespace, !isSecret {
-                what = last.isNewline ? "ends in a line break" : "ends in a blank"
+                what = last.isNewline ? "a trailing newline" : "trailing whitespace"
             } else if text.contains(" #"), !isSecret {
-                what = "has a comment"
+                what = "a comment"
             } else {
                 continue
             }
             warnings.append(
-                "\(name): the value \(what), which counts as a part of it: the file of variables is taken as it is written"
+                """
+                the value of environment variable "\(name)" includes \(what) and is used exactly as written. HINT: \
+                Check the environment file. Tools such as "docker run --env-file" do not strip quotes, comments or \
+                whitespace.
+                """
             )
         }
     }
@@ -141,13 +150,23 @@ struct EnvironmentReader {
 
     private mutating func parseInteger(_ text: String, variable: String) -> JSON? {
         if let number = SettingNumberParser.integer(text) { return .int(number) }
-        warnings.append("\(Self.prefix)\(variable): \(text) is ignored, expected a whole number")
+        warnings.append(
+            """
+            ignoring invalid value "\(text)" for environment variable "\(Self.prefix)\(variable)": expected an \
+            integer
+            """
+        )
         return nil
     }
 
     private mutating func parseBoolean(_ text: String, variable: String) -> JSON? {
         if let value = Tags.parseBoolean(.string(text)) { return .bool(value) }
-        warnings.append("\(Self.prefix)\(variable): \(text) is ignored, expected true or false")
+        warnings.append(
+            """
+            ignoring invalid value "\(text)" for environment variable "\(Self.prefix)\(variable)": expected true \
+            or false
+            """
+        )
         return nil
     }
 
@@ -168,7 +187,7 @@ struct EnvironmentReader {
             if value.isFalsy { return nil }
             return value
         } catch {
-            warnings.append("\(error), the variable is ignored")
+            warnings.append("ignoring environment variable with invalid YAML: \(error)")
             return nil
         }
     }

@@ -11,12 +11,16 @@ package enum IgnoredSettings {
         let methods = referencedMethodNames(in: tree).union(Self.referencedMethodNames(in: dynamic))
         let unknownNames = Schema.localNames.unknownNames(in: tree, methods: methods).map { unknownName in
             if unknownName.path == "bootstrap.users" {
-                return
-                    "bootstrap.users: it creates no user, as in Patroni since 4.0; bootstrap.post_bootstrap can do that"
+                return """
+                    setting "bootstrap.users" is ignored, as in Patroni 4.0 and later. HINT: Create roles with a \
+                    "bootstrap.post_bootstrap" command.
+                    """
             }
             if Schema.dynamicSettingsByPath[unknownName.path] != nil {
-                return
-                    "\(unknownName.path): it belongs to what the cluster shares and is ignored here, use patronictl edit-config"
+                return """
+                    setting "\(unknownName.path)" is ignored in the local configuration. HINT: Set it in the \
+                    dynamic configuration with "patronictl edit-config".
+                    """
             }
             // A misspelled dynamic setting such as `loop_wiat` also gets a suggestion.
             let top = unknownName.path.contains(".") ? [] : Schema.dynamicSettings.compactMap(\.pathComponents.first)
@@ -35,8 +39,10 @@ package enum IgnoredSettings {
         {
             unknownName in
             if Schema.localOnlyPostgresKeys.contains(where: { unknownName.path == "postgresql.\($0)" }) {
-                return
-                    "\(unknownName.path): it only counts in a member's own file and is ignored in what the cluster shares"
+                return """
+                    setting "\(unknownName.path)" is ignored in the dynamic configuration. HINT: Set it in the \
+                    local configuration file of each member.
+                    """
             }
             return unknownSettingWarning(unknownName, or: nil)
         }
@@ -53,33 +59,39 @@ package enum IgnoredSettings {
                 let meant = KnownSettingNames.mostSimilar(
                     to: lowered, among: Schema.parameterNames, maximumDistance: lowered.count < 8 ? 1 : 2)
             else { return nil }
-            return "postgresql.parameters.\(name): no such parameter of PostgreSQL is known; is \(meant) meant?"
+            return """
+                unrecognized PostgreSQL parameter "\(name)" in "postgresql.parameters". HINT: Did you mean \
+                "\(meant)"?
+                """
         }
     }
 
     private static func unknownSettingWarning(_ unknownName: KnownSettingNames.UnknownName, or other: String?) -> String
     {
-        let meant = (unknownName.mostSimilarValidName ?? other).map { "; is \($0) meant?" } ?? ""
-        return "\(unknownName.path): there is no such setting, it is ignored\(meant)"
+        let meant = (unknownName.mostSimilarValidName ?? other).map { ". HINT: Did you mean \"\($0)\"?" } ?? ""
+        return "unrecognized setting \"\(unknownName.path)\" is ignored\(meant)"
     }
 
     private static func unsupportedWarnings(_ paths: [String], in tree: JSONObject) -> [String] {
         paths.compactMap { path in
             tree.value(path) == nil
-                ? nil : "\(path): Patroni has this setting, this version has not yet; it is ignored"
+                ? nil : "Patroni setting \"\(path)\" is not supported by this version and is ignored"
         }
     }
 
     private static func incompleteCitusWarnings(in tree: JSONObject) -> [String] {
         if tree.value("citus.database") == nil || tree.value("citus.group") != nil { return [] }
-        return ["citus.database is set, but citus.group is not: this is no Citus cluster"]
+        return ["Citus support is disabled: setting \"citus.database\" is set, but \"citus.group\" is not"]
     }
 
     private static func multipleDCSWarnings(in tree: JSONObject) -> [String] {
         let all = (Schema.supportedDCSTypes + Schema.unsupportedDCSTypes).filter { tree[$0]?.isFalsy == false }
         guard let used = all.first, all.count > 1 else { return [] }
         return [
-            "\(used) is the store, \(all.dropFirst().joined(separator: " and ")) beside it is ignored: there is only one"
+            """
+            more than one DCS is configured: using "\(used)" and ignoring \
+            \(all.dropFirst().map(\.quotedForMessage).joined(separator: " and "))
+            """
         ]
     }
 

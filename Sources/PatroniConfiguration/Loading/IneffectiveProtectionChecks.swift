@@ -26,10 +26,11 @@ enum IneffectiveProtectionChecks {
                 return value.string?.isEmpty == true
             }
             if missing.isEmpty { return nil }
-            let names = missing.map { "\(path).\($0)" }.joined(separator: " and ")
-            return
-                "\(names) \(missing.count == 1 ? "has" : "have") no value: without both halves no client is asked for "
-                + "a password. Set username and password, or remove \(path)"
+            let names = missing.map { "\"\(path).\($0)\"" }.joined(separator: " and ")
+            return """
+                incomplete REST API credentials: \(names) \(missing.count == 1 ? "has" : "have") no value. HINT: \
+                Set both the username and the password, or remove "\(path)".
+                """
         }
     }
 
@@ -42,7 +43,10 @@ enum IneffectiveProtectionChecks {
             guard let meant = stranger.mostSimilarValidName, guards.contains(meant), section[meant] == nil else {
                 return nil
             }
-            return "\(stranger.path): there is no such setting; write restapi.\(meant), or it keeps no client out"
+            return """
+                unrecognized setting "\(stranger.path)": ignoring it could leave the REST API unprotected. HINT: \
+                Did you mean "restapi.\(meant)"?
+                """
         }
     }
 
@@ -54,8 +58,11 @@ enum IneffectiveProtectionChecks {
         guard mode != "none", let listen = reader.address("restapi.listen"),
             RestAPISettings(reader, listen: listen).hasNoAccessControl
         else { return nil }
-        return "restapi.verify_client is '\(mode)', but restapi.certfile is not set: over plain HTTP no client shows a "
-            + "certificate, and every client may change things. Set restapi.certfile, or remove restapi.verify_client"
+        return """
+            setting "restapi.verify_client" is "\(mode)", but "restapi.certfile" is not set: client certificates \
+            require HTTPS, so the REST API would be unprotected. HINT: Set "restapi.certfile", or remove \
+            "restapi.verify_client".
+            """
     }
 
     /// Reports a custom bootstrap method that has no command. A custom method indicates a restore, so the agent must
@@ -63,15 +70,19 @@ enum IneffectiveProtectionChecks {
     private static func bootstrapMethodWithoutCommand(in tree: JSONObject) -> String? {
         guard let method = SettingsReader(tree).nonEmptyText("bootstrap.method"), method != "initdb" else { return nil }
         if tree.value("bootstrap")?[method]?["command"]?.string?.isEmpty == false { return nil }
-        return
-            "bootstrap.method is '\(method)', but bootstrap.\(method).command is not set: a new cluster would be empty "
-            + "instead of restored. Add the section with its command, or remove bootstrap.method"
+        return """
+            setting "bootstrap.method" is "\(method)", but "bootstrap.\(method).command" is not set. HINT: Set the \
+            command, or remove "bootstrap.method" to create an empty cluster with initdb.
+            """
     }
 
     /// A required watchdog that cannot work is rejected, as in Patroni (HA-009, HA-300).
     private static func unusableWatchdog(in tree: JSONObject) -> String? {
         let watchdog = WatchdogSettings(SettingsReader(tree))
         guard watchdog.mode == .required, case .unknown(let driver) = watchdog.driver else { return nil }
-        return "watchdog.mode is 'required', but there is no watchdog.driver '\(driver)': remove watchdog.driver"
+        return """
+            unrecognized value "\(driver)" for setting "watchdog.driver", and "watchdog.mode" is "required". HINT: \
+            Remove "watchdog.driver".
+            """
     }
 }

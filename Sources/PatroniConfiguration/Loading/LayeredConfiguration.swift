@@ -73,10 +73,11 @@ package struct LayeredConfiguration: Sendable {
     package var unprotectedAPIWarning: String? {
         let api = local.restAPI
         if !api.hasNoAccessControl { return nil }
-        return
-            "the REST API asks for no login: any client that reaches \(api.listen) can change the configuration, and run"
-            + " commands as this user by archive_command. Set restapi.authentication, restapi.allowlist or"
-            + " restapi.verify_client"
+        return """
+            the REST API has no authentication: any client that can reach \(api.listen) can change the \
+            configuration, and can run commands as the agent's user through archive_command. HINT: Set \
+            "restapi.authentication", "restapi.allowlist" or "restapi.verify_client".
+            """
     }
 
     /// Applies a reloaded local configuration and returns whether it changed. If the new configuration is invalid,

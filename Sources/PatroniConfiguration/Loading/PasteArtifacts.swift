@@ -24,23 +24,30 @@ enum PasteArtifacts {
         case .object(let table):
             return table.pairs.flatMap { key, value -> [String] in
                 let place = path.isEmpty ? key : "\(path).\(key)"
-                return [warning(about: key, subject: "\(place): the name")].compactMap(\.self)
+                return [warning(about: key, subject: "the name of setting \"\(place)\"")].compactMap(\.self)
                     + warnings(in: value, at: place)
             }
         case .array(let items):
             return items.enumerated().flatMap { warnings(in: $0.element, at: "\(path).\($0.offset)") }
-        case .string(let text): return [warning(about: text, subject: "\(path): the value")].compactMap(\.self)
+        case .string(let text):
+            return [warning(about: text, subject: "the value of setting \"\(path)\"")].compactMap(\.self)
         case .null, .bool, .int, .double: return []
         }
     }
 
     private static func warning(about text: String, subject what: String) -> String? {
         if let found = firstInvisibleCharacter(in: text) {
-            return "\(what) has an invisible character (\(found.name)), as copied text often has: type it anew"
+            return """
+                \(what) contains an invisible character (\(found.name)), probably from copy and paste. HINT: \
+                Retype the text.
+                """
         }
         guard text.count > 1, let first = text.first, let last = text.last, typographicQuotes.contains(first),
             typographicQuotes.contains(last)
         else { return nil }
-        return "\(what) stands in typographic quotes, which count as a part of it: YAML knows only \" and '"
+        return """
+            \(what) is enclosed in typographic quotes, which YAML treats as part of the text. HINT: Use straight \
+            quotes (" or ').
+            """
     }
 }

@@ -37,7 +37,8 @@ package enum EditorJSONSchema {
             }
         }
         var document: JSONObject = [
-            "$schema": "http://json-schema.org/draft-07/schema#", "title": "Configuration of a member: patroni.yml",
+            "$schema": "http://json-schema.org/draft-07/schema#",
+            "title": "Local configuration file of a member (patroni.yml)",
         ]
         document.apply(patch: root.json(at: ""))
         // Allow keys that only define YAML anchors.
@@ -87,7 +88,7 @@ package enum EditorJSONSchema {
     private static func jsonSchema(for setting: Setting) -> JSONObject {
         var property = self.property(setting.valueType, isText: setting.allowedIn != .local)
         property["description"] = .string(
-            setting.help + (setting.environmentVariables.first.map { " Variable: PATRONI_\($0)." } ?? ""))
+            setting.help + (setting.environmentVariables.first.map { " Environment variable: PATRONI_\($0)." } ?? ""))
         property["default"] = setting.defaultValue
         return property
     }

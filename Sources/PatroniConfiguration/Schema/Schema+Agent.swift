@@ -6,155 +6,235 @@ extension Schema {
     static let logLevels = ["DEBUG", "INFO", "WARN", "WARNING", "ERROR", "FATAL", "CRITICAL"]
 
     static let agentSettings: [Setting] = [
-        Setting("scope", .text, required: true, .agentRestart, env: "SCOPE", help: "The cluster's name."),
+        Setting("scope", .text, required: true, .agentRestart, env: "SCOPE", help: "Name of the cluster."),
         Setting(
             "name", .text, required: true, .agentRestart, env: "NAME",
-            help: "This member's name, unique in the cluster."),
+            help: "Name of this member. It must be unique in the cluster."),
         Setting(
             "namespace", .text, default: "service", .agentRestart, env: "NAMESPACE",
-            help: "The first part of the path in the store."),
+            help: "Path prefix under which the cluster's keys are stored in the DCS."),
         Setting(
             "thread_pool_size", .anything, .agentRestart, env: "THREAD_POOL_SIZE",
-            help: "Accepted for compatibility: there is no such pool here."),
+            help: "Has no effect. Accepted for compatibility with Patroni."),
         Setting(
             "thread_stack_size", .anything, .agentRestart, env: "THREAD_STACK_SIZE",
-            help: "Accepted for compatibility: there is no such pool here."),
+            help: "Has no effect. Accepted for compatibility with Patroni."),
         Setting(
             "citus.group", .integer(0...Int64(Int32.max)), .agentRestart, env: "CITUS_GROUP",
-            help: "Which part of a Citus cluster this member belongs to: 0 is the coordinator, all others are workers."),
+            help: "Citus group of this member: 0 for the coordinator, 1 or higher for a worker group."),
         Setting(
-            "citus.database", .text, .agentRestart, env: "CITUS_DATABASE", help: "The database that Citus is in."),
+            "citus.database", .text, .agentRestart, env: "CITUS_DATABASE",
+            help: "Database that contains the Citus extension."),
         Setting(
             "tags", .mapping,
-            help:
-                "What sets this member apart: nofailover, failover_priority, nosync, sync_priority, noloadbalance, clonefrom, replicatefrom, nostream."
+            help: """
+                Tags of this member: nofailover, failover_priority, nosync, sync_priority, noloadbalance, \
+                clonefrom, replicatefrom, nostream, and any custom tags.
+                """
         ),
 
         Setting(
             "log.type", .choice(["plain", "json"]), default: "plain", env: "LOG_TYPE",
-            help: "Whether lines are text or JSON objects."),
+            help: "Log output format: plain text, or one JSON object per line."),
         Setting(
-            "log.level", .choice(logLevels), default: "INFO", env: "LOG_LEVEL", "LOGLEVEL", help: "What is logged."),
+            "log.level", .choice(logLevels), default: "INFO", env: "LOG_LEVEL", "LOGLEVEL",
+            help: "Minimum severity of the messages that are logged."),
         Setting(
             "log.traceback_level", .text, default: "ERROR", env: "LOG_TRACEBACK_LEVEL",
-            help: "Accepted for compatibility: there are no tracebacks here."),
+            help: "Has no effect. Accepted for compatibility with Patroni."),
         Setting(
             "log.format", .textOrList, default: "%(asctime)s %(levelname)s: %(message)s", env: "LOG_FORMAT",
             "LOGFORMAT",
-            help: "A line, in Python's % format; for json a list of fields too, each a name or `name: other name`."),
+            help: """
+                Format of a log line, as a Python logging format string. If log.type is json, it can also be a \
+                list of fields, each written as `name` or `name: new_name`.
+                """
+        ),
         Setting(
             "log.dateformat", .text, env: "LOG_DATEFORMAT", "LOG_DATEFMT",
-            help: "The time in a line, in strftime's format."),
+            help: "Format of log timestamps, as a strftime format string."),
         Setting(
             "log.static_fields", .mapping, env: "LOG_STATIC_FIELDS",
-            help: "Fields added to every line of the json type."),
+            help: "Constant fields that are added to every log line if log.type is json."),
         Setting(
             "log.max_queue_size", .integer(.min ... .max), default: 1000, env: "LOG_MAX_QUEUE_SIZE",
-            help: "How many lines may wait to be written; 0 or less: no limit."),
+            help: "Maximum number of log messages that are queued for writing. 0 or less means no limit."),
         Setting(
-            "log.dir", .text, env: "LOG_DIR", help: "Folder of patroni.log; without it lines go to standard error."),
-        Setting("log.mode", .integer(0...511), env: "LOG_MODE", help: "Permissions of the log file."),
+            "log.dir", .text, env: "LOG_DIR",
+            help: "Directory for patroni.log. If not set, the agent logs to standard error."),
+        Setting(
+            "log.mode", .integer(0...511), env: "LOG_MODE",
+            help: "File permissions of the log file, for example 0644."),
         Setting(
             "log.file_size", .integer(.min ... .max, unit: "B"), default: 25_000_000, env: "LOG_FILE_SIZE",
-            help: "How large patroni.log gets before the next one begins; 0 or less: no rotation."),
+            help: "Size in bytes at which patroni.log is rotated. 0 or less disables rotation."),
         Setting(
             "log.file_num", .integer(.min ... .max), default: 4, env: "LOG_FILE_NUM",
-            help: "How many old log files are kept; less than 0: no rotation."),
-        Setting("log.loggers", .mapping, env: "LOG_LOGGERS", help: "Levels of single loggers."),
+            help: "Number of rotated log files to keep. A negative value disables rotation."),
+        Setting(
+            "log.loggers", .mapping, env: "LOG_LOGGERS",
+            help: "Log levels of individual loggers, by logger name. They override log.level."),
         Setting(
             "log.deduplicate_heartbeat_logs", .boolean, default: false, env: "LOG_DEDUPLICATE_HEARTBEAT_LOGS",
-            help: "Leave out a heartbeat line that says the same as the last one."),
+            help: "Suppresses an HA loop heartbeat message if it is identical to the previous one."),
 
         Setting(
             "fencer.mode", .choice(["automatic", "required", "off"]), default: "automatic", .agentRestart,
             env: "FENCER_MODE",
-            help:
-                "A small process ends PostgreSQL with the lease when this program can't; required: without it this member does not lead."
+            help: """
+                Controls the fencer, a process that kills the local primary before the leader lock expires if the \
+                agent hangs or crashes. With required, the member cannot become leader without a working fencer.
+                """
         ),
         Setting(
             "watchdog.mode", .text, default: "automatic", env: "WATCHDOG_MODE",
-            help:
-                "off, automatic or required: a device resets the machine when a primary's lease is about to end and PostgreSQL still runs; required: without it this member does not lead."
+            help: """
+                Controls the watchdog, which resets the node if the leader lock is about to expire while the \
+                primary is still running: off, automatic or required. With required, the member cannot become \
+                leader without a working watchdog.
+                """
         ),
         Setting(
             "watchdog.device", .text, default: "/dev/watchdog", env: "WATCHDOG_DEVICE",
-            help: "The device; this user must be allowed to write to it."),
+            help: "Path of the watchdog device. It must be writable by the user that runs the agent."),
         Setting(
             "watchdog.safety_margin", .integer(-1...Int64.max, unit: "s"), default: 5,
             env: "WATCHDOG_SAFETY_MARGIN",
-            help: "The device's timeout is ttl less so many seconds; -1: half of ttl."),
+            help:
+                "Number of seconds subtracted from ttl to get the watchdog timeout. -1 sets the timeout to half of ttl."
+        ),
         Setting(
             "watchdog.driver", .text, default: "default", env: "WATCHDOG_DRIVER",
-            help: "How the device is spoken to; testing: a named pipe that a test listens at."),
+            help: "Watchdog driver: default for a Linux watchdog device, or testing for a named pipe in tests."),
         Setting(
             "notifications.url", .text, env: "NOTIFICATIONS_URL",
-            help:
-                "Gets a POST with JSON when another member leads, when no member could replace the leader, when a member can't follow, and when writes don't get through."
+            help: """
+                Webhook URL that receives a JSON POST request for events such as a leader change, loss of \
+                redundancy, a replica that cannot replicate, blocked writes or lost transactions.
+                """
         ),
         Setting(
             "notifications.command", .text, env: "NOTIFICATIONS_COMMAND",
-            help: "A program that is told the same: event, member, cluster, sentence."),
+            help: """
+                Command to run for each notification. It receives four arguments: the event, the member name, the \
+                cluster name and the message.
+                """
+        ),
         Setting(
             "flight_record.enabled", .boolean, default: true, .agentRestart, env: "FLIGHT_RECORD_ENABLED",
-            help: "Write down every decision that changed something, for patroni replay and patronictl why."),
+            help: """
+                Enables the flight record, a file of the agent's decisions that "patroni replay" and "patronictl \
+                why" use.
+                """
+        ),
         Setting(
             "flight_record.path", .text, .agentRestart, env: "FLIGHT_RECORD_PATH",
-            help: "The file; default: patroni.flight.jsonl in log.dir, else data_dir with .flight.jsonl behind it."),
+            help: """
+                Path of the flight record. Defaults to patroni.flight.jsonl in log.dir or, if log.dir is not set, \
+                to the path of the data directory with the suffix .flight.jsonl.
+                """
+        ),
         Setting(
             "flight_record.size", .integer(65_536...Int64.max, unit: "B"), default: 10_000_000, .agentRestart,
             env: "FLIGHT_RECORD_SIZE",
-            help: "How large the file gets before it becomes the one older file that is kept."
+            help: "Size in bytes at which the flight record is rotated. One rotated file is kept."
         ),
     ]
 
     static let restAPISettings: [Setting] = [
         Setting(
             "restapi.listen", .address(defaultPort: nil), required: true, env: "RESTAPI_LISTEN",
-            help: "Where the REST API listens; an empty host or * means every address."),
+            help: "Address and port on which the REST API listens. An empty host or * means all addresses."),
         Setting(
             "restapi.connect_address", .address(defaultPort: nil), env: "RESTAPI_CONNECT_ADDRESS",
-            help: "Where others reach the REST API; default: what listen says."),
-        Setting("restapi.authentication.username", .text, env: "RESTAPI_USERNAME", help: "Who may change things."),
-        Setting("restapi.authentication.password", .text, env: "RESTAPI_PASSWORD", help: "That user's password."),
+            help:
+                "Address and port at which other members and patronictl reach the REST API. Defaults to restapi.listen."
+        ),
         Setting(
-            "restapi.certfile", .text, env: "RESTAPI_CERTFILE", help: "Certificate (PEM); makes the API speak TLS."),
-        Setting("restapi.keyfile", .text, env: "RESTAPI_KEYFILE", help: "The certificate's key (PEM)."),
-        Setting("restapi.keyfile_password", .text, env: "RESTAPI_KEYFILE_PASSWORD", help: "The key's password."),
-        Setting("restapi.cafile", .text, env: "RESTAPI_CAFILE", help: "Who may sign clients' certificates (PEM)."),
-        Setting("restapi.ciphers", .text, env: "RESTAPI_CIPHERS", help: "Allowed ciphers, as OpenSSL writes them."),
+            "restapi.authentication.username", .text, env: "RESTAPI_USERNAME",
+            help: "Basic authentication username for REST API requests that make changes."),
+        Setting(
+            "restapi.authentication.password", .text, env: "RESTAPI_PASSWORD",
+            help: "Basic authentication password for REST API requests that make changes."),
+        Setting(
+            "restapi.certfile", .text, env: "RESTAPI_CERTFILE",
+            help: "Server certificate file (PEM). Setting it enables HTTPS for the REST API."),
+        Setting("restapi.keyfile", .text, env: "RESTAPI_KEYFILE", help: "Private key file (PEM) for restapi.certfile."),
+        Setting(
+            "restapi.keyfile_password", .text, env: "RESTAPI_KEYFILE_PASSWORD",
+            help: "Password that decrypts restapi.keyfile."),
+        Setting(
+            "restapi.cafile", .text, env: "RESTAPI_CAFILE",
+            help: "CA certificate file (PEM) used to verify client certificates."),
+        Setting(
+            "restapi.ciphers", .text, env: "RESTAPI_CIPHERS",
+            help: "Allowed TLS cipher suites, as an OpenSSL cipher list."),
         Setting(
             "restapi.verify_client", .choice(["none", "optional", "required"]), default: "none",
-            env: "RESTAPI_VERIFY_CLIENT", help: "Whether clients need a certificate."),
+            env: "RESTAPI_VERIFY_CLIENT",
+            help: """
+                Which requests need a client certificate: none, only those that make changes (optional), or all \
+                (required).
+                """
+        ),
         Setting(
             "restapi.allowlist", .list, env: "RESTAPI_ALLOWLIST",
-            help: "Hosts, addresses and networks that may change things; empty: all."),
+            help: """
+                Host names, IP addresses and networks that are allowed to make changes through the REST API. An \
+                empty list allows all clients.
+                """
+        ),
         Setting(
             "restapi.allowlist_include_members", .boolean, default: false, env: "RESTAPI_ALLOWLIST_INCLUDE_MEMBERS",
-            help: "Members of the cluster are on the allowlist."),
+            help: "Adds the addresses of all cluster members to restapi.allowlist."),
         Setting(
-            "restapi.http_extra_headers", .mapping, env: "RESTAPI_HTTP_EXTRA_HEADERS", help: "Headers of every answer."),
+            "restapi.http_extra_headers", .mapping, env: "RESTAPI_HTTP_EXTRA_HEADERS",
+            help: "HTTP headers that are added to every response."),
         Setting(
             "restapi.https_extra_headers", .mapping, env: "RESTAPI_HTTPS_EXTRA_HEADERS",
-            help: "Headers of every answer over TLS; they win over http_extra_headers."),
+            help: "HTTP headers that are added to every HTTPS response. They override restapi.http_extra_headers."),
         Setting(
             "restapi.request_queue_size", .integer(0...Int64.max), .agentRestart, env: "RESTAPI_REQUEST_QUEUE_SIZE",
-            help: "How many connections may wait to be accepted; default: as many as the system allows."),
+            help: """
+                Maximum number of connections waiting to be accepted (the listen backlog). Defaults to the system \
+                limit.
+                """
+        ),
         Setting(
             "restapi.thread_pool_size", .anything, .agentRestart,
-            help: "Accepted for compatibility: there is no such pool here."),
+            help: "Has no effect. Accepted for compatibility with Patroni."),
         Setting(
             "restapi.server_tokens", .choice(["Minimal", "ProductOnly", "Original"]), default: "original",
-            env: "RESTAPI_SERVER_TOKENS", help: "How much the Server header tells."),
+            env: "RESTAPI_SERVER_TOKENS",
+            help: """
+                Level of detail in the Server response header. ProductOnly sends "Patroni", and Minimal adds the \
+                version.
+                """
+        ),
     ]
 
     static let patronictlSettings: [Setting] = [
-        Setting("ctl.authentication.username", .text, env: "CTL_USERNAME", help: "Default: the REST API's user."),
-        Setting("ctl.authentication.password", .text, env: "CTL_PASSWORD", help: "Default: the REST API's password."),
         Setting(
-            "ctl.insecure", .boolean, default: false, env: "CTL_INSECURE", help: "Don't check servers' certificates."),
-        Setting("ctl.cacert", .text, env: "CTL_CACERT", help: "Who may sign servers' certificates (PEM)."),
-        Setting("ctl.certfile", .text, env: "CTL_CERTFILE", help: "Our certificate as a client (PEM)."),
-        Setting("ctl.keyfile", .text, env: "CTL_KEYFILE", help: "Its key (PEM)."),
-        Setting("ctl.keyfile_password", .text, env: "CTL_KEYFILE_PASSWORD", help: "The key's password."),
+            "ctl.authentication.username", .text, env: "CTL_USERNAME",
+            help: "Username for requests to the REST API. Defaults to restapi.authentication.username."),
+        Setting(
+            "ctl.authentication.password", .text, env: "CTL_PASSWORD",
+            help: "Password for requests to the REST API. Defaults to restapi.authentication.password."),
+        Setting(
+            "ctl.insecure", .boolean, default: false, env: "CTL_INSECURE",
+            help: """
+                Makes patronictl skip verification of REST API server certificates. If ctl.certfile is set, only \
+                the host name check is skipped.
+                """
+        ),
+        Setting(
+            "ctl.cacert", .text, env: "CTL_CACERT",
+            help: "CA certificate file (PEM) used to verify REST API server certificates. Defaults to restapi.cafile."),
+        Setting(
+            "ctl.certfile", .text, env: "CTL_CERTFILE",
+            help: "Client certificate file (PEM) for requests to the REST API."),
+        Setting("ctl.keyfile", .text, env: "CTL_KEYFILE", help: "Private key file (PEM) for ctl.certfile."),
+        Setting(
+            "ctl.keyfile_password", .text, env: "CTL_KEYFILE_PASSWORD", help: "Password that decrypts ctl.keyfile."),
     ]
 }

@@ -7,52 +7,74 @@ extension Schema {
         [
             Setting(
                 "embedded.path", .text, .agentRestart, env: "EMBEDDED_PATH",
-                help: "The store's file, shared by the members on this machine."),
+                help: "Path of the embedded DCS file. All members must run on this host and use the same file."),
             Setting(
-                "consul.host", .address(defaultPort: 8500), .agentRestart, env: "CONSUL_HOST", help: "Consul's agent."),
+                "consul.host", .address(defaultPort: 8500), .agentRestart, env: "CONSUL_HOST",
+                help: "Address of the Consul agent."),
             Setting(
-                "consul.port", .integer(1...65535), default: 8500, .agentRestart, env: "CONSUL_PORT", help: "Its port."),
-            Setting("consul.url", .text, .agentRestart, env: "CONSUL_URL", help: "Consul's agent as a URL."),
+                "consul.port", .integer(1...65535), default: 8500, .agentRestart, env: "CONSUL_PORT",
+                help: "Port of the Consul agent."),
+            Setting(
+                "consul.url", .text, .agentRestart, env: "CONSUL_URL",
+                help: "URL of the Consul agent, as an alternative to consul.host."),
             Setting(
                 "consul.scheme", .choice(["http", "https"]), default: "http", .agentRestart, env: "CONSUL_SCHEME",
-                help: "http or https."),
-            Setting("consul.token", .text, env: "CONSUL_TOKEN", help: "What Consul's ACLs know us by."),
+                help: "Protocol for connections to Consul."),
+            Setting("consul.token", .text, env: "CONSUL_TOKEN", help: "Consul ACL token."),
             Setting(
                 "consul.verify", .boolean, default: true, env: "CONSUL_VERIFY",
-                help: "Whether its certificate is verified; with cacert it always is."),
-            Setting("consul.cacert", .text, env: "CONSUL_CACERT", help: "Who may sign its certificate (PEM)."),
-            Setting("consul.cert", .text, env: "CONSUL_CERT", help: "Our certificate as a client (PEM)."),
-            Setting("consul.key", .text, env: "CONSUL_KEY", help: "Its key (PEM)."),
-            Setting("consul.dc", .text, env: "CONSUL_DC", help: "The data centre; none: the agent's."),
+                help: """
+                    Verifies the Consul server certificate. If consul.cacert is set, the certificate is always \
+                    verified.
+                    """
+            ),
+            Setting(
+                "consul.cacert", .text, env: "CONSUL_CACERT",
+                help: "CA certificate file (PEM) used to verify the Consul server certificate."),
+            Setting("consul.cert", .text, env: "CONSUL_CERT", help: "Client certificate file (PEM) for Consul."),
+            Setting("consul.key", .text, env: "CONSUL_KEY", help: "Private key file (PEM) for consul.cert."),
+            Setting(
+                "consul.dc", .text, env: "CONSUL_DC",
+                help: "Consul datacenter. Defaults to the datacenter of the Consul agent."),
             Setting(
                 "consul.consistency", .choice(["default", "consistent", "stale"]), default: "default",
                 env: "CONSUL_CONSISTENCY",
-                help: "How ordinary reads are answered; what decides the leadership is always read consistently."),
+                help: """
+                    Consul consistency mode for ordinary reads. Reads that determine the leader always use \
+                    consistent mode.
+                    """
+            ),
             Setting(
                 "consul.checks", .list, .agentRestart, env: "CONSUL_CHECKS",
-                help: "Consul's health checks that end a member's session, and a leader's lock with it."),
+                help: """
+                    Consul health checks for the member's session. If one fails, Consul invalidates the session, \
+                    which releases the leader lock if the member holds it.
+                    """
+            ),
             Setting(
                 "consul.register_service", .boolean, default: false, env: "CONSUL_REGISTER_SERVICE",
-                help: "Whether members are services of Consul's, by the cluster's name."),
-            Setting("consul.service_tags", .list, env: "CONSUL_SERVICE_TAGS", help: "Their tags, besides the role."),
+                help: "Registers the member as a Consul service that is named after the cluster."),
+            Setting(
+                "consul.service_tags", .list, env: "CONSUL_SERVICE_TAGS",
+                help: "Tags of the Consul service, in addition to the member's role."),
             Setting(
                 "consul.service_check_interval", .text, default: "5s", env: "CONSUL_SERVICE_CHECK_INTERVAL",
-                help: "How often Consul asks the REST API."),
+                help: "Interval between Consul's health checks of the REST API, with a unit, for example 5s."),
             Setting(
                 "consul.service_check_tls_server_name", .text, env: "CONSUL_SERVICE_CHECK_TLS_SERVER_NAME",
-                help: "The name in the REST API's certificate."),
+                help: "TLS server name that Consul's health check expects in the REST API certificate."),
         ] + etcdSettings(section: "etcd", variablePrefix: "ETCD")
         + etcdSettings(section: "etcd3", variablePrefix: "ETCD3") + [
             Setting(
                 "zookeeper.hosts", .list, .agentRestart, env: "ZOOKEEPER_HOSTS",
-                help: "ZooKeeper's servers; behind the last one the path below which everything is."),
-            Setting("exhibitor.hosts", .list, .agentRestart, env: "EXHIBITOR_HOSTS", help: "Where Exhibitor runs."),
+                help: "ZooKeeper servers, each as host:port. The last entry can end with a chroot path."),
+            Setting("exhibitor.hosts", .list, .agentRestart, env: "EXHIBITOR_HOSTS", help: "Hosts that run Exhibitor."),
             Setting(
                 "exhibitor.port", .integer(1...65535), .agentRestart, env: "EXHIBITOR_PORT",
-                help: "The port of its REST API."),
+                help: "Port of the Exhibitor REST API."),
             Setting(
                 "exhibitor.poll_interval", .integer(1...Int64.max, unit: "s"), default: 300, .agentRestart,
-                help: "How often it is asked for ZooKeeper's servers."),
+                help: "Interval in seconds at which the list of ZooKeeper servers is fetched from Exhibitor."),
         ] + zooKeeperSettings(section: "zookeeper", variablePrefix: "ZOOKEEPER")
         + zooKeeperSettings(section: "exhibitor", variablePrefix: "EXHIBITOR")
 
@@ -61,26 +83,32 @@ extension Schema {
         [
             Setting(
                 "\(section).use_ssl", .boolean, default: false, .agentRestart, env: "\(variables)_USE_SSL",
-                help: "Whether ZooKeeper is spoken to through TLS."),
+                help: "Enables TLS for connections to ZooKeeper."),
             Setting(
                 "\(section).verify", .boolean, default: true, .agentRestart, env: "\(variables)_VERIFY",
-                help: "Whether it matters who signed the servers' certificates."),
+                help: "Verifies that the ZooKeeper server certificates are signed by a trusted CA."),
             Setting(
-                "\(section).cacert", .text, .agentRestart, env: "\(variables)_CACERT", help: "Who may sign them (PEM)."),
+                "\(section).cacert", .text, .agentRestart, env: "\(variables)_CACERT",
+                help: "CA certificate file (PEM) used to verify the ZooKeeper server certificates."),
             Setting(
                 "\(section).cert", .text, .agentRestart, env: "\(variables)_CERT",
-                help: "Our certificate as a client (PEM)."),
-            Setting("\(section).key", .text, .agentRestart, env: "\(variables)_KEY", help: "Its key (PEM)."),
+                help: "Client certificate file (PEM) for ZooKeeper."),
+            Setting(
+                "\(section).key", .text, .agentRestart, env: "\(variables)_KEY",
+                help: "Private key file (PEM) for \(section).cert."),
             Setting(
                 "\(section).key_password", .text, .agentRestart, env: "\(variables)_KEY_PASSWORD",
-                help: "The password of that key."),
+                help: "Password that decrypts \(section).key."),
             Setting(
                 "\(section).set_acls", .mapping, .agentRestart, env: "\(variables)_SET_ACLS",
-                help: "Certificate's owner: list of CREATE, READ, WRITE, DELETE, ADMIN, ALL; none: everyone may do all."
+                help: """
+                    ACLs for new znodes. Maps each certificate subject to a list of permissions: CREATE, READ, \
+                    WRITE, DELETE, ADMIN or ALL. If not set, access is unrestricted.
+                    """
             ),
             Setting(
                 "\(section).auth_data", .mapping, .agentRestart, env: "\(variables)_AUTH_DATA",
-                help: "How we log in: a scheme, and its secret (digest: user:password)."),
+                help: "ZooKeeper credentials by authentication scheme, for example `digest: user:password`."),
         ]
     }
 
@@ -89,35 +117,50 @@ extension Schema {
         [
             Setting(
                 "\(section).host", .address(defaultPort: 2379), .agentRestart, env: "\(variables)_HOST",
-                help: "One etcd server."),
+                help: "Address of a single etcd server."),
             Setting(
                 "\(section).port", .integer(1...65535), default: 2379, .agentRestart, env: "\(variables)_PORT",
-                help: "Its port."),
-            Setting("\(section).hosts", .list, .agentRestart, env: "\(variables)_HOSTS", help: "Several etcd servers."),
-            Setting("\(section).url", .text, .agentRestart, env: "\(variables)_URL", help: "One etcd server as a URL."),
+                help: "Port for etcd addresses that do not specify one."),
+            Setting(
+                "\(section).hosts", .list, .agentRestart, env: "\(variables)_HOSTS",
+                help: "Addresses of the etcd servers, each as host:port."),
+            Setting(
+                "\(section).url", .text, .agentRestart, env: "\(variables)_URL", help: "URL of a single etcd server."),
             Setting(
                 "\(section).proxy", .text, .agentRestart, env: "\(variables)_PROXY",
-                help: "A proxy before etcd, as a URL."),
+                help: "URL of a proxy through which to connect to etcd."),
             Setting(
                 "\(section).use_proxies", .boolean, default: false, .agentRestart, env: "\(variables)_USE_PROXIES",
-                help: "Keep to the servers given; don't ask etcd for its members."),
+                help: "Connects only to the configured addresses, and disables discovery of the other etcd members."),
             Setting(
                 "\(section).srv", .text, .agentRestart, env: "\(variables)_SRV",
-                help: "Domain whose SRV records name the servers; they count before host, hosts and url."),
+                help: """
+                    Domain whose DNS SRV records list the etcd servers. The records take precedence over host, \
+                    hosts and url.
+                    """
+            ),
             Setting(
                 "\(section).srv_suffix", .text, .agentRestart, env: "\(variables)_SRV_SUFFIX",
-                help: "Tells clusters of one domain apart: the records are _etcd-client-SUFFIX._tcp."),
+                help: """
+                    Suffix that distinguishes several etcd clusters in one domain. The SRV records are named \
+                    `_etcd-client-SUFFIX._tcp`.
+                    """
+            ),
             Setting(
                 "\(section).protocol", .choice(["http", "https"]), default: "http", .agentRestart,
                 env: "\(variables)_PROTOCOL",
-                help: "http or https."),
-            Setting("\(section).username", .text, env: "\(variables)_USERNAME", help: "etcd's user."),
-            Setting("\(section).password", .text, env: "\(variables)_PASSWORD", help: "That user's password."),
+                help: "Protocol for connections to etcd."),
+            Setting(
+                "\(section).username", .text, env: "\(variables)_USERNAME", help: "Username for etcd authentication."),
+            Setting(
+                "\(section).password", .text, env: "\(variables)_PASSWORD", help: "Password for etcd authentication."),
             Setting(
                 "\(section).cacert", .text, env: "\(variables)_CACERT",
-                help: "Who may sign the servers' certificates (PEM)."),
-            Setting("\(section).cert", .text, env: "\(variables)_CERT", help: "Our certificate as a client (PEM)."),
-            Setting("\(section).key", .text, env: "\(variables)_KEY", help: "Its key (PEM)."),
+                help: "CA certificate file (PEM) used to verify the etcd server certificates."),
+            Setting(
+                "\(section).cert", .text, env: "\(variables)_CERT", help: "Client certificate file (PEM) for etcd."),
+            Setting(
+                "\(section).key", .text, env: "\(variables)_KEY", help: "Private key file (PEM) for \(section).cert."),
         ]
     }
 
@@ -138,65 +181,125 @@ extension Schema {
     private static let nonNegativeSecondsRange = Int64(0)...Int64.max
 
     static let dynamicClusterSettings: [Setting] = [
-        dynamicSecondsSetting("ttl", 20...Int64.max, 30, "How long the leader key lives without renewal."),
-        dynamicSecondsSetting("loop_wait", 1...Int64.max, 10, "The longest pause between two turns."),
         dynamicSecondsSetting(
-            "retry_timeout", 3...Int64.max, 10, "How long the store or PostgreSQL may take to answer."),
+            "ttl", 20...Int64.max, 30, "Time in seconds after which the leader lock expires unless it is renewed."),
+        dynamicSecondsSetting("loop_wait", 1...Int64.max, 10, "Maximum time in seconds between two HA loop cycles."),
+        dynamicSecondsSetting(
+            "retry_timeout", 3...Int64.max, 10,
+            "Timeout in seconds for DCS and PostgreSQL operations, including retries."),
         dynamicSetting(
             "maximum_lag_on_failover", .integer(0...Int64.max, unit: "B"), 1_048_576,
-            "A member further behind does not take over, in bytes."),
+            "Maximum replication lag in bytes at which a replica is eligible for automatic failover."),
         dynamicSetting(
             "maximum_lag_on_syncnode", .integer(-1...Int64.max, unit: "B"), -1,
-            "A standby further behind is not synchronous."),
-        dynamicSetting("max_timelines_history", .integer(0...Int64.max), 0, "Rows of history kept; 0: all."),
+            """
+            Maximum lag in bytes of a synchronous standby, measured against the most advanced candidate or, if \
+            there is only one, against the primary. 0 or -1 means no limit.
+            """
+        ),
+        dynamicSetting(
+            "max_timelines_history", .integer(0...Int64.max), 0,
+            "Maximum number of timeline history entries kept in the DCS. 0 keeps all entries."),
         dynamicSetting(
             "check_timeline", .boolean, false,
-            "A member on an older or unknown timeline is no candidate for a switchover either; on its own one on an older timeline never takes over."
+            """
+            Excludes members on an older or unknown timeline from both failover and switchover. Even if this is \
+            off, a member on an older timeline is never promoted automatically.
+            """
         ),
         dynamicSecondsSetting(
-            "primary_start_timeout", nonNegativeSecondsRange, 300, "How long a primary may take to start."),
+            "primary_start_timeout", nonNegativeSecondsRange, 300,
+            """
+            Time in seconds that a primary is given to start or recover before a failover. 0 fails over \
+            immediately after a crash, if possible.
+            """
+        ),
         dynamicSecondsSetting(
-            "primary_stop_timeout", nonNegativeSecondsRange, 0, "How long a stop may take in synchronous mode."),
+            "primary_stop_timeout", nonNegativeSecondsRange, 0,
+            """
+            Time in seconds that the primary is given to stop before it is killed. Applies only in synchronous \
+            mode. 0 disables this timeout.
+            """
+        ),
         dynamicSetting(
             "synchronous_mode", .choice(["off", "on", "quorum", "false", "true", "no", "yes", "0", "1"]), false,
-            "Whether commits wait for standbys: off, on or quorum."),
-        dynamicSetting("synchronous_mode_strict", .boolean, false, "Commits wait even when no standby is there."),
-        dynamicSetting("synchronous_node_count", .integer(0...Int64.max), 1, "How many standbys a commit waits for."),
+            "Synchronous replication mode: off, on, or quorum for quorum commit."),
+        dynamicSetting(
+            "synchronous_mode_strict", .boolean, false,
+            """
+            Blocks commits if no synchronous standby is available, instead of falling back to asynchronous \
+            replication.
+            """
+        ),
+        dynamicSetting(
+            "synchronous_node_count", .integer(0...Int64.max), 1,
+            "Number of synchronous standbys that must confirm each commit."),
         dynamicSetting(
             "sealed_failover", .choice(["off", "on", "always", "false", "true", "no", "yes", "0", "1"]), true,
-            "Standbys take over from a silent primary within seconds, whatever the ttl is. on: where commits wait for them; always: also where they don't."
+            """
+            Enables sealed failover (fast failover, which does not wait for the leader lock to expire). With on, \
+            it is used only with synchronous replication. With always, it is also used with asynchronous \
+            replication.
+            """
         ),
         dynamicSetting(
             "sealed_failover_silence", .integer(2...Int64(Int32.max), unit: "s"), nil,
-            "How long the primary has to be silent for that; default: 2 where commits wait for standbys, 5 where they don't."
+            """
+            Time in seconds for which the primary must be unreachable before a sealed failover starts. Defaults to \
+            2 with synchronous replication and 5 with asynchronous replication.
+            """
         ),
         dynamicSetting(
-            "failsafe_mode", .boolean, false, "The primary stays when the store is gone but all members agree."),
+            "failsafe_mode", .boolean, false,
+            "Keeps the primary running during a DCS outage, as long as it can reach all other members."),
         dynamicSecondsSetting(
             "primary_race_backoff", nonNegativeSecondsRange, 0,
-            "How long a standby that still receives WAL waits before it races for the leader key."),
-        dynamicSetting("pause", .boolean, false, "Maintenance mode."),
-        dynamicSetting("standby_cluster", .mapping, nil, "Where a standby cluster replicates from."),
+            """
+            Time in seconds for which a replica delays the leader election if it is still receiving WAL from the \
+            former primary. 0 disables the delay.
+            """
+        ),
+        dynamicSetting("pause", .boolean, false, "Enables maintenance mode, which disables automatic failover."),
         dynamicSetting(
-            "standby_cluster.host", .text, nil, "The remote primary, or several hosts with commas between them."),
-        dynamicSetting("standby_cluster.port", .anything, nil, "Its port; as many as hosts, or one for all."),
+            "standby_cluster", .mapping, nil,
+            "Makes this cluster a standby cluster, and specifies the source from which it replicates."),
         dynamicSetting(
-            "standby_cluster.primary_slot_name", .text, nil, "The slot on the remote primary; none: no slot."),
+            "standby_cluster.host", .text, nil, "Host of the remote primary, or a comma-separated list of hosts."),
         dynamicSetting(
-            "standby_cluster.create_replica_methods", .list, nil, "How members are filled; default: basebackup."),
-        dynamicSetting("standby_cluster.restore_command", .text, nil, "Fetches segments of the remote's archive."),
-        dynamicSetting("standby_cluster.archive_cleanup_command", .text, nil, "Tidies up what was fetched."),
+            "standby_cluster.port", .anything, nil,
+            "Port of the remote primary: either one port for all hosts, or one for each host."),
+        dynamicSetting(
+            "standby_cluster.primary_slot_name", .text, nil,
+            "Replication slot to use on the remote primary. If not set, no slot is used."),
+        dynamicSetting(
+            "standby_cluster.create_replica_methods", .list, nil,
+            "Methods for cloning the remote primary, tried in order. Defaults to basebackup."),
+        dynamicSetting(
+            "standby_cluster.restore_command", .text, nil,
+            "Command that fetches WAL segments from the archive of the remote primary."),
+        dynamicSetting(
+            "standby_cluster.archive_cleanup_command", .text, nil,
+            "Command that removes WAL segments from the archive when they are no longer needed."),
         dynamicSetting(
             "standby_cluster.recovery_min_apply_delay", .anything, nil,
-            "How long the standby leader waits before it replays."),
-        dynamicSetting("slots", .mapping, nil, "Permanent replication slots."),
-        dynamicSetting("ignore_slots", .anything, nil, "Slots that are left alone."),
+            "Delay before the standby leader replays WAL, in milliseconds unless a unit is given."),
+        dynamicSetting(
+            "slots", .mapping, nil, "Permanent replication slots, which are preserved across failovers and switchovers."
+        ),
+        dynamicSetting(
+            "ignore_slots", .anything, nil,
+            "Replication slots that other programs manage. The agent does not drop them."),
         dynamicSecondsSetting(
-            "member_slots_ttl", nonNegativeSecondsRange, 1800, "How long slots of absent members are kept."),
+            "member_slots_ttl", nonNegativeSecondsRange, 1800,
+            "Time in seconds for which the replication slot of an absent member is kept."),
     ]
 
     static let dynamicPostgresSettings: [Setting] =
-        [dynamicSetting("postgresql.use_slots", .boolean, true, "Members stream through replication slots.")]
+        [
+            dynamicSetting(
+                "postgresql.use_slots", .boolean, true,
+                "Uses replication slots for streaming replication between members.")
+        ]
         + postgresSettings.filter { $0.allowedIn == .localOrDynamic }
 
     /// The legacy names of dynamic settings (CFG-211, CFG-212). The current name takes precedence.

@@ -13,37 +13,74 @@ extension Schema {
 
     static let kubernetesSettings: [Setting] = [
         kubernetesSetting(
-            "labels", .mapping, help: "Labels of this cluster's pods and objects; with scope_label they select them."),
+            "labels", .mapping,
+            help: "Labels that identify the pods and objects of this cluster, together with scope_label."),
         kubernetesSetting(
-            "namespace", help: "The namespace; default: the pod's own, else the kubeconfig context's, else default."),
-        kubernetesSetting("context", default: "kind-kind", help: "Context of the kubeconfig, outside of a pod."),
-        kubernetesSetting("scope_label", default: "cluster-name", help: "The label that holds the cluster's name."),
-        kubernetesSetting("role_label", default: "role", help: "The label that holds a pod's role."),
-        kubernetesSetting("leader_label_value", default: "primary", help: "What the leader's role label says."),
-        kubernetesSetting("follower_label_value", default: "replica", help: "What a replica's role label says."),
+            "namespace",
+            help: """
+                Kubernetes namespace. Defaults to the namespace of the pod, then to that of the kubeconfig \
+                context, and then to "default".
+                """
+        ),
         kubernetesSetting(
-            "standby_leader_label_value", default: "primary", help: "What a standby leader's role label says."),
+            "context", default: "kind-kind", help: "The kubeconfig context to use when running outside a pod."),
         kubernetesSetting(
-            "tmp_role_label", help: "A second role label, for changing the values of the first without a gap."),
-        kubernetesSetting("bootstrap_labels", .mapping, help: "Labels of a pod whose data directory is being made."),
+            "scope_label", default: "cluster-name", help: "Name of the label that contains the cluster name."),
+        kubernetesSetting("role_label", default: "role", help: "Name of the label that contains the role of a pod."),
+        kubernetesSetting(
+            "leader_label_value", default: "primary", help: "Value of the role label on the leader's pod."),
+        kubernetesSetting(
+            "follower_label_value", default: "replica", help: "Value of the role label on a replica's pod."),
+        kubernetesSetting(
+            "standby_leader_label_value", default: "primary",
+            help: "Value of the role label on the standby leader's pod."),
+        kubernetesSetting(
+            "tmp_role_label",
+            help: """
+                Name of a temporary second role label, used to change the values of role_label without \
+                interrupting Services.
+                """
+        ),
+        kubernetesSetting(
+            "bootstrap_labels", .mapping,
+            help: "Labels that are set on a pod while its data directory is being initialized or cloned."),
         kubernetesSetting(
             "use_endpoints", .boolean, default: false,
-            help: "Keep everything in Endpoints, the leader's address among it, instead of ConfigMaps."),
+            help: "Stores the cluster state and the leader's address in Endpoints instead of ConfigMaps."),
         kubernetesSetting(
             "leader_object", .choice(["auto", "lease"]), default: "auto",
-            help: "auto: the lock is a ConfigMap or Endpoints; lease: a Lease, with EndpointSlices for routing."),
+            help: """
+                Object that holds the leader lock. auto uses a ConfigMap or Endpoints. lease uses a Lease, with \
+                EndpointSlices for routing.
+                """
+        ),
         kubernetesSetting(
             "migrate_lock_from", .choice(["configmaps", "endpoints"]),
-            help: "With lease: hold this older lock as well while members change over."),
-        kubernetesSetting("pod_ip", help: "This pod's address; default: what the pod object says."),
+            help: """
+                Previous type of leader lock object. During a migration to `leader_object: lease`, the leader \
+                holds both locks.
+                """
+        ),
+        kubernetesSetting("pod_ip", help: "IP address of this pod. Defaults to the address in the Pod object."),
         kubernetesSetting(
             "ports", .listOfMappings,
-            help: "PostgreSQL's ports in the leader's endpoint: a list of name, port, protocol; default: port 5432."),
+            help: """
+                PostgreSQL ports to publish in the leader's endpoint, each with name, port and protocol. Defaults \
+                to port 5432.
+                """
+        ),
         kubernetesSetting(
             "bypass_api_service", .boolean, default: false,
-            help: "Speak to the API servers themselves instead of to their Service."),
+            help: "Connects directly to the Kubernetes API servers instead of through their Service."),
         kubernetesSetting(
-            "cacert", help: "Who may sign the API server's certificate (PEM); default: the service account's CA."),
-        kubernetesSetting("retriable_http_codes", .list, help: "Statuses worth another try, besides 500, 503, 504."),
+            "cacert",
+            help: """
+                CA certificate file (PEM) used to verify the API server certificate. Defaults to the CA of the \
+                service account.
+                """
+        ),
+        kubernetesSetting(
+            "retriable_http_codes", .list,
+            help: "HTTP status codes from the API server that cause a retry, in addition to 500, 503 and 504."),
     ]
 }

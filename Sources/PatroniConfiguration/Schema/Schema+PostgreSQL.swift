@@ -7,6 +7,11 @@ extension Schema {
         "pg_ctl", "initdb", "pg_controldata", "pg_basebackup", "postgres", "pg_isready", "pg_rewind",
     ]
     static let callbackNames = ["on_start", "on_stop", "on_restart", "on_reload", "on_role_change"]
+    /// The event that triggers each callback, for the descriptions of the settings.
+    private static let callbackTriggers = [
+        "on_start": "PostgreSQL starts", "on_stop": "PostgreSQL stops", "on_restart": "PostgreSQL restarts",
+        "on_reload": "PostgreSQL reloads its configuration", "on_role_change": "a promotion or demotion",
+    ]
     static let authenticationSectionNames = ["superuser", "replication", "rewind"]
     /// The libpq options that a user's section accepts in addition to the username and password (CFG-028).
     package static let connectionOptions = [
@@ -25,43 +30,54 @@ extension Schema {
     private static let postgresAddressAndPathSettings: [Setting] = [
         Setting(
             "postgresql.listen", .hostListWithPort(defaultPort: 5432), required: true, .postgresRestart,
-            env: "POSTGRESQL_LISTEN", help: "Where PostgreSQL listens: address[,address…]:port."),
+            env: "POSTGRESQL_LISTEN",
+            help: "Addresses and port on which PostgreSQL listens, as address[,address...]:port."),
         Setting(
             "postgresql.connect_address", .address(defaultPort: 5432), env: "POSTGRESQL_CONNECT_ADDRESS",
-            help: "Where others reach PostgreSQL; default: the first address of listen."),
+            help: """
+                Address and port at which other members and clients reach PostgreSQL. Defaults to the first \
+                address in postgresql.listen.
+                """
+        ),
         Setting(
             "postgresql.proxy_address", .address(defaultPort: 5432), env: "POSTGRESQL_PROXY_ADDRESS",
-            help: "Where clients reach this member's connection pooler."),
+            help: "Address and port of this member's connection pooler, published in the DCS for service discovery."),
         Setting(
             "postgresql.data_dir", .text, required: true, .agentRestart, env: "POSTGRESQL_DATA_DIR",
-            help: "The data directory."),
+            help: "Path of the PostgreSQL data directory."),
         Setting(
             "postgresql.config_dir", .text, .agentRestart, env: "POSTGRESQL_CONFIG_DIR",
-            help: "Where PostgreSQL's configuration files are; default: the data directory."),
+            help: "Directory that contains the PostgreSQL configuration files. Defaults to the data directory."),
         Setting(
             "postgresql.config_base_name", .text, default: "postgresql", .agentRestart,
-            help: "Name of the configuration file without .conf."),
+            help: "Name of the main PostgreSQL configuration file, without the suffix .conf."),
         Setting(
             "postgresql.bin_dir", .text, default: "", .agentRestart, env: "POSTGRESQL_BIN_DIR",
-            help: "Where PostgreSQL's programs are; default: in PATH."),
+            help: "Directory that contains the PostgreSQL binaries. If empty, they are looked up in PATH."),
         Setting(
             "postgresql.pgpass", .text, default: "~/pgpass", .agentRestart, env: "POSTGRESQL_PGPASS",
-            help: "The password file we write."),
-        Setting("postgresql.database", .text, default: "postgres", .agentRestart, help: "The database we connect to."),
+            help: "Path of the password file that the agent writes for connections to other members."),
+        Setting(
+            "postgresql.database", .text, default: "postgres", .agentRestart,
+            help: "Database to which the agent connects."),
     ]
 
     private static let postgresAuthenticationSettings: [Setting] =
-        [Setting("postgresql.authentication", .mapping, help: "How we log in to PostgreSQL.")]
+        [
+            Setting(
+                "postgresql.authentication", .mapping,
+                help: "Credentials and connection options of the superuser, replication and rewind roles.")
+        ]
         + authenticationSectionNames.flatMap { user in
             ["username", "password"].map { key in
                 Setting(
                     "postgresql.authentication.\(user).\(key)", .text, env: "\(user)_\(key)".uppercased(),
-                    help: "The \(user) user's \(key == "username" ? "name" : "password").")
+                    help: "\(key == "username" ? "Name" : "Password") of the \(user) role.")
             }
                 + connectionOptions.map { option in
                     Setting(
                         "postgresql.authentication.\(user).\(option)", .text, env: "\(user)_\(option)".uppercased(),
-                        help: "libpq's \(option) for the \(user) user.")
+                        help: "Value of the libpq parameter \(option) for connections as the \(user) role.")
                 }
         }
 
@@ -69,69 +85,104 @@ extension Schema {
         postgresBinaryNames.map { program in
             Setting(
                 "postgresql.bin_name.\(program)", .text, default: .string(program),
-                env: "POSTGRESQL_BIN_\(program)".uppercased(), help: "Another name for \(program).")
+                env: "POSTGRESQL_BIN_\(program)".uppercased(), help: "File name of the \(program) binary.")
         }
         + callbackNames.map { event in
-            Setting("postgresql.callbacks.\(event)", .text, in: .localOrDynamic, help: "Command for \(event).")
+            Setting(
+                "postgresql.callbacks.\(event)", .text, in: .localOrDynamic,
+                help: "Command to run after \(callbackTriggers[event] ?? event).")
         }
 
     private static let postgresLocalOrDynamicSettings: [Setting] = [
-        Setting("postgresql.parameters", .mapping, in: .localOrDynamic, help: "PostgreSQL's parameters."),
-        Setting("postgresql.pg_hba", .lines, in: .localOrDynamic, help: "Lines of pg_hba.conf."),
-        Setting("postgresql.pg_ident", .lines, in: .localOrDynamic, help: "Lines of pg_ident.conf."),
+        Setting(
+            "postgresql.parameters", .mapping, in: .localOrDynamic,
+            help: "PostgreSQL parameters that the agent writes to postgresql.conf."),
+        Setting(
+            "postgresql.pg_hba", .lines, in: .localOrDynamic,
+            help: "Lines that the agent writes to pg_hba.conf, replacing its contents."),
+        Setting(
+            "postgresql.pg_ident", .lines, in: .localOrDynamic,
+            help: "Lines that the agent writes to pg_ident.conf, replacing its contents."),
         Setting(
             "postgresql.custom_conf", .text, in: .localOrDynamic,
-            help: "A file included in place of postgresql.base.conf."),
-        Setting("postgresql.recovery_conf", .mapping, in: .localOrDynamic, help: "More recovery settings."),
+            help: "Configuration file that postgresql.conf includes instead of postgresql.base.conf."),
+        Setting(
+            "postgresql.recovery_conf", .mapping, in: .localOrDynamic,
+            help: "Additional recovery parameters for replicas, such as restore_command."),
         Setting(
             "postgresql.use_unix_socket", .boolean, default: false, in: .localOrDynamic,
-            help: "Connect through the Unix socket."),
+            help: "Makes the agent connect to the local PostgreSQL server through a Unix socket."),
         Setting(
             "postgresql.use_unix_socket_repl", .boolean, default: false, in: .localOrDynamic,
-            help: "Connect through the Unix socket as the replication user too."),
+            help: "Makes the agent use a Unix socket for replication connections to the local PostgreSQL server."),
         Setting(
             "postgresql.pg_ctl_timeout", .integer(0...Int64.max, unit: "s"), default: 60, in: .localOrDynamic,
-            help: "How long a start is waited for, in seconds."),
+            help: "Time in seconds to wait for PostgreSQL to start."),
         Setting(
             "postgresql.use_pg_rewind", .boolean, default: false, in: .localOrDynamic,
-            help: "Repair a former primary with pg_rewind."),
+            help: "Runs pg_rewind on a member whose timeline has diverged, such as a former primary."),
         Setting(
             "postgresql.remove_data_directory_on_rewind_failure", .boolean, default: false, in: .localOrDynamic,
-            help: "Make a new copy when pg_rewind failed."),
+            help: "Deletes the data directory and reinitializes the member if pg_rewind fails."),
         Setting(
             "postgresql.remove_data_directory_on_diverged_timelines", .boolean, default: false, in: .localOrDynamic,
-            help: "Make a new copy when the member's history went its own way."),
-        Setting(
-            "postgresql.create_replica_methods", .list, default: ["basebackup"], in: .localOrDynamic,
-            help: "Ways to make a replica, tried in order."),
-        Setting(
-            "postgresql.create_replica_method", .list, in: .localOrDynamic, help: "Old name of create_replica_methods."),
-        Setting("postgresql.basebackup", .commandLineOptions, in: .localOrDynamic, help: "Options of pg_basebackup."),
-        Setting(
-            "postgresql.pre_promote", .text, in: .localOrDynamic, help: "Command run before a promotion; it may refuse."
+            help: """
+                Deletes the data directory and reinitializes the member if its timeline has diverged and pg_rewind \
+                cannot be used.
+                """
         ),
         Setting(
-            "postgresql.before_stop", .text, in: .localOrDynamic, help: "Command run before PostgreSQL is stopped."),
-        Setting("postgresql.krbsrvname", .text, in: .localOrDynamic, help: "Kerberos service name of PostgreSQL."),
+            "postgresql.create_replica_methods", .list, default: ["basebackup"], in: .localOrDynamic,
+            help: "Methods for creating a replica, tried in order."),
+        Setting(
+            "postgresql.create_replica_method", .list, in: .localOrDynamic,
+            help: "Legacy name of postgresql.create_replica_methods."),
+        Setting(
+            "postgresql.basebackup", .commandLineOptions, in: .localOrDynamic,
+            help: "Command-line options for pg_basebackup."),
+        Setting(
+            "postgresql.pre_promote", .text, in: .localOrDynamic,
+            help: "Command to run before a promotion. A nonzero exit status cancels the promotion."
+        ),
+        Setting(
+            "postgresql.before_stop", .text, in: .localOrDynamic, help: "Command to run before PostgreSQL is stopped."),
+        Setting(
+            "postgresql.krbsrvname", .text, in: .localOrDynamic,
+            help: "Kerberos service name for GSSAPI connections to PostgreSQL."),
         Setting(
             "postgresql.lost_wal.size", .integer(0...Int64.max, unit: "B"), default: 1_073_741_824, in: .localOrDynamic,
-            help: "How much WAL with lost transactions is kept for patronictl lost; 0: none."),
+            help: """
+                Maximum size in bytes of the diverged WAL that is saved for "patronictl lost". 0 disables saving.
+                """),
         Setting(
             "postgresql.lost_wal.days", .integer(1...36500), default: 30, in: .localOrDynamic,
-            help: "For how many days it is kept."),
+            help: "Number of days for which diverged WAL is kept."),
         Setting(
             "postgresql.lost_wal.directory", .text, in: .localOrDynamic,
-            help: "Where it is kept; default: data_dir with .lost behind it."),
+            help: """
+                Directory in which diverged WAL is saved. Defaults to the path of the data directory with the \
+                suffix .lost.
+                """
+        ),
     ]
 
     static let bootstrapSettings: [Setting] = [
-        Setting("bootstrap.dcs", .mapping, .bootstrap, help: "The first dynamic configuration of a new cluster."),
+        Setting(
+            "bootstrap.dcs", .mapping, .bootstrap,
+            help: "Initial dynamic configuration of a new cluster. It is ignored once the cluster exists."),
         Setting(
             "bootstrap.method", .text, default: "initdb", .bootstrap,
-            help: "initdb, or the name of a section beside it that has a command."),
-        Setting("bootstrap.initdb", .commandLineOptions, .bootstrap, help: "Options of initdb."),
-        Setting("bootstrap.pg_hba", .lines, .bootstrap, help: "Lines added to pg_hba.conf of a new cluster."),
-        Setting("bootstrap.post_bootstrap", .text, .bootstrap, help: "Command run when the new cluster is up."),
-        Setting("bootstrap.post_init", .text, .bootstrap, help: "Old name of post_bootstrap."),
+            help: """
+                Method for creating a new cluster: initdb, or the name of a section under bootstrap that specifies \
+                a command.
+                """
+        ),
+        Setting("bootstrap.initdb", .commandLineOptions, .bootstrap, help: "Command-line options for initdb."),
+        Setting(
+            "bootstrap.pg_hba", .lines, .bootstrap,
+            help: "Lines that are added to pg_hba.conf when a new cluster is created."),
+        Setting(
+            "bootstrap.post_bootstrap", .text, .bootstrap, help: "Command to run once after a new cluster is created."),
+        Setting("bootstrap.post_init", .text, .bootstrap, help: "Legacy name of bootstrap.post_bootstrap."),
     ]
 }

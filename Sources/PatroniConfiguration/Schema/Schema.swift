@@ -34,14 +34,11 @@ package enum Schema {
             case .missing: break
             case .found(let value):
                 if let problem = setting.validationError(for: value) {
-                    problems.append(
-                        "\(prefix)\(setting.path): \(value.displayText(at: setting.path)) is not allowed, \(problem)")
+                    problems.append(value.invalidValueMessage(at: prefix + setting.path, expectation: problem))
                 }
             case .notAMapping(let section, let value):
                 if brokenSections.insert(section).inserted {
-                    problems.append(
-                        "\(prefix)\(section): \(value.displayText(at: section)) is not allowed, expected names with values"
-                    )
+                    problems.append(value.invalidValueMessage(at: prefix + section, expectation: "expected a mapping"))
                 }
             }
         }
@@ -77,16 +74,20 @@ extension JSONObject {
 }
 
 extension JSON {
-    /// Formats the value for a message and hides secrets.
-    fileprivate func displayText(at path: String) -> String {
+    /// Returns the message for this invalid value of the setting at `path`. Secrets are omitted.
+    func invalidValueMessage(at path: String, expectation: String) -> String {
         // A misplaced list can hold a whole section, with its secrets.
         let text = path + (isScalar ? "" : pythonRepresentation)
         let isSecret = ["password", "auth", "consul.token", "'token'"].contains { text.contains($0) }
-        return isSecret ? "the value" : Redaction.redactText(pythonRepresentation).truncatedForMessage
+        let shown = isSecret ? "" : Redaction.redactText(pythonText).truncatedForMessage.quotedForMessage + " "
+        return "invalid value \(shown)for setting \"\(path)\": \(expectation)"
     }
 }
 
 extension String {
     /// The string truncated to 80 characters, so that a message fits on one line.
     var truncatedForMessage: String { count > 80 ? prefix(77) + "..." : self }
+
+    /// The string in double quotes, with line breaks and tabs escaped so that a message stays on one line.
+    var quotedForMessage: String { "\"" + escaping(["\n": "\\n", "\r": "\\r", "\t": "\\t"]) + "\"" }
 }

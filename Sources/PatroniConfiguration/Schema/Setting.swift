@@ -108,13 +108,13 @@ extension Setting {
     /// Returns why `value` is invalid, as a phrase such as "expected host:port". Returns nil if `value` is valid.
     package func validationError(for value: JSON) -> String? {
         switch valueType {
-        case .text: return value.isScalar ? nil : "expected one text"
+        case .text: return value.isScalar ? nil : "expected a string"
         case .boolean:
-            return Tags.parseBoolean(value) == nil ? "expected true or false (also on/off, yes/no, 1/0)" : nil
+            return Tags.parseBoolean(value) == nil ? "expected a boolean (true/false, on/off, yes/no or 1/0)" : nil
         case .integer(let range, let unit):
             guard let number = SettingNumberParser.integer(value, unit: unit), range.contains(number) else {
-                return "expected a whole number\(Self.rangeDescription(for: range))"
-                    + (unit.map { " (counted in \($0))" } ?? "")
+                return "expected an integer\(Self.rangeDescription(for: range))"
+                    + (unit.map { " (in \($0 == "s" ? "seconds" : $0 == "B" ? "bytes" : $0))" } ?? "")
             }
             return nil
         case .choice(let words):
@@ -123,16 +123,16 @@ extension Setting {
                 ? nil : "expected one of " + words.joined(separator: ", ")
         case .address(let port): return Self.validationError(forAddress: value, defaultPort: port)
         case .hostListWithPort: return Self.validationError(forAddresses: value)
-        case .list: return Self.stringList(from: value) == nil ? "expected a list of texts" : nil
+        case .list: return Self.stringList(from: value) == nil ? "expected a list of strings" : nil
         case .lines:
-            return value.array?.allSatisfy(\.isScalar) == true ? nil : "expected a list of texts"
-        case .textOrList: return value.object == nil ? nil : "expected a text or a list"
-        case .mapping: return value.object == nil ? "expected names with values" : nil
+            return value.array?.allSatisfy(\.isScalar) == true ? nil : "expected a list of strings"
+        case .textOrList: return value.object == nil ? nil : "expected a string or a list"
+        case .mapping: return value.object == nil ? "expected a mapping" : nil
         case .listOfMappings:
-            return value.array?.allSatisfy { $0.object != nil } == true ? nil : "expected a list of names with values"
+            return value.array?.allSatisfy { $0.object != nil } == true ? nil : "expected a list of mappings"
         case .commandLineOptions:
             return CommandLineToolOption.read(value) == nil
-                ? "expected a list of options, each a word or one 'name: value', or a table of them" : nil
+                ? "expected a mapping of options, or a list in which each item is \"name\" or \"name: value\"" : nil
         case .anything: return nil
         }
     }
@@ -150,13 +150,13 @@ extension Setting {
         let expectation = defaultPort == nil ? "expected host:port" : "expected host or host:port"
         guard let text = value.string else { return expectation }
         guard let split = HostPortParser.split(text, defaultPort: defaultPort) else {
-            return expectation + ", the port a number from 1 to 65535"
+            return expectation + ", with a port from 1 to 65535"
         }
         return split.host.contains(" ") ? expectation : nil
     }
 
     private static func validationError(forAddresses value: JSON) -> String? {
-        let expectation = "expected address[,address…]:port, the port a number from 1 to 65535"
+        let expectation = "expected address[,address...]:port, with a port from 1 to 65535"
         guard let text = value.string, let split = HostPortParser.split(text, defaultPort: 5432),
             !HostPortParser.containsInvalidHost(split.host)
         else { return expectation }

@@ -36,12 +36,16 @@ struct YAMLComposer {
         let node = try parseNode(try reader.next(), depth: 0)
         _ = try reader.next()
         let end = try reader.next()
-        guard case .streamEnd = end.kind else { throw error(end, "expected one document, but there is another") }
+        guard case .streamEnd = end.kind else {
+            throw error(end, "expected a single YAML document, but found more than one")
+        }
         return node.value
     }
 
     private func parseNode(_ event: YAMLEvent, depth: Int) throws(YAMLError) -> Node {
-        if depth > YAML.maximumDepth { throw error(event, "nested deeper than \(YAML.maximumDepth) levels") }
+        if depth > YAML.maximumDepth {
+            throw error(event, "lists and mappings are nested more than \(YAML.maximumDepth) levels deep")
+        }
         if let anchor = event.anchor { anchorTable.anchorsOfUnfinishedCollections.insert(anchor) }
         let result: Node
         switch event.kind {
@@ -54,7 +58,7 @@ struct YAMLComposer {
         default: throw error(event, "expected a value")
         }
         if result.nestedValueCount > YAML.maximumValueCount {
-            throw error(event, "more than \(YAML.maximumValueCount) values")
+            throw error(event, "the document contains more than \(YAML.maximumValueCount) values")
         }
         if let anchor = event.anchor {
             anchorTable.anchorsOfUnfinishedCollections.remove(anchor)
@@ -65,7 +69,7 @@ struct YAMLComposer {
 
     private func resolveAlias(_ name: String, _ event: YAMLEvent) throws(YAMLError) -> Node {
         if anchorTable.anchorsOfUnfinishedCollections.contains(name) {
-            throw error(event, "alias '\(name)' stands inside what it means")
+            throw error(event, "alias \"\(name)\" refers to a value that contains the alias itself")
         }
         guard let node = anchorTable.anchors[name] else { throw error(event, "found undefined alias '\(name)'") }
         return node
@@ -83,7 +87,7 @@ struct YAMLComposer {
         case "float": value = YAMLScalar.float(text) ?? Double(text).map(JSON.double)
         default: throw error(event, "could not determine a constructor for the tag '\(tag)'")
         }
-        guard let value else { throw error(event, "'\(text)' is no \(desired)") }
+        guard let value else { throw error(event, "\"\(text)\" is not a valid value for the tag !!\(desired)") }
         return value
     }
 
@@ -104,7 +108,9 @@ struct YAMLComposer {
             let item = try parseNode(event, depth: depth + 1)
             values.append(item.value)
             size += item.nestedValueCount
-            if size > YAML.maximumValueCount { throw error(event, "more than \(YAML.maximumValueCount) values") }
+            if size > YAML.maximumValueCount {
+                throw error(event, "the document contains more than \(YAML.maximumValueCount) values")
+            }
         }
     }
 
@@ -121,7 +127,9 @@ struct YAMLComposer {
             let valueEvent = try reader.next()
             let value = try parseNode(valueEvent, depth: depth + 1)
             size += value.nestedValueCount + 1
-            if size > YAML.maximumValueCount { throw error(event, "more than \(YAML.maximumValueCount) values") }
+            if size > YAML.maximumValueCount {
+                throw error(event, "the document contains more than \(YAML.maximumValueCount) values")
+            }
             if isMerge {
                 merged += try pairsToMerge(value.value, valueEvent)
             } else {
@@ -147,7 +155,7 @@ struct YAMLComposer {
     private func text(ofKey key: JSON, _ event: YAMLEvent) throws(YAMLError) -> String {
         switch key {
         case .string(let text): return text
-        case .array, .object: throw error(event, "a list or a mapping can't be a key")
+        case .array, .object: throw error(event, "a list or mapping cannot be used as a key")
         default: return key.text()
         }
     }

@@ -17,11 +17,14 @@ struct YAMLErrorExplainer {
     func message(_ problem: String, ofByte offset: Int) -> String {
         let value = bytes.indices.contains(offset) ? bytes[offset] : nil
         if problem.contains("UTF-8"), let value {
-            return
-                "the text is not UTF-8 (byte 0x\(String(value, radix: 16, uppercase: true))): it was probably saved as"
-                + " Latin-1 or Windows-1252. Save it as UTF-8"
+            return """
+                invalid UTF-8 (byte 0x\(String(value, radix: 16, uppercase: true))): the file is probably encoded \
+                in Latin-1 or Windows-1252. HINT: Save the file as UTF-8.
+                """
         }
-        if value == 0 { return "the text has a zero byte: it is probably UTF-16. Save it as UTF-8" }
+        if value == 0 {
+            return "found a zero byte: the file is probably encoded in UTF-16. HINT: Save the file as UTF-8."
+        }
         return problem
     }
 
@@ -35,8 +38,8 @@ struct YAMLErrorExplainer {
         }
         let named =
             switch character {
-            case "\t": "found a tab, where YAML takes only spaces"
-            case "`" where text?.hasPrefix("```") == true: "found the mark of a code block (```): leave this line out"
+            case "\t": "found a tab character, but YAML allows only spaces here"
+            case "`" where text?.hasPrefix("```") == true: "found a Markdown code fence (```). HINT: Remove this line."
             default: "found character '\(character)' that cannot start any token"
             }
         return problem.dropLast(unnamed.count) + named
@@ -47,8 +50,10 @@ struct YAMLErrorExplainer {
     private func invisibleCharacterHint(upTo last: Int) -> String? {
         for line in (max(1, last - 2)..<last + 1).reversed() {
             guard let found = PasteArtifacts.firstInvisibleCharacter(in: text(ofLine: line) ?? "") else { continue }
-            return
-                ". Line \(line) has an invisible character (\(found.name)) in column \(found.column): type the blank anew"
+            return """
+                . HINT: Line \(line) has an invisible character (\(found.name)) in column \(found.column). Delete \
+                it, or replace it with a regular space.
+                """
         }
         return nil
     }
