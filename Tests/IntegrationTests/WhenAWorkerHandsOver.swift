@@ -128,6 +128,11 @@ extension IntegrationTests {
 
             // A dead primary sends no notice, so clients see errors, but not for long.
             try await workers.becomeHealthy()
+            // Citus implies quorum commit, and a replica streams before it is listed in /sync. Until then it might lack
+            // acknowledged commits, so it is not promoted.
+            try await eventually("\(old.name) is a quorum standby") {
+                try await workers.view().contains { $0.name == old.name && $0.role == "quorum_standby" } ? true : nil
+            }
             try await new.killNode()
             try await workers.waitForLeader(otherThan: new)
             try await nodes(coordinator, are: [(0, coordinator, "primary"), (1, old, "primary")])
