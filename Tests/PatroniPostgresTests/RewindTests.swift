@@ -79,6 +79,38 @@ import Testing
         }
     }
 
+    @Test func `a rewound server has not diverged, although its WAL ends before the minimum recovery point`()
+        async throws
+    {
+        try await pair { old, new in
+            try await new.stop()
+            try await old.value("INSERT INTO t VALUES (2)")
+            try await old.stop()
+            try await new.startFollowing(nil)
+            try await new.promote()
+            try await new.value("CREATE TABLE filler AS SELECT generate_series(1, 1000)")
+            #expect(await old.rewind.run(from: ServerAddress(new.endpoint), by: soon(60)) == .rewound)
+
+            // The WAL that the source writes while pg_rewind runs is missing from the copy.
+            let end = try #require(try await old.control.read(by: soon()).minimumRecoveryEnd)
+            let missing = WALRange(start: LSN(end.rawValue - 256), count: 256)
+            let segment = missing.segmentFileName(on: Timeline(2), segmentSize: 1 << 24)
+            let file = try FileDescriptor.open(old.rewind.server.files.walDirectory.appending(segment), .writeOnly)
+            _ = try file.closeAfter {
+                try file.writeAll(
+                    toAbsoluteOffset: Int64(missing.offsetInSegment(segmentSize: 1 << 24)),
+                    [UInt8](repeating: 0, count: missing.count))
+            }
+
+            let verdict = await old.rewind.checkDivergence(
+                try await position(of: old), isStopped: true, against: ServerAddress(new.endpoint), by: soon())
+            #expect(verdict == .notDiverged)
+            try await old.startFollowing(new)
+            try await old.catchUp(with: new)
+            #expect(try await old.value("SELECT count(*) FROM filler") == "1000")
+        }
+    }
+
     @Test func `a standby that replayed too much has diverged, running or stopped`() async throws {
         let (one, two, three) = (try TestMember("one"), try TestMember("two"), try TestMember("three"))
         try await withMembers(one, two, three) {

@@ -73,6 +73,12 @@ package struct TimelineRange: Sendable, Hashable {
         self.begin = begin
         self.end = end
     }
+
+    /// The part of the range that holds the first WAL record of the timeline. That record contains the timeline's
+    /// creation time, and the part is too short to include a commit.
+    package var firstRecord: TimelineRange {
+        TimelineRange(timeline: timeline, begin: begin, end: min(end, LSN(begin.rawValue + 80)))
+    }
 }
 
 /// The result of comparing the WAL bytes of two servers.
@@ -174,15 +180,10 @@ package enum DivergenceCheck {
         for mine in TimelineHistory?.some(own).walRanges(through: newestLocalTimeline, endingAt: LSN(.max))
         where mine.timeline > local.timeline {
             guard theirs.contains(where: { $0.timeline == mine.timeline && $0.begin == mine.begin }) else { return nil }
-            // Compare only the first WAL record of the timeline. That record contains the timeline's creation time, and
-            // the compared range is too short to include a commit.
-            let end = LSN(mine.begin.rawValue + firstTimelineRecordLength)
-            pieces.append(TimelineRange(timeline: mine.timeline, begin: mine.begin, end: end))
+            pieces.append(TimelineRange(timeline: mine.timeline, begin: mine.begin, end: LSN(.max)).firstRecord)
         }
         return pieces
     }
-
-    private static let firstTimelineRecordLength: UInt64 = 80
 
     /// Refines a verdict with the result of comparing the WAL bytes in
     /// ``lastCommonRange(_:leaderTimeline:history:ownHistory:leaderEnd:)``. Only the bytes can distinguish two

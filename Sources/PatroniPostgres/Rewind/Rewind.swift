@@ -84,7 +84,7 @@ package struct Rewind: Sendable {
             leaderEnd: identity.lsn)
         {
             let bytes = await compareWAL(
-                of: part, ours: (ownHistory?.rows.map(\.timeline) ?? []) + [own],
+                of: await locallyWrittenPart(of: part), ours: (ownHistory?.rows.map(\.timeline) ?? []) + [own],
                 theirs: (history?.rows.map(\.timeline) ?? []) + [identity.timeline], leader, by: deadline)
             verdict = DivergenceCheck.refine(verdict, withByteComparison: bytes, of: part)
         }
@@ -115,26 +115,6 @@ package struct Rewind: Sendable {
         } catch { problem = "could not compare the local system identifier with that of \(leader): \(error)" }
         logger.error("\(problem)")
         return problem
-    }
-
-    /// Compares the local WAL with the leader's byte by byte, because equal timeline IDs do not prove an equal history.
-    /// If the WAL cannot be read, the result is unknown, and the caller relies on the timeline IDs alone.
-    func compareWAL(
-        of part: TimelineRange, ours: [Timeline], theirs: [Timeline], _ leader: ServerAddress, by deadline: Moment
-    ) async -> WALComparison {
-        do throws(SQLError) {
-            let connection = try await SQLConnection.open(sourceConnection(leader), by: deadline, time: time)
-            let found = await WALComparator(walDirectory: server.files.walDirectory, leader: connection)
-                .compare(
-                    part, laterLocalTimelines: ours.filter { $0 > part.timeline },
-                    laterLeaderTimelines: theirs.filter { $0 > part.timeline },
-                    by: deadline)
-            await connection.close()
-            if case .unknown(let reason) = found {
-                logger.info("could not compare the local WAL with the leader's: \(reason)")
-            }
-            return found
-        } catch { return .unknown("\(error)") }
     }
 
     /// Returns the reason why the leader cannot be the source for pg_rewind, or nil if it is a reachable primary. If

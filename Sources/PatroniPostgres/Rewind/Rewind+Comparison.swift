@@ -1,0 +1,39 @@
+// Compares a range of the local WAL with the leader's, to detect different timelines that have the same ID.
+
+import Logging
+import PatroniClusterModel
+import PatroniHA
+import PatroniPlatform
+import PatroniSupport
+import SystemPackage
+
+extension Rewind {
+    /// Compares the local WAL with the leader's byte by byte, because equal timeline IDs do not prove an equal history.
+    /// If the WAL cannot be read, the result is unknown, and the caller relies on the timeline IDs alone.
+    func compareWAL(
+        of part: TimelineRange, ours: [Timeline], theirs: [Timeline], _ leader: ServerAddress, by deadline: Moment
+    ) async -> WALComparison {
+        do throws(SQLError) {
+            let connection = try await SQLConnection.open(sourceConnection(leader), by: deadline, time: time)
+            let found = await WALComparator(walDirectory: server.files.walDirectory, leader: connection)
+                .compare(
+                    part, laterLocalTimelines: ours.filter { $0 > part.timeline },
+                    laterLeaderTimelines: theirs.filter { $0 > part.timeline },
+                    by: deadline)
+            await connection.close()
+            if case .unknown(let reason) = found {
+                logger.info("could not compare the local WAL with the leader's: \(reason)")
+            }
+            return found
+        } catch { return .unknown("\(error)") }
+    }
+
+    /// Returns the part of `range` that the local WAL files are certain to contain.
+    ///
+    /// pg_rewind reads the source's LSN after it has copied the WAL files, and records that LSN as the minimum recovery
+    /// point. Until the server has started, which removes `backup_label`, the files can therefore end before that point.
+    func locallyWrittenPart(of range: TimelineRange) async -> TimelineRange {
+        let label = server.files.dataDirectory.appending("backup_label")
+        return await offPool { FileReading.exists(label) } ? range.firstRecord : range
+    }
+}
