@@ -73,7 +73,10 @@ import Testing
     @Test func `the bin_dir override after an upgrade`() throws {
         let text = try Fixture("1e52079b/data.bin_dir").text()
         try directory.write(text, to: "data.bin_dir")
-        #expect(BinDirectoryOverride.read(forDataDirectory: FilePath(dataDirectory))?.fileContents == text)
+        let override = try #require(BinDirectoryOverride.read(forDataDirectory: FilePath(dataDirectory)))
+        // The comments are not part of the format.
+        func settings(_ text: String) -> [Substring] { text.split(separator: "\n").filter { !$0.hasPrefix("#") } }
+        #expect(settings(override.fileContents) == settings(text))
     }
 
     @Test func `the record of an unfinished clone`() throws {

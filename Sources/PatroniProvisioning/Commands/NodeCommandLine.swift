@@ -31,6 +31,12 @@ package struct NodeCommandLine: Sendable {
         }
     }
 
+    /// The subcommands that `patroni --help` lists. `care` and `door` are omitted, because only systemd runs them.
+    package static var listedSubcommands: [(name: String, abstract: String)] {
+        Subcommand.allCases.filter { $0 != .care && $0 != .door }
+            .map { ($0.rawValue, $0.commandType.configuration.abstract) }
+    }
+
     /// Parses a node setup subcommand. Returns nil if the command line is meant to start the agent: the first argument
     /// is not a subcommand, agent options follow, or the only argument names a configuration file in `directory`.
     package init?(_ arguments: [String], in directory: FilePath = ".") {
