@@ -105,7 +105,8 @@ extension UnconfirmedConfigurationChange {
         package var summaryMessage: String {
             let stays =
                 supersededChanges.isEmpty
-                ? "" : "; not rolled back because of a later change: \(supersededChanges.names)"
+                ? ""
+                : "; settings that were changed again later were not rolled back: \(supersededChanges.names)"
             return revertedChanges.isEmpty
                 ? "a configuration change was not confirmed in time, but there was nothing to roll back\(stays)"
                 : "rolled back a configuration change that was not confirmed in time: \(revertedChanges.names)\(stays)"

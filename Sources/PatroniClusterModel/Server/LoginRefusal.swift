@@ -35,8 +35,9 @@ package struct LoginRefusal: Sendable, Hashable, Codable, CustomStringConvertibl
             """
         case .credentials:
             """
-            Correct the password under postgresql.authentication.superuser in the local configuration file and \
-            reload patroni, or give the role the configured password and the LOGIN attribute.
+            Correct the password under postgresql.authentication.superuser in the local configuration file and reload \
+            patroni. If the configured password is correct, run ALTER ROLE to give the role that password and the \
+            LOGIN attribute.
             """
         case .connectionLimit:
             "Close some connections, or increase max_connections or superuser_reserved_connections."

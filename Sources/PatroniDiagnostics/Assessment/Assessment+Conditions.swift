@@ -37,8 +37,9 @@ extension Assessment {
         let advice =
             reason.contains("checksum")
             ? """
-            The source server has a corrupt data page. Its PostgreSQL log shows the affected file. Repair the \
-            page, or switch over to a healthy replica. Do not reinitialize any other replica.
+            The source server of the base backup has a corrupt data page. Its PostgreSQL log shows the affected file. \
+            Repair the page, or switch over to a healthy replica. Do not reinitialize other replicas, because they \
+            might have the only intact copy of the page.
             """
             : "Fix the error. The agent retries automatically."
         return Problem(

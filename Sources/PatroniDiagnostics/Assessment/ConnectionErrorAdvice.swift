@@ -42,8 +42,8 @@ enum ConnectionErrorAdvice {
         if message.contains("pg_hba.conf") {
             return
                 """
-                Allow the agent's connection in postgresql.pg_hba in the member's patroni.yml, and reload patroni. \
-                If that file has no pg_hba, use \"patronictl edit-config\".
+                Add a rule for the agent to postgresql.pg_hba in the member's patroni.yml, and reload patroni. If that \
+                file has no pg_hba setting, use \"patronictl edit-config\".
                 """
         }
         if message.contains("password") {

@@ -100,7 +100,8 @@ extension CycleRecord {
             "could not \(action.attemptText): another member changed the key first"
         case .dcsWriteOutcome(let action, .unknown(let failure)):
             "tried to \(action.attemptText), but the DCS did not confirm the write: \(failure)"
-        case .cancelledJobEnded(let action, .succeeded): "\(action.text), but it had already succeeded"
+        case .cancelledJobEnded(_, .succeeded):
+            "tried to cancel the running operation, but it had already completed successfully"
         case .actionPerformed(let action), .cancelledJobEnded(let action, _): action.text
         case .failsafeResponses(let responses, _):
             responses.haveAllAccepted
@@ -262,7 +263,7 @@ extension Action {
         case .removeInitializeKey: "release the initialize key"
         case .writeMissingDynamicConfiguration: "write the dynamic configuration"
         case .recordTimelineHistory: "record the timeline history"
-        case .rewriteKeysAfterDCSRestore: "rewrite /sync and the timeline claim in the restored DCS"
+        case .rewriteKeysAfterDCSRestore: "rewrite /sync and the reserved timeline ID in the restored DCS"
         default: "write to the DCS"
         }
     }
@@ -280,14 +281,15 @@ extension Action {
         case .writeMissingDynamicConfiguration: "wrote the dynamic configuration"
         case .recordTimelineHistory: "recorded the timeline history"
         case .announceRole(let role), .setRoleAfterBootstrap(let role):
-            "reported the role \"\(role.rawValue)\" to the DCS and the callbacks"
+            "set the role of this member to \"\(role.rawValue)\""
         case .startJob(let job): "started operation: \(job.name)"
         case .cancelJob: "cancelled the running operation"
-        case .resumeReplay: "checked whether WAL replay is paused because of insufficient parameter settings"
+        case .resumeReplay:
+            "checked whether PostgreSQL paused WAL replay because a setting is lower than on the primary"
         case .disconnectUpstream: "terminated the WAL receiver"
         case .sealAgainstLeader(let seal): "stopped receiving WAL from \(seal.leader) (sealed failover)"
         case .reclaimLockAfterDCSRestore: "reclaimed the leader lock"
-        case .rewriteKeysAfterDCSRestore: "rewrote /sync and the timeline claim in the restored DCS"
+        case .rewriteKeysAfterDCSRestore: "rewrote /sync and the reserved timeline ID in the restored DCS"
         case .takeOverInSealedFailover: "tried to take over the leader lock from the unreachable leader"
         }
     }

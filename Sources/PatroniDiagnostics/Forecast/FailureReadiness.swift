@@ -170,7 +170,7 @@ package struct FailureReadiness: Sendable, Hashable {
         guard forecast.possibleNextLeaders != [forecast.formerLeader] else {
             return
                 """
-                Commits wait for an unresponsive synchronous standby for half of ttl. Reduce ttl, or set \
+                If a synchronous standby stops responding, commits are blocked for ttl/2 seconds. Reduce ttl, or set \
                 synchronous_mode to \"quorum\".
                 """
         }

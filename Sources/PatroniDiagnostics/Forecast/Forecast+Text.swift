@@ -69,8 +69,8 @@ extension Forecast {
         case .unreplicatedWAL(let now, let limit):
             """
             Expected data loss: any WAL that the new leader has not received (currently \
-            \(now == .zero ? "none" : "\(now)")). The limit is \(limit) (maximum_lag_on_failover), plus the WAL \
-            written since the leader last reported its LSN.
+            \(now == .zero ? "none" : "\(now)")). The worst case is \(limit) (maximum_lag_on_failover) plus any WAL \
+            written since the current leader last reported its LSN.
             """
         }
     }

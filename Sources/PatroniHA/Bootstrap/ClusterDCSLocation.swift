@@ -141,8 +141,8 @@ extension ClusterDCSLocation {
                 }
             return
                 """
-                \(what), but the configuration specifies \(configuredLocation); creating a second cluster there \
-                would cause split-brain. HINT: To stay in the existing cluster, \
+                \(what), but the configuration specifies \(configuredLocation); creating a second cluster in the \
+                configured location would cause split-brain. HINT: To stay in the existing cluster, \
                 \(Self.adviceToStayInCluster(location.kind)). To move the cluster, first run "patronictl pause" and \
                 stop the agents of all members. To delete an obsolete cluster from the DCS, run "patronictl remove".
                 """
@@ -165,7 +165,7 @@ extension ClusterDCSLocation {
         if case .otherDCSSection(let other, _) = kind {
             "If the cluster does not use \(other) as its DCS, remove that section from the configuration."
         } else {
-            "Both locations are in the same DCS. Check that the DCS is reachable and allows reading both."
+            "Check that the DCS is reachable and that the agent has permission to read both locations."
         }
     }
 }

@@ -11,7 +11,7 @@ enum EmptyDataDirectoryRules {
             Rule(
                 "vanished-paused",
                 """
-                If the data directory is empty while PostgreSQL is running in maintenance mode, the agent logs a \
+                In maintenance mode, if the data directory is empty while PostgreSQL is running, the agent logs a \
                 warning and leaves PostgreSQL running.
                 """
             ) {
@@ -87,7 +87,7 @@ enum EmptyDataDirectoryRules {
                 "claim-answered",
                 """
                 If this member has created the initialize key, the agent bootstraps the cluster. If another member \
-                was first or the DCS did not respond, the agent waits (HA-046).
+                created the key first or the DCS did not respond, the agent waits (HA-046).
                 """
             ) { situation in
                 switch situation.facts.initializeKeyCreation {
@@ -156,8 +156,8 @@ enum EmptyDataDirectoryRules {
             Rule(
                 "clone-without-leader",
                 """
-                If there is no leader to clone and a replica creation method works without one, the agent restores \
-                from a backup, unless another member is bootstrapping the cluster (HA-065).
+                If the cluster has no leader and no member is bootstrapping it, the agent restores from a backup. This \
+                requires a replica creation method that works without a leader (HA-065).
                 """
             ) {
                 situation in

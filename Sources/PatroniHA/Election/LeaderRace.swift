@@ -8,8 +8,8 @@ enum LeaderRace {
     static let table = RuleTable(
         "leader-race",
         """
-        No member holds the leader lock, and the local PostgreSQL server is running. These rules are the leader \
-        election.
+        No member holds the leader lock, and the local PostgreSQL server is running. The following rules determine the \
+        outcome of the leader election.
         """,
         when: { $0.isLeaderLockFree && $0.runningServer != nil },
         [
@@ -66,8 +66,8 @@ enum LeaderRace {
         Rule(
             "undecided-primary",
             """
-            If the DCS does not respond to a primary's request for the leader lock and its previous lock has \
-            expired, the agent demotes the primary, because another member might have won the election (HA-041).
+            If a primary's leader lock has expired and the DCS does not respond to the request for a new lock, the \
+            agent demotes the primary. Another member might have won the election (HA-041).
             """
         ) { situation in
             guard case .unknown? = situation.facts.lockAcquisition, situation.isPrimary, !situation.isPaused,
@@ -121,9 +121,9 @@ enum LeaderRace {
         Rule(
             "leave-the-former-leader",
             """
-            With quorum commit, the agent disconnects from the former leader before the election. If that leader was \
-            only frozen and resumed, this standby could otherwise confirm commits that the election does not take \
-            into account (HA-102).
+            With quorum commit, the agent stops replication from the former leader before the election. Otherwise a \
+            former leader that was only frozen could resume and commit transactions that the new leader would not have \
+            (HA-102).
             """
         ) { situation in
             guard QuorumVoterDisconnection.mustDisconnectFromFormerLeader(situation) else { return nil }
@@ -160,8 +160,8 @@ enum LeaderRace {
         Rule(
             "paused-foreign-primary",
             """
-            If a primary's system identifier differs from the cluster's in maintenance mode, it keeps running but \
-            does not acquire the leader lock (HA-088).
+            In maintenance mode, if a primary's system identifier does not match the cluster's, the primary keeps \
+            running but does not acquire the leader lock (HA-088).
             """
         ) { situation in
             guard situation.isPaused, situation.isPrimary, let cluster = situation.cluster?.initialize.systemIdentifier,
@@ -172,7 +172,7 @@ enum LeaderRace {
         Rule(
             "paused-older-primary",
             """
-            If a primary is on an outdated timeline in maintenance mode, it keeps running but does not acquire the \
+            In maintenance mode, a primary that is on an outdated timeline keeps running but does not acquire the \
             leader lock, because another member has been promoted since (HA-087).
             """
         ) { situation in

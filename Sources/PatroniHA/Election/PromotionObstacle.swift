@@ -79,10 +79,13 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
         case .olderTimeline(let timeline): "is on outdated timeline \(timeline)"
         case .unknownTimeline: "is on an unknown timeline"
         case .conflictingTimeline(let timeline):
-            "is on a timeline that has the same ID (\(timeline)) as the cluster's but has diverged from it"
+            "has diverged from the cluster's timeline, although both timelines have ID \(timeline)"
         case .notSynchronous: "is not a synchronous standby"
         case .tooFewVotes(let votes, let needed):
-            "has only \(votes) of the \(needed) votes required from synchronous standbys"
+            """
+            might lack acknowledged commits (quorum standbys known not to be ahead of it: \(votes), required: \
+            \(needed))
+            """
         case .lowerPriority(let other, let theirs, let ours):
             "has a lower failover priority (\(ours)) than \(other) (\(theirs))"
         case .maintenanceMode: "is not promoted because the cluster is in maintenance mode"

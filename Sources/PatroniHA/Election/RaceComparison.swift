@@ -61,8 +61,9 @@ enum RaceComparison {
         Rule(
             "peer-is-ahead",
             """
-            If a reachable, eligible member has more WAL, this member lets it win the election. If both are still \
-            receiving WAL after loop_wait, a difference of up to maximum_lag_on_failover is ignored (HA-099).
+            If a reachable, eligible member has more WAL, this member lets it win the election. If both members are \
+            still receiving WAL after loop_wait seconds, an LSN difference of up to maximum_lag_on_failover is ignored \
+            (HA-099).
             """
         ) { situation in
             competingPeers(situation).first {
@@ -96,8 +97,8 @@ enum RaceComparison {
         Rule(
             "too-few-votes",
             """
-            With quorum commit, this member is not promoted until enough synchronous standbys respond and are not \
-            ahead of it. Otherwise it might lack acknowledged commits (HA-102).
+            With quorum commit, this member is not promoted until enough quorum standbys report an LSN that is not \
+            ahead of its own. Otherwise this member might lack acknowledged commits (HA-102).
             """
         ) { situation in
             waitDecisionIfTooFewVotes(situation)

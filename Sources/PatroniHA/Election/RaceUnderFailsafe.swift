@@ -8,8 +8,8 @@ enum RaceUnderFailsafe {
         Rule(
             "not-in-failsafe-map",
             """
-            If failsafe mode is enabled and /failsafe does not list this member, it is not promoted, even by a \
-            manual failover. A primary could still be running in failsafe mode without this member's consent \
+            If failsafe mode is enabled and /failsafe does not list this member, it is not promoted, even by a manual \
+            failover. A primary in failsafe mode contacts only the listed members, so it might still be running \
             (HA-092).
             """
         ) { situation in
@@ -19,9 +19,8 @@ enum RaceUnderFailsafe {
         Rule(
             "promised-to-this-name",
             """
-            If another member reports that a primary with this member's name is running in failsafe mode, and this \
-            agent has never held the leader lock, the agent waits. This node might be a clone of that primary's \
-            node.
+            If another member reports that a primary with this member's name is running in failsafe mode, this node \
+            might be a clone of that primary's node. The agent waits, unless it has held the leader lock itself.
             """
         ) { situation in
             guard situation.ruleState.hasHeldLease != true,
@@ -33,8 +32,9 @@ enum RaceUnderFailsafe {
         Rule(
             "may-have-promised",
             """
-            If the agent has just started in failsafe mode and another member might be a primary, the agent waits up \
-            to ttl. Before its restart, it might have promised that primary not to take over.
+            If failsafe_mode is on and another member might be a primary, an agent that has just started waits up to \
+            ttl before it takes over. Before the restart, the agent might have allowed that primary to keep running in \
+            failsafe mode.
             """
         ) { situation in
             guard situation.settings.isFailsafeModeEnabled, let started = situation.observation.failsafe.startedAt,

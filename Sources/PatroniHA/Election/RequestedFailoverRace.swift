@@ -9,8 +9,9 @@ enum RequestedFailoverRace {
         Rule(
             "candidate-needs-votes",
             """
-            With quorum commit, the candidate of a switchover waits until enough synchronous standbys confirm that \
-            it has every acknowledged commit. A manual failover skips this check (HA-102, HA-196).
+            With quorum commit, the candidate of a switchover waits until enough quorum standbys report an LSN that is \
+            not ahead of its own. This ensures that the candidate has every acknowledged commit. A manual failover \
+            skips this check (HA-102, HA-196).
             """
         ) { situation in
             guard isRequestDue(situation), situation.failoverRequest?.candidate == situation.me,

@@ -24,9 +24,9 @@ enum UnsupervisedPromotionRules {
             Rule(
                 "stop",
                 """
-                If a replica might have a promotion request that no agent is supervising, the agent restarts \
-                PostgreSQL to discard the request. Otherwise the replica could become a primary without the leader \
-                lock.
+                If a replica might have a pending promotion request, for example from a previous agent process, the \
+                agent restarts PostgreSQL to discard the request. Otherwise the replica could become a primary without \
+                the leader lock.
                 """
             ) {
                 situation in

@@ -56,13 +56,16 @@ extension Reason {
     func nameConflictOrDCSRestoreLogLine(for me: MemberName) -> String? {
         switch self {
         case .lockHeldByOtherAgent:
-            "the leader lock of \"\(me)\" was acquired on another host or before a reboot; waiting for it to expire"
+            """
+            the leader lock has this member's name (\"\(me)\"), but was acquired on another host or before a reboot; \
+            waiting for the lock to expire
+            """
         case .releasedUnverifiedLock(let obstacle):
-            "releasing the leader lock because this agent did not acquire it in an election and \(me) \(obstacle)"
+            "releasing the leader lock, which this agent did not acquire in an election: \(me) \(obstacle)"
         case .sameNamedAgentIsFailsafePrimary:
             """
-            another agent named "\(me)" has recently continued as the primary in failsafe mode; waiting for its \
-            leader lock to expire
+            another agent named "\(me)" was recently running as the primary in failsafe mode; waiting for its leader \
+            lock to expire
             """
         case .waitingForPrimaryInEmptyDCS(let left):
             """

@@ -110,18 +110,18 @@ extension Reason {
             "\(notHealthiest): "
                 + others.map(\.text).joined(separator: " or ")
                 + " might be running as the primary in failsafe mode; "
-                + "waiting until any consent given before the agent restarted has expired"
+                + "waiting up to ttl seconds after the agent restart to prevent split-brain"
         case .boundByFailsafePromise(let leader):
             """
-            delaying promotion: this member allowed "\(leader)" to remain the primary in failsafe mode, and that \
-            consent has not expired
+            delaying promotion: this member recently accepted a failsafe request from "\(leader)", which might still \
+            be running as the primary
             """
         case .notSynchronous:
             "\(notHealthiest): this member is not a synchronous standby"
         case .tooFewVotes(let votes, let quorum):
             """
-            \(notHealthiest): too few synchronous standbys have confirmed that this member has all commits (\(votes) \
-            of \(quorum) required)
+            \(notHealthiest): this member might lack acknowledged commits (quorum standbys known not to be ahead of \
+            it: \(votes), required: \(quorum))
             """
         case .yieldingToCandidate(let peer):
             "\(notHealthiest): \"\(peer)\" is the switchover or failover candidate"
@@ -143,14 +143,14 @@ extension Reason {
         case .tooFewSealedStandbys(let count, let needed):
             """
             sealed failover: waiting for more synchronous standbys to stop replicating from the unreachable leader \
-            (\(count) of \(needed) required)
+            (stopped: \(count), required: \(needed))
             """
         case .yieldingTakeover(let other):
             "sealed failover: waiting for \"\(other)\" to take over from the unreachable leader"
         case .takingOverWithEnoughSealedStandbys(let members, let needed):
             """
             sealed failover: taking over from the unreachable leader without data loss: \
-            \(members.map(\.text).joinedAsList("and")) stopped replicating from it (\(needed) required)
+            \(members.map(\.text).joinedAsList("and")) stopped replicating from it (standbys required: \(needed))
             """
         case .takingOverAsMostAdvancedReplica:
             """

@@ -144,7 +144,7 @@ extension Member {
 
 extension DuplicateAgentDetector.OtherAgent {
     package func conflictMessage(for me: MemberName) -> String {
-        let other = instance.map { "instance \($0.id)" } ?? "Patroni or an older version"
+        let other = instance.map { "instance \($0.id)" } ?? "Patroni or an older patroni-swift release"
         return "another agent (\(other)) is using the member name \"\(me)\". "
             + "HINT: If a node was cloned, stop patroni on the clone or give it a different member name."
     }

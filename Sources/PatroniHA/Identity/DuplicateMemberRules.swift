@@ -22,8 +22,8 @@ enum DuplicateMemberRules {
             Rule(
                 "job",
                 """
-                If another agent is using this member's name, a job that is already running is allowed to finish. \
-                The job cannot start a primary without the leader lock.
+                If another agent is using this member's name, this agent lets its running job finish. That is safe, \
+                because a job cannot start a primary without the leader lock.
                 """
             ) { situation in
                 situation.job.map { .endCycle(.jobInProgress($0), again: .seconds(1)) }

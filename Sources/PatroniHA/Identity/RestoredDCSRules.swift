@@ -135,8 +135,8 @@ enum RestoredDCSRules {
             "unconfirmed-after-restore",
             """
             If the DCS was restored and synchronous replication is enabled, this member is not promoted until enough \
-            members from the last known /sync key respond and are not ahead of it. Otherwise it might lack \
-            acknowledged commits.
+            members from the last known /sync key report an LSN that is not ahead of its own. Otherwise this member \
+            might lack acknowledged commits.
             """
         ) { now, rollback in
             guard now.settings.isSynchronous, let cluster = now.cluster else { return nil }

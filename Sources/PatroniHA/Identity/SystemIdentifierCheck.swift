@@ -11,8 +11,8 @@ enum SystemIdentifierCheck {
             Rule(
                 "foreign-paused-leader",
                 """
-                If the leader's system identifier differs from the cluster's in maintenance mode, the agent releases \
-                the leader lock (HA-173).
+                In maintenance mode, if this member is the leader and its system identifier does not match the \
+                cluster's, the agent releases the leader lock (HA-173).
                 """
             ) { situation in
                 guard mismatch(situation) != nil, situation.isPaused, situation.holdsLeaderLock else { return nil }
@@ -23,8 +23,8 @@ enum SystemIdentifierCheck {
             Rule(
                 "foreign-paused",
                 """
-                If the local system identifier differs from the cluster's in maintenance mode and PostgreSQL is \
-                stopped, the agent only logs the mismatch.
+                In maintenance mode, if PostgreSQL is stopped and its system identifier does not match the cluster's, \
+                the agent only logs the mismatch.
                 """
             ) { situation in
                 guard let (own, cluster) = mismatch(situation), situation.isPaused, situation.server == .stopped else {

@@ -11,8 +11,8 @@ enum DCSOutageRules {
             Rule(
                 "paused",
                 """
-                If the DCS is unreachable in maintenance mode, the agent does not demote the primary. Only an \
-                unfinished promotion still requires a valid leader lock (HA-416).
+                If the DCS is unreachable in maintenance mode, the agent does not demote the primary. The exception is \
+                a promotion that is still in progress, which requires a valid leader lock (HA-416).
                 """
             ) { situation in
                 guard situation.isPaused, !situation.hasUnfinishedPromotion,
@@ -69,8 +69,8 @@ enum DCSOutageRules {
             Rule(
                 "demoted",
                 """
-                If the DCS is unreachable and PostgreSQL was stopped by a demotion, or before the agent started, the \
-                agent starts PostgreSQL read-only so that it can serve reads (HA-140).
+                If the DCS is unreachable and PostgreSQL is stopped, the agent starts it read-only. This applies only \
+                if PostgreSQL was stopped by a demotion or was already down when the agent started (HA-140).
                 """
             ) { situation in
                 guard situation.server == .stopped,

@@ -14,7 +14,7 @@ enum IsolatedLeaderRules {
             Rule(
                 "replaced",
                 """
-                If another member has replaced this leader in the /sync or /successors key in a sealed failover, the \
+                If the /sync or /successors key shows that another member has taken over in a sealed failover, the \
                 agent demotes the primary and releases the leader lock.
                 """
             ) { situation in
@@ -25,9 +25,9 @@ enum IsolatedLeaderRules {
             Rule(
                 "give-way",
                 """
-                If no member can reach the primary and enough synchronous standbys report this to take over, the \
-                agent demotes the primary and releases the leader lock. The isolated primary cannot complete any \
-                commits.
+                If no member can reach the primary, the agent demotes it and releases the leader lock as soon as \
+                enough synchronous standbys for a sealed failover have reported it as unreachable. The isolated \
+                primary cannot complete any commits.
                 """
             ) { situation in
                 guard situation.settings.isSynchronous, isIsolated(situation), let cluster = situation.cluster,

@@ -91,8 +91,8 @@ enum LockHolderRules {
             Rule(
                 "promised",
                 """
-                If this member has promised another primary in failsafe mode not to take over, the agent delays the \
-                promotion until the promise expires, to prevent split-brain.
+                If this member recently accepted a failsafe request from another primary, that primary might still be \
+                running. To prevent split-brain, the agent delays the promotion until the request has expired.
                 """
             ) { situation in
                 guard let promised = situation.failsafePromiseRecipient,

@@ -68,8 +68,8 @@ enum SwitchingOver {
             Rule(
                 "paused-without-candidate",
                 """
-                If a switchover or failover request has no candidate in maintenance mode, the leader discards the \
-                request, because no election takes place in that mode (HA-110).
+                In maintenance mode, the leader discards a switchover or failover request that has no candidate, \
+                because no election takes place in that mode (HA-110).
                 """
             ) {
                 situation in

@@ -91,8 +91,8 @@ enum UnrecordedPeerTimelineCheck {
     static let rule = Rule(
         "unrecorded-timeline",
         """
-        If another member is on a newer timeline than the DCS has recorded, and is a primary or has more WAL, this \
-        member is not promoted. The /sync key is out of date in that case.
+        If another member is on a newer timeline than the DCS has recorded, the /sync key is out of date. This member \
+        is then not promoted if the other member is a primary or has more WAL.
         """
     ) { situation in
         guard situation.settings.isSynchronous, !situation.isStandbyCluster, let cluster = situation.cluster,

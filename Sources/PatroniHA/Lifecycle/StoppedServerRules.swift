@@ -11,7 +11,7 @@ enum StoppedServerRules {
             Rule(
                 "paused-leader",
                 """
-                If PostgreSQL is stopped on the leader in maintenance mode, the agent releases the leader lock, \
+                In maintenance mode, if PostgreSQL is stopped on the leader, the agent releases the leader lock, \
                 unless the cluster is being converted to a standby cluster (HA-032, HA-174).
                 """
             ) { situation in
@@ -23,8 +23,8 @@ enum StoppedServerRules {
             Rule(
                 "paused",
                 """
-                If PostgreSQL is stopped in maintenance mode, the agent does not start it, unless it was stopped by \
-                a switchover, a manual failover or a reinitialization (HA-032, HA-167, HA-250).
+                In maintenance mode, the agent does not start a stopped PostgreSQL server. The exception is a server \
+                that was stopped for a switchover, a manual failover or a reinitialization (HA-032, HA-167, HA-250).
                 """
             ) { situation in
                 situation.isPaused && situation.ruleState.role != .demoted

@@ -12,9 +12,9 @@ enum UnresponsiveServerRules {
             Rule(
                 "give-way",
                 """
-                If the primary has shown no activity for half of ttl (typically 5 s with sealed failover), fails a \
-                final check, and a replica can take over, the agent kills PostgreSQL so that it cannot resume after \
-                the failover.
+                If the primary stays unresponsive and a replica can take over, the agent runs a final check and then \
+                kills PostgreSQL, so that it cannot resume after the failover. The timeout is half of ttl, or \
+                typically 5 s if sealed failover is available.
                 """
             ) { situation in
                 guard situation.holdsLeaderLock, !situation.isPaused, situation.ruleState.role == .primary,

@@ -197,8 +197,8 @@ package enum DivergenceCheck {
         return .conflictingTimeline(
             because:
                 """
-                this server and the leader have different timelines with ID \(part.timeline): the WAL differs at \
-                \(place)
+                this server and the leader have different timelines with the same ID \(part.timeline): the WAL differs \
+                at \(place)
                 """
         )
     }
@@ -245,8 +245,8 @@ package enum DivergenceCheck {
         guard parts(ours) != parts(theirs) else { return nil }
         return
             """
-            this server and the leader have different timelines with ID \(timeline) (local history: \(parts(ours)); \
-            leader's history: \(parts(theirs)))
+            this server and the leader have different timelines with the same ID \(timeline) (local history: \
+            \(parts(ours)); leader's history: \(parts(theirs)))
             """
     }
 

@@ -12,8 +12,8 @@ enum FollowerRules {
             Rule(
                 "paused-primary",
                 """
-                If this member is a primary without the leader lock in maintenance mode, the agent does not demote \
-                it. The operator is responsible for preventing split-brain (HA-171).
+                In maintenance mode, the agent does not demote a primary that does not hold the leader lock. The \
+                operator is responsible for preventing split-brain (HA-171).
                 """
             ) {
                 situation in
@@ -123,9 +123,9 @@ enum FollowerRules {
             Rule(
                 "clone-without-log",
                 """
-                If the leader has removed WAL that this replica needs, and remove_data_directory_on_rewind_failure \
-                or remove_data_directory_on_diverged_timelines is enabled, the agent reinitializes the replica, \
-                unless it is restoring the WAL from the archive.
+                If the leader has removed WAL that this replica needs, and the replica is not restoring that WAL from \
+                the archive, the agent reinitializes the replica. This requires \
+                remove_data_directory_on_rewind_failure or remove_data_directory_on_diverged_timelines.
                 """
             ) { situation in
                 guard case .walRemoved(let why) = situation.observation.streamingObstacle, !situation.isPaused,

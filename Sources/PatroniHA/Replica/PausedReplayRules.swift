@@ -15,9 +15,9 @@ enum PausedReplayRules {
             Rule(
                 "resume",
                 """
-                If WAL replay is paused outside maintenance mode, the agent resumes it. PostgreSQL pauses replay \
-                when a setting such as max_connections is higher on the primary. In that case the replica shuts down \
-                when resumed, and the agent starts it with the higher value (HA-137).
+                If PostgreSQL paused WAL replay because a setting such as max_connections is higher on the primary, \
+                the agent resumes replay. The replica then shuts down, and the agent starts it with the higher value. \
+                The agent does not resume replay in maintenance mode, or if an operator paused it (HA-137).
                 """
             ) { situation in situation.isPaused ? nil : .act(.resumeReplay, because: .resumingReplay) }
         ])

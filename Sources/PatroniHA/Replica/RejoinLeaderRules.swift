@@ -97,8 +97,8 @@ enum RejoinLeaderRules {
     private static let keepDivergedDataWhilePaused = Rule(
         "paused-diverged",
         """
-        If this member has diverged and cannot be rewound in maintenance mode, the agent keeps the data directory \
-        and leaves PostgreSQL stopped until maintenance mode ends (HA-167).
+        In maintenance mode, if this member has diverged and cannot be rewound, the agent keeps the data directory and \
+        leaves PostgreSQL stopped until maintenance mode ends (HA-167).
         """
     ) { situation in
         guard situation.isPaused, situation.server == .stopped, serverToCompareTimelinesWith(situation) != nil,

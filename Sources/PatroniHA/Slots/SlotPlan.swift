@@ -62,7 +62,7 @@ package enum SlotAction: Sendable, Hashable {
         case walLost = "the WAL that it requires has been removed"
         case wrongKind = "its type, database or plugin does not match the configuration"
         case holdsBackVacuum = "it is not used on this member, and its xmin prevents vacuum from removing dead rows"
-        case reservesNoWAL = "it does not reserve WAL, so it was not created by the agent"
+        case reservesNoWAL = "it does not reserve WAL (its restart_lsn is not set)"
     }
 }
 

@@ -59,7 +59,8 @@ final class StateFiles {
                 in: config.local.postgres.dataDirectory, by: now + .seconds(1), time: time)
             isOtherMembersMarkerSaved = error == nil
             if let error {
-                log.warning("could not write the marker file that records that the cluster has other members: \(error)")
+                log.warning(
+                    "could not record in the data directory that this cluster has more than one member: \(error)")
             }
         }
     }

@@ -112,7 +112,7 @@ final class Startup {
         if let members = savedLease.failsafePeers { failsafe.restore(members) }
         log.warning(
             """
-            resuming as leader after an agent restart: the lease of the previous agent process is valid for \
+            resuming as leader after an agent restart: the leader lock of the previous agent process is valid for \
             another \(remaining.wholeSeconds) s
             """
         )

@@ -167,6 +167,7 @@ final class HeartbeatService {
 
     private func trackAndLogResponse(_ response: HeartbeatResponse?, from name: MemberName) {
         let reason: String
+        var hint = " HINT: If it is running, check its restapi.allowlist, restapi.authentication and TLS settings."
         switch response {
         case .promisedNoTakeover:
             if heartbeatFailures.recordSuccess(of: name) {
@@ -174,7 +175,9 @@ final class HeartbeatService {
             }
             return
         case .sealed: return
-        case .refusedBecauseOfOtherLeader: reason = "the recipient does not recognize this member as the leader"
+        case .refusedBecauseOfOtherLeader:
+            reason = "\"\(name)\" does not recognize this member as the leader"
+            hint = ""
         case .failed(let text): reason = text
         case nil: reason = "no response"
         }
@@ -182,8 +185,8 @@ final class HeartbeatService {
         board.publishSnapshot()
         log.warning(
             """
-            could not send heartbeats to member "\(name)": \(reason). The member cannot take part in sealed \
-            failover. HINT: If it is running, check its restapi.allowlist, restapi.authentication and TLS settings.
+            could not send heartbeats to member "\(name)": \(reason). "\(name)" cannot take part in sealed \
+            failover.\(hint)
             """
         )
     }

@@ -96,7 +96,7 @@ final class SealKeeper {
         let directory = config.local.postgres.dataDirectory
         if let problem = await host.save(seal, of: me, in: directory, by: now + .seconds(1), time: time) {
             return log.error(
-                "this member cannot take part in sealed failover: could not save the seal to disk: \(problem)")
+                "this member cannot take part in sealed failover: could not write \"patroni.seal\": \(problem)")
         }
         do throws(JobFailure) { try await replication.stopWALReceiver(by: now + .seconds(1)) } catch {
             return log.error(

@@ -65,8 +65,9 @@ final class FencingController {
         let age = now - fencing.at
         log.error(
             """
-            the fencer killed PostgreSQL (\(fencing.terminatedProcessCount) processes) \(age.preciseDescription) \
-            ago to prevent split-brain: the agent had not stopped it by the time another member could become leader
+            the fencer killed PostgreSQL (\(fencing.terminatedProcessCount) processes) \(age.preciseDescription) ago \
+            to prevent split-brain: another member could have become the leader, and the agent had not stopped \
+            PostgreSQL in time
             """
         )
         flightRecord.record(.fenced(processes: fencing.terminatedProcessCount, ago: age))

@@ -52,8 +52,8 @@ final class SyncPlanner {
         for name in plan.namesUsedByOtherClients where !previous.namesUsedByOtherClients.contains(name) {
             log.warning(
                 """
-                a replication client other than member "\(name)" is using that name as its application_name, so \
-                commits wait for both. HINT: Give that client a different application_name.
+                member "\(name)" and another replication client both use the application_name "\(name)", so commits \
+                wait for both. HINT: Give the other client a different application_name.
                 """
             )
         }

@@ -114,7 +114,11 @@ final class SyncReplicationManager {
         // Refuse the write while an asynchronous standby could still take over through `successors`. Such a takeover
         // would break the guarantee of `/sync` that no acknowledged commit is lost.
         if !state.isEmpty, takeoverLists.writeDeadlines.forSuccessorsKey.isEarlyTakeoverPossible {
-            return .unknown(DCSError(.unavailable, "an asynchronous replica can still take over by sealed failover"))
+            return .unknown(
+                DCSError(
+                    .unavailable,
+                    "postponed because an asynchronous replica could still take over in a sealed failover"
+                ))
         }
         let outcome = await dcs.writeSync(state, ifVersion: version, by: lease.dcsRequestDeadline())
         syncPlanner.recordWrite(outcome)
