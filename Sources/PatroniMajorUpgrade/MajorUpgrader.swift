@@ -313,8 +313,8 @@ package final class MajorUpgrader {
             let wait = hasUniqueData ? "" : "wait until another replica has been upgraded, or "
             throw JobFailure(
                 """
-                cannot keep the old data directory during the base backup of the upgraded cluster: \(reason)\(hint) \
-                \(wait)run "patronictl reinit" to delete the old data.
+                cannot take a base backup of the upgraded primary while keeping the old data directory: \
+                \(reason)\(hint) \(wait)run "patronictl reinit" to delete the old data.
                 """
             )
         }
@@ -322,7 +322,11 @@ package final class MajorUpgrader {
         let discardsOldTables = shortage != nil || deletion == .requestedByOperator
         if let refusal = JobToken.current.reasonToAbort(at: time.now) { throw JobFailure(refusal) }
         if discardsOldTables {
-            log.warning("deleting the old cluster's table files before taking the base backup")
+            log.warning(
+                """
+                deleting the table files of the old PostgreSQL version before taking a base backup of the upgraded \
+                primary
+                """)
             try await replica.discardOldTables()
         }
         do throws(JobFailure) {

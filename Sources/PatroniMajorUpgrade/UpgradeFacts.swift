@@ -69,15 +69,12 @@ struct UpgradeFacts: Sendable {
             ),
             (
                 filesFailingToArchive,
-                "WAL archiving is failing, and these files would not be archived after the upgrade"
+                "WAL archiving is failing, and these WAL files must be archived before the upgrade"
             ),
             (preparedTransactions, "these prepared transactions must be committed or rolled back before the upgrade"),
             (
                 version >= 17 ? unconsumedLogicalSlots : [],
-                """
-                these logical slots are invalid or have unconsumed WAL, and must catch up or be dropped before the \
-                upgrade
-                """
+                "these logical slots are invalid or have unconsumed WAL (drop them, or let their consumers catch up)"
             ),
         ].filter { !$0.0.isEmpty }.map { names, text in "\(text): \(names.prefix(20).joined(separator: ", "))" }
     }
@@ -110,9 +107,9 @@ struct UpgradeFacts: Sendable {
             report.addFinding(
                 .notice,
                 """
-                these physical replication slots are inactive: \(inactivePhysicalSlots.joined(separator: ", ")). \
-                HINT: If a slot belongs to a member that is down, install PostgreSQL \(new) and this release of \
-                patroni-swift on that node before you start it.
+                these physical replication slots are inactive: \(inactivePhysicalSlots.joined(separator: ", ")). HINT: \
+                A member might be down. Before you start that member again, install PostgreSQL \(new) and this release \
+                of patroni-swift on its node.
                 """
             )
         }
@@ -179,9 +176,9 @@ struct UpgradeFacts: Sendable {
         if isArchiving {
             texts.append(
                 """
-                existing backups cannot be recovered to a point after the upgrade. HINT: Take a full backup \
-                immediately after the upgrade. With pgBackRest, run "stanza-upgrade" first, because WAL archiving \
-                fails until then.
+                backups taken before the upgrade cannot be used to recover to a point in time after it. HINT: Take a \
+                full backup immediately after the upgrade. With pgBackRest, first run "stanza-upgrade". WAL archiving \
+                fails until you do.
                 """
             )
         }

@@ -53,7 +53,8 @@ extension UpgradeContext {
         report.hasSpaceForBothClusters = shortage == nil
         switch (shortage, isDelayed) {
         case (nil, false):
-            report.addFinding(.ok, "the old data directory will be kept until the upgraded replica has caught up")
+            report.addFinding(
+                .ok, "this replica will keep its old data directory until it has caught up with the upgraded primary")
         case (nil, true):
             report.addFinding(
                 .notice, "this is a delayed replica, so its old data directory will be kept until you delete it")
@@ -76,9 +77,9 @@ extension UpgradeContext {
     func debianRegistrationWarning() async -> String? {
         await DebianCluster.clusters(containing: configuration.layout.dataDirectory).first.map { cluster in
             """
-            WARNING: purging the package postgresql-\(cluster.version) would delete the UPGRADED data, because the \
-            data directory is registered in "\(cluster.configurationDirectory)". HINT: Follow "Removing the old \
-            version" in major-upgrade.md.
+            WARNING: purging the package postgresql-\(cluster.version) would delete the UPGRADED data, because \
+            Debian's cluster configuration in "\(cluster.configurationDirectory)" points to this data directory. HINT: \
+            Follow "Removing the old version" in major-upgrade.md.
             """
         }
     }

@@ -139,8 +139,8 @@ struct UpgradeRehearsal: Sendable {
             } catch {
                 throw JobFailure(
                     """
-                    could not connect to PostgreSQL \(server.version) with the agent's credentials, or load its \
-                    archive_library: \(error)
+                    could not log in to the PostgreSQL \(server.version) test server as the agent, or could not load \
+                    archive_library on it: \(error)
                     """
                 )
             }

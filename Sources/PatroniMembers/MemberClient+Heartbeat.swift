@@ -24,7 +24,8 @@ extension MemberClient {
         // A member that publishes an instance ID always sends the identity header. If the header is missing, a
         // different server has responded, so reject the response.
         if member.instance != nil, response.header(PeerIdentity.recipientHeader) == nil {
-            return .failed("the server at this address did not confirm that it is the expected member")
+            return .failed(
+                "the response does not identify its sender, so another server might be using the member's address")
         }
         guard let text = response.header(HeartbeatResponse.promiseDurationHeaderName), let promise = Int64(text) else {
             return nil

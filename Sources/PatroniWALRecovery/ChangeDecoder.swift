@@ -80,8 +80,8 @@ package struct ChangeDecoder {
             emit(
                 .missingChanges(
                     """
-                    changes to unlogged tables in database "\(database.name)", such as \(table), are not WAL-logged \
-                    and cannot be recovered
+                    database "\(database.name)" has unlogged tables, such as \(table), whose changes are not in the \
+                    WAL and cannot be recovered
                     """
                 ))
         }
@@ -118,8 +118,8 @@ package struct ChangeDecoder {
         if wasPreparedBeforeFork {
             transaction.reasonsNotToExecute.append(
                 """
-                the transaction was prepared before the timelines diverged, so it requires COMMIT PREPARED on the \
-                leader
+                the transaction was prepared before the timelines diverged, so it must be committed on the leader with \
+                COMMIT PREPARED
                 """
             )
         }
@@ -152,7 +152,8 @@ package struct ChangeDecoder {
                     ?? "a table")
         }
         if let xid = skippedTransactions.skippedXID(blocking: summary, recorder.relationMap) {
-            reasons.append("the transaction might depend on transaction \(xid), which cannot be replayed exactly")
+            reasons.append(
+                "the transaction might depend on transaction \(xid), which cannot be reapplied exactly as SQL")
         }
         return reasons + (firstDecodingProblem.map { [$0] } ?? [])
     }

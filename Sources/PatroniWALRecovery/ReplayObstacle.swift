@@ -18,7 +18,11 @@ enum ReplayObstacle: UInt8, Error {
         case .unverifiedTableDefinition:
             "could not verify that the definition of \(table) is unchanged since the timelines diverged"
         case .notPlainTable: "\(table) is a materialized view or does not use the heap access method"
-        case .replicaTrigger: "\(table) has an ALWAYS or REPLICA trigger or rule, which a replay would fire"
+        case .replicaTrigger:
+            """
+            \(table) has an ENABLE ALWAYS or ENABLE REPLICA trigger or rule, which would fire if the change were \
+            reapplied as SQL
+            """
         case .fullPageImages: "changes to \(table) were logged as full-page images, not as rows"
         case .newRowMissing: "the WAL does not contain a complete new row of \(table) (requires wal_level = logical)"
         case .oldRowMissing:

@@ -62,8 +62,8 @@ package struct ReplayScript: LostTransactionRenderer {
         return Self.comment(divergedWAL.summary)
             + Self.comment(
                 """
-                discarded at \(divergedWAL.discardedAt.iso8601(separator: " ")); diverged on timeline \
-                \(divergedWAL.commonTimeline) at LSN \(divergedWAL.forkLSN)
+                the WAL diverged at LSN \(divergedWAL.forkLSN) on timeline \(divergedWAL.commonTimeline), and was \
+                discarded at \(divergedWAL.discardedAt.iso8601(separator: " "))
                 """
             )
     }

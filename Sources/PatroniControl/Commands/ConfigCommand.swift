@@ -15,7 +15,7 @@ struct ConfigCommand: ParsableCommand {
 struct ExplainCommand: ControlCommand {
     static let configuration = CommandConfiguration(
         commandName: "explain",
-        abstract: "Show a setting's value, its source, the values that it overrides, and how to apply a change")
+        abstract: "Show a setting's effective value, where it is set, and how a change takes effect")
 
     @ParentCommand var patronictl: Patronictl
     @Argument(help: "A PostgreSQL parameter (work_mem) or a Patroni setting (ttl, postgresql.use_pg_rewind)")

@@ -25,7 +25,7 @@ enum FormerPrimaryCheck {
         // operator has stopped PostgreSQL.
         let byRole = cluster.members.filter { $0.role == .primary || $0.role == .demoted }.map(\.name)
         let candidates = [cluster.sync.leader ?? cluster.history?.rows.last?.newLeader].compactMap(\.self) + byRole
-        if candidates.isEmpty { return "the cluster has no leader, and none of its members is the former primary" }
+        if candidates.isEmpty { return "the cluster has no leader, and the former primary could not be identified" }
         for name in candidates {
             guard let report = reports.first(where: { $0.key.matches(name) })?.value else {
                 return "the former primary \"\(name)\" is unreachable"

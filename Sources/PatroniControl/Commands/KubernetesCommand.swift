@@ -23,10 +23,13 @@ enum LabelMigrationStepArgument: String, CaseIterable, ExpressibleByArgument, Se
 struct MigrateLabelsCommand: ControlCommand {
     static let configuration = CommandConfiguration(
         commandName: "migrate-labels",
-        abstract: "Update Service selectors so that the role label values can change without downtime")
+        abstract:
+            "Change the values of the role label without downtime, by temporarily pointing Services at another label")
 
     @ParentCommand var patronictl: Patronictl
-    @Argument(help: "Migration step: to-temporary before you change the label values, to-role afterwards")
+    @Argument(
+        help: "Migration step. Run \"to-temporary\" before you change the role label values, and \"to-role\" afterwards"
+    )
     var step: LabelMigrationStepArgument
     @Argument(help: .optionalClusterName) var clusterName: String?
     @Option(

@@ -86,7 +86,10 @@ struct WhyReport: Sendable {
             switch kind {
             case .jsonBody: nil
             case .endpointNotSupported:
-                "member \"\(member)\" has no flight record: it runs Patroni or an older version of patroni-swift"
+                """
+                member "\(member)" does not record its state changes: it runs Patroni or an older version of \
+                patroni-swift
+                """
             case .unreachable(let why): "could not query member \"\(member)\": \(why)"
             }
         }

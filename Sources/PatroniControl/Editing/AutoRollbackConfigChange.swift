@@ -81,7 +81,7 @@ struct AutoRollbackConfigChange: Sendable {
         if let waiting = UnconfirmedConfigurationChange(in: old) {
             throw .failed(
                 """
-                could not change the configuration: \(waiting.summary)
+                could not change the configuration while an earlier change is unconfirmed: \(waiting.summary)
                 HINT: First run "patronictl edit-config" with --confirmed to keep that change, or with --undo to \
                 roll it back.
                 """
@@ -103,7 +103,7 @@ struct AutoRollbackConfigChange: Sendable {
         let time = LocalTime.timestamp(change.confirmationDeadline + delay - rollbackMember.clockAheadOfThisHost)
         let who =
             rollbackMemberIsLeader
-            ? "" : " by \(rollbackMember.name) (the leader is unreachable, or runs Patroni or an older version)"
+            ? "" : " by member \(rollbackMember.name), because the leader is unreachable or does not support rollback"
         return "The change will be rolled back at \(time)\(who). To keep it, run: \(command)"
     }
 }
@@ -153,7 +153,8 @@ extension ControlSession {
                     undoing.revertedChanges.isEmpty
                         ? "Nothing to roll back" : "Rolled back: \(undoing.revertedChanges.names)")
                 if !undoing.supersededChanges.isEmpty {
-                    terminal.printLine("Not rolled back because of a later change: \(undoing.supersededChanges.names)")
+                    terminal.printLine(
+                        "Not rolled back because they were changed again later: \(undoing.supersededChanges.names)")
                 }
             }
             return

@@ -50,7 +50,8 @@ struct LostShowCommand: ControlCommand {
         name: [.customLong("member"), .customShort("m")],
         help: "Show only the transactions that were lost on this member")
     var member: String?
-    @Option(name: .customLong("timeline"), help: "Show only the transactions lost at the end of this timeline")
+    @Option(
+        name: .customLong("timeline"), help: "Show only the transactions lost in the failover that ended this timeline")
     var timeline: UInt32?
     @OptionGroup var group: GroupOption
     @Option(name: [.customLong("format"), .customShort("f")], help: "Output format")

@@ -61,7 +61,10 @@ struct LostTransactionExport {
             write(
                 render(
                     .missingChanges(
-                        "transactions that are shown only as comments: \(state.unreplayableTransactionCount)"), &state)
+                        """
+                        \(state.unreplayableTransactionCount) transaction(s) cannot be reapplied exactly and are \
+                        commented out
+                        """), &state)
             )
         }
         write(renderer.endDivergedWAL())
@@ -83,7 +86,8 @@ struct LostTransactionExport {
         switch event {
         case .begin(var transaction):
             if let other = state.memberWithOverlappingWAL {
-                transaction.reasonsNotToExecute.append("it might duplicate a transaction that is shown for \(other)")
+                transaction.reasonsNotToExecute.append(
+                    "the transaction might duplicate one that is already listed for member \(other)")
             }
             state.transactionCount += 1
             if !transaction.isDecodedExactly { state.unreplayableTransactionCount += 1 }

@@ -106,10 +106,12 @@ struct LostTransactionReport {
             if tail.lossSummary == nil || tail.isReadToEnd == false { return true }
             return tail.isReadToEnd == nil && tail.lossSummary?.isEmpty == true
                 && tail.discardedAt >= retentionPeriodStart
-        }.map { tail in
-            let reason =
-                tail.problems.first ?? "an older version of patroni-swift wrote this record without verifying it"
-            return "The WAL of \(tail.member) after LSN \(tail.forkLSN) was not read completely: \(reason)."
+        }.map { tail -> String in
+            let wal = "The WAL of \(tail.member) after LSN \(tail.forkLSN)"
+            guard let reason = tail.problems.first else {
+                return "\(wal) might not have been read completely: an older version of patroni-swift read it."
+            }
+            return "\(wal) was not read completely: \(reason)."
         }
         return unread + trimmedHistoryWarnings + history.indices.compactMap(missingLossRecordWarning) + errors
     }
@@ -151,8 +153,9 @@ struct LostTransactionReport {
         if isExplained { return nil }
         return
             """
-            Data loss at the end of timeline \(row.timeline) (LSN \(row.switchpoint)) is unknown: the former \
-            primary has not rejoined the cluster, or its record of lost transactions is missing.
+            Could not determine whether transactions were lost when timeline \(row.timeline) ended (LSN \
+            \(row.switchpoint)): the former primary has not rejoined the cluster, or its record of lost transactions \
+            is missing.
             """
     }
 }

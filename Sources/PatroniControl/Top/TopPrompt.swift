@@ -113,8 +113,8 @@ extension Assessment {
                     name: "\(member.name)  \(member.problem?.shortLabel ?? "healthy")",
                     explanation:
                         """
-                        All data on \(member.name) will be deleted and replaced with a new base backup\(cost). \
-                        Until then, \(member.name) cannot serve queries or be promoted.
+                        All data on \(member.name) will be deleted and replaced with a new base backup\(cost). Until \
+                        the backup is complete, \(member.name) cannot serve queries or be promoted.
                         """,
                     patronictlArguments: ["reinit", scope, member.name.text], promptAnswers: ["y"])
             })

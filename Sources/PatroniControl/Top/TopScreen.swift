@@ -174,7 +174,8 @@ struct TopScreen {
         }
         let page = assessment.leader.flatMap { assessment.facts.responses[$0.name]?.whyResponse }
         if let obstacle = page?["sealed_failover"]?["obstacle"]?.string {
-            notes.append("A failover must wait for the leader lock to expire: \(obstacle).")
+            notes.append(
+                "If the leader fails, the failover will have to wait until the leader lock expires: \(obstacle).")
         }
         return notes.flatMap { $0.wrapped(width - 2).prefix(2) }.map { StyledLine(" " + $0) }
     }

@@ -109,8 +109,8 @@ struct MajorUpgradePrecheck {
             clusterReport.addFinding(
                 .notice,
                 """
-                \(name) has replication clients that are not cluster members: \(others.joined(separator: ", ")). \
-                HINT: After the upgrade, re-create any standby cluster from a new base backup.
+                \(name) has replication clients that are not cluster members: \(others.joined(separator: ", ")). HINT: \
+                If one of them is a standby cluster, re-create it from a new base backup after the upgrade.
                 """
             )
         }

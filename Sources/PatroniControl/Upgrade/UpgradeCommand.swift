@@ -10,8 +10,8 @@ struct UpgradeCommand: ControlCommand {
     static let configuration = CommandConfiguration(
         commandName: "upgrade", abstract: "Upgrade the cluster to a new major version of PostgreSQL",
         discussion: """
-            The upgrade starts only after a successful rehearsal (dry run) on all members. Its state is stored in \
-            the DCS, so it continues if this command or an agent is interrupted. If the upgrade fails before the \
+            The upgrade starts only after a successful rehearsal (dry run) on all members. Progress is stored in the \
+            DCS, so the upgrade continues if this command or an agent is interrupted. If the upgrade fails before the \
             switch to the new version (the commit point), the old version is restarted.
             """)
 
@@ -31,7 +31,7 @@ struct UpgradeCommand: ControlCommand {
     var goesOn = false
     @Flag(
         name: .customLong("abort"),
-        help: "Cancel the upgrade and keep the old version. Possible only before the commit point")
+        help: "Cancel the upgrade and keep the old version. Not possible after the switch to the new version")
     var abort = false
     @Option(
         name: .customLong("bin-dir"),

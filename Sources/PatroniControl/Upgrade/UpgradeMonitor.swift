@@ -93,7 +93,7 @@ struct UpgradeMonitor {
     private func reportFinalResult(_ plan: MajorUpgrade, writesHaveResumed: Bool) throws(ControlError) {
         printAdvice(plan)
         if !writesHaveResumed {
-            throw .failed("writes have not resumed\nHINT: Run \"patronictl why\" to find the cause.")
+            throw .failed("the cluster is not accepting writes yet\nHINT: Run \"patronictl why\" to find the cause.")
         }
         if plan.step != .done {
             throw .failed("the upgrade did not complete, and the cluster remains on the old version")

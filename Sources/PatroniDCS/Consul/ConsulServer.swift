@@ -79,8 +79,8 @@ final class ConsulServer: KeyServer {
             }
             logger.warning(
                 """
-                consul: the minimum session TTL is \(minimum), so failover after a primary failure can take up to \
-                \(minimum * 2)
+                consul: the Consul servers require a session TTL of at least \(minimum), so a failover can take up to \
+                \(minimum * 2) (Consul expires a session after twice its TTL)
                 """
             )
             minimumSessionTTL.withLock { $0 = minimum }

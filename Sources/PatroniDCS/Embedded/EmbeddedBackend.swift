@@ -181,7 +181,9 @@ actor EmbeddedBackend: KeyBackend {
         // Skip the work if its deadline passed while it was queued, because the caller has already received a timeout
         // error.
         guard time.now < deadline else {
-            return .failure(DCSError(.unavailable, "embedded DCS \"\(path)\": request timed out before it could start"))
+            return .failure(
+                DCSError(.unavailable, "embedded DCS \"\(path)\": request timed out while waiting for earlier requests")
+            )
         }
         do throws(DCSError) { return .success(try work(self)) } catch { return .failure(error) }
     }

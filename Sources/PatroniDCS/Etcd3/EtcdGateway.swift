@@ -311,8 +311,8 @@ actor EtcdGateway: EtcdClient {
         return formerCredentials == nil
             ? nil
             : """
-            etcd3 \(hosts.currentURL): could not authenticate with the new credentials yet, continuing with \
-            the previous credentials
+            etcd3 \(hosts.currentURL): could not authenticate with the new credentials; using the previous credentials \
+            until the new ones are accepted
             """
     }
 }

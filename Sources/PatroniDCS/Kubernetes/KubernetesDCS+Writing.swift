@@ -143,7 +143,11 @@ extension KubernetesDCS {
             }
             guard mayBeOurs, found.annotationsByManager.isEmpty else { return .conflict }
             return .unknown(
-                DCSError(.unavailable, "kubernetes: could not determine which member acquired the \"initialize\" key"))
+                DCSError(
+                    .unavailable,
+                    """
+                    kubernetes: could not determine whether this member or another one acquired the "initialize" key
+                    """))
         }
     }
 
@@ -190,7 +194,10 @@ extension KubernetesDCS {
                     _ = try await send(KubernetesWrite(objectID: place, annotations: []), if: .always, by: deadline)
                 } catch {
                     logger.warning(
-                        "could not protect Endpoints \"\(place.name)\" from kube-controller-manager: \(error)")
+                        """
+                        could not annotate Endpoints "\(place.name)" to prevent kube-controller-manager from deleting \
+                        it: \(error)
+                        """)
                 }
             }
         }

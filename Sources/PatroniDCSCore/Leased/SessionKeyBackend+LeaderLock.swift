@@ -20,7 +20,8 @@ extension SessionKeyBackend {
         // Calls are serialized, because two concurrent calls would each create a session.
         while isSessionRequestInProgress {
             guard time.now < deadline else {
-                throw DCSError(.unreachable, "\(dcsType): timed out waiting for a session request to complete")
+                throw DCSError(
+                    .unreachable, "\(dcsType): timed out waiting for an earlier request to create or renew the session")
             }
             await time.sleep(until: time.now + .milliseconds(5))
         }

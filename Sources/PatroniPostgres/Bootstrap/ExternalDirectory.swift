@@ -75,7 +75,10 @@ package struct ExternalDirectory: Sendable, Hashable {
         let remaining = names.filter { !own.contains($0) && $0 != "lost+found" }
         guard let first = remaining.first else { return nil }
         let more = remaining.count > 1 ? " and \(remaining.count - 1) more" : ""
-        return "not removing \"\(path)/\(first)\"\(more): not part of this database cluster"
+        return """
+            not removing "\(path)/\(first)"\(more): the agent removes only files that belong to this member's data \
+            directory
+            """
     }
 
     /// Moves this cluster's files to a sibling directory with the suffix `.failed`, replacing any earlier one. If this

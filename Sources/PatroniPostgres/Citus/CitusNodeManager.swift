@@ -101,8 +101,8 @@ actor CitusNodeManager: CitusNodeTable {
                 if error.indicatesDemotion {
                     log.info(
                         """
-                        Citus: leaving the pg_dist_node update to the next primary because this server is being \
-                        demoted: \(error)
+                        Citus: could not update pg_dist_node because this server is being demoted, so the next primary \
+                        will update it: \(error)
                         """
                     )
                 } else {

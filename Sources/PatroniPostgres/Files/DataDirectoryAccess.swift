@@ -49,8 +49,8 @@ package enum DataDirectoryAccess {
         package var description: String {
             """
             changed the permissions of data directory "\(path)" from \(FileOwnership.octalString(mode: from)) to \
-            \(FileOwnership.octalString(mode: to)), as required by PostgreSQL (on Kubernetes, fsGroup resets them at \
-            every mount)
+            \(FileOwnership.octalString(mode: to)), as required by PostgreSQL (on Kubernetes, fsGroup changes the \
+            permissions whenever the volume is mounted)
             """
         }
     }

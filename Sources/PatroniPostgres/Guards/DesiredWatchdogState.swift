@@ -8,9 +8,10 @@ import PatroniSupport
 /// A problem with the watchdog, and how to fix it.
 package struct WatchdogProblem: Error, Sendable, Hashable, CustomStringConvertible {
     package var finding: String
+    /// The advice for the administrator, in full sentences.
     package var remedy: String
 
-    package var description: String { "\(finding). HINT: \(remedy.prefix(1).uppercased())\(remedy.dropFirst())." }
+    package var description: String { "\(finding). HINT: \(remedy)" }
 }
 
 /// The input for controlling the watchdog device: the watchdog settings and the expiry time of this member's leader
@@ -46,17 +47,18 @@ struct DesiredWatchdogState: Sendable, Equatable {
     /// The reason why the device is unusable, as far as that can be determined without activating it (HA-298).
     var problem: WatchdogProblem? {
         if settings.mode == .off {
-            return WatchdogProblem(finding: "watchdog.mode is off", remedy: "set \"watchdog.mode\" to \"automatic\"")
+            return WatchdogProblem(finding: "watchdog.mode is off", remedy: "Set \"watchdog.mode\" to \"automatic\".")
         }
         guard driver != nil else {
             return WatchdogProblem(
                 finding: "the configured watchdog.driver is not supported",
-                remedy: "remove the setting \"watchdog.driver\"")
+                remedy: "Remove the setting \"watchdog.driver\".")
         }
         if slackSeconds < 0 {
             return WatchdogProblem(
                 finding: "the watchdog timeout (\(timeout) s) would be shorter than loop_wait (\(loopWait) s)",
-                remedy: "increase \"ttl\" (currently \(ttl) s), or decrease \"loop_wait\" or \"watchdog.safety_margin\""
+                remedy:
+                    "Increase \"ttl\" (currently \(ttl) s), or decrease \"loop_wait\" or \"watchdog.safety_margin\"."
             )
         }
         return WatchdogDevice.reasonCannotOpen(settings.device).map { problem in
@@ -64,8 +66,8 @@ struct DesiredWatchdogState: Sendable, Equatable {
                 finding: problem,
                 remedy:
                     """
-                    load a watchdog driver ("modprobe softdog") and make the agent's user the owner of \
-                    "\(settings.device)"
+                    Load a watchdog driver ("modprobe softdog") and make the agent's user the owner of \
+                    "\(settings.device)".
                     """
             )
         }

@@ -155,7 +155,7 @@ struct WatchdogController {
                     the timeout of watchdog device "\(device.path)" (\(device.timeoutSeconds) s) is shorter than \
                     loop_wait (\(target.loopWait) s)
                     """,
-                remedy: "decrease \"loop_wait\", or use a device with a configurable timeout")
+                remedy: "Decrease \"loop_wait\", or use a device with a configurable timeout.")
         }
         guard device.timeoutSeconds > target.timeout else { return }
         if target.settings.mode == .required {
@@ -165,7 +165,7 @@ struct WatchdogController {
                     the timeout of watchdog device "\(device.path)" (\(device.timeoutSeconds) s) is too long for ttl \
                     (\(target.ttl) s)
                     """,
-                remedy: "increase \"ttl\", or use a device with a configurable timeout")
+                remedy: "Increase \"ttl\", or use a device with a configurable timeout.")
         }
         log.warning(
             "Watchdog timeout \(device.timeoutSeconds) seconds does not ensure safe termination within \(target.timeout) seconds"
@@ -237,7 +237,7 @@ struct WatchdogController {
                 finding: "\(error)",
                 remedy:
                     """
-                    check whether another process is using "\(target.settings.device)", or change "watchdog.device"
+                    Check whether another process is using "\(target.settings.device)", or change "watchdog.device".
                     """
             )
         }

@@ -139,8 +139,8 @@ final class ConfigurationManager {
         needsParameterComparison = true
         log.info(
             """
-            PostgreSQL rejects the agent's connection; wrote and reloaded the configuration without comparing it with \
-            the running server
+            wrote and reloaded the PostgreSQL configuration without checking which parameters changed, because \
+            PostgreSQL rejects the agent's connection
             """
         )
     }

@@ -137,7 +137,10 @@ struct ReplicationManager {
             return false
         }
         writer.prefer(host: host)
-        log.warning("switching replication to host \"\(host)\": the hosts listed before it are not responding")
+        log.warning(
+            """
+            switching replication to host "\(host)": the hosts before it in standby_cluster.host are not responding
+            """)
         changes.yield()
         return true
     }

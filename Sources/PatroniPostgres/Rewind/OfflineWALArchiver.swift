@@ -53,8 +53,8 @@ struct OfflineWALArchiver: Sendable {
                 if case .timedOut = error {
                     logger.warning(
                         """
-                        archive_command timed out for \(file) and was terminated; continuing with \
-                        \(pending.count - index) WAL file(s) not archived
+                        archive_command timed out for \(file) and was terminated; \(pending.count - index) WAL file(s) \
+                        remain unarchived
                         """
                     )
                     return

@@ -38,7 +38,10 @@ extension Rewind {
                 try HistoryFile.removeWAL(after: timeline, in: wal)
             }
             logger.warning(
-                "removed \(removed) WAL file(s) of timelines after \(timeline) that are not in the leader's history"
+                """
+                removed \(removed) WAL file(s) that belong to timelines later than \(timeline) and are not in the \
+                leader's history
+                """
             )
         } catch { logger.error("could not remove WAL files that are not in the leader's history: \(error)") }
     }

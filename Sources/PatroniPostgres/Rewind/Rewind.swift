@@ -131,7 +131,10 @@ package struct Rewind: Sendable {
         } catch {
             if allowsLoginFailure, case .cannotConnect(.authenticationFailed, let message) = error {
                 logger.warning(
-                    "comparing timelines by ID only, because authentication to the leader failed: \(message)")
+                    """
+                    could not authenticate to the leader, so the divergence check compares timeline IDs but not WAL \
+                    contents: \(message)
+                    """)
                 return nil
             }
             return "could not query the leader: \(error)"
@@ -307,7 +310,9 @@ package struct Rewind: Sendable {
             await connection.close()
             guard rows.first?[0] == "t" else { return .postponed("leader has not run a checkpoint yet") }
         } catch { return .postponed("could not query the leader: \(error)") }
-        return .failed("pg_rewind cannot rewind a diverged timeline with the same ID as the leader's", isFinal: true)
+        return .failed(
+            "pg_rewind cannot rewind this server: it has diverged from the leader, but both have the same timeline ID",
+            isFinal: true)
     }
 
     /// Writes a WAL record on the source server, so that the rewound server can finish recovery. A rewound server must

@@ -147,10 +147,16 @@ final class PromotionManager {
             }
         } catch {
             throw JobFailure(
-                "could not write history files to skip timeline IDs reserved by other promotions: \(error)")
+                """
+                could not write placeholder history files to skip timeline IDs that earlier promotion attempts might \
+                have used: \(error)
+                """)
         }
         log.info(
-            "promoting to timeline \(claim.newTimeline): timeline IDs up to \(last) are reserved by other promotions")
+            """
+            promoting to timeline \(claim.newTimeline), skipping timeline IDs up to \(last) because earlier promotion \
+            attempts might have used them
+            """)
     }
 
     private func createMarker() async throws(JobFailure) {

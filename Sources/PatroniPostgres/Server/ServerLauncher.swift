@@ -139,8 +139,8 @@ struct ServerLauncher {
                 : "\(slots.count) replication slot(s) exist"
             log.warning(
                 """
-                keeping \(name) = \(change.oldValue) because \(reason). HINT: To apply the value \(change.newValue), \
-                drop the slots that prevent it and restart PostgreSQL.
+                keeping \(name) = \(change.oldValue) instead of \(change.newValue) because \(reason). HINT: To apply \
+                the new value, drop the replication slots that require the old value, and restart PostgreSQL.
                 """
             )
         }
@@ -193,7 +193,11 @@ struct ServerLauncher {
                 try SkippedTimelines.removeUnusedPlaceholders(in: wal)
             }
             if !removed.isEmpty {
-                log.info("removed placeholder history files left by an incomplete promotion, for timelines \(removed)")
+                log.info(
+                    """
+                    removed the placeholder history files for timelines \(removed), which were left by an incomplete \
+                    promotion
+                    """)
             }
         } catch { log.warning("could not remove placeholder history files left by an incomplete promotion: \(error)") }
     }

@@ -107,8 +107,8 @@ struct ShutdownSupervisor {
         case .stillRunning:
             log.error(
                 """
-                PostgreSQL was killed, but its processes are blocked in the kernel, possibly on disk I/O; they cannot \
-                resume
+                PostgreSQL was killed, but its processes are blocked in the kernel, possibly on disk I/O. They will \
+                exit as soon as they are unblocked
                 """
             )
         }

@@ -109,8 +109,8 @@ final class SlotManager {
         }
         let stale =
             """
-            requires WAL that is missing on this member, and will be copied from the primary again after its consumer \
-            advances
+            requires WAL that is missing on this member; the slot will be copied again after it has advanced on the \
+            primary
             """
         let failures = round.failures + round.slotsMissingWAL.map { "logical slot \"\($0)\" \(stale)" }
         for failure in failures where !loggedFailures.contains(failure) {
@@ -155,8 +155,8 @@ final class SlotManager {
             for slot in dropped {
                 log.warning(
                     """
-                    dropped failover slot "\(slot)", left over from when this server was the primary, so that it can \
-                    be synchronized from "\(leader.name)"
+                    dropped failover slot "\(slot)" so that it can be synchronized from "\(leader.name)": the slot was \
+                    left over from when this server was the primary
                     """
                 )
             }

@@ -17,7 +17,7 @@ struct CommitWaitVerifier {
     /// retries a failed attempt.
     private static let attemptTimeout: Duration = .milliseconds(400)
     private static let checkpointerBusyFailure = JobFailure(
-        "the checkpointer is busy and has not reloaded the setting, so commits are not synchronous yet")
+        "the checkpointer is busy and has not reloaded the configuration, so commits are not synchronous yet")
 
     private let tracker: PostmasterTracker
     private let connections: ServerConnections
@@ -34,7 +34,7 @@ struct CommitWaitVerifier {
         let attemptDeadline = min(deadline, time.now + Self.attemptTimeout)
         let sql = "SELECT pg_catalog.pg_is_in_recovery() AS is_standby"
         guard let row = try? await connections.statusInspector.query(sql, by: deadline).first else {
-            throw JobFailure("could not query PostgreSQL to verify the setting")
+            throw JobFailure("could not query PostgreSQL to verify that commits are synchronous")
         }
         if row.bool("is_standby") { return try await verifyCheckpointerHasReloaded(by: deadline) }
         guard let session = try? await connections.openSuperuserConnection(by: attemptDeadline),
@@ -89,13 +89,13 @@ struct CommitWaitVerifier {
         // Open a new session to confirm the reload. The postmaster accepts no connection until it has signalled all of
         // its processes.
         guard let shown = await synchronousStandbyNamesInNewSession(by: deadline) else {
-            throw JobFailure("could not connect to PostgreSQL to verify the setting")
+            throw JobFailure("could not connect to PostgreSQL to verify that commits are synchronous")
         }
         guard !shown.isEmpty else {
             throw JobFailure(
                 """
-                the setting is still empty after a reload. HINT: Check for an ALTER SYSTEM override and for errors in \
-                the configuration files.
+                synchronous_standby_names is still empty after a reload. HINT: Check for an ALTER SYSTEM override and \
+                for errors in the configuration files.
                 """
             )
         }

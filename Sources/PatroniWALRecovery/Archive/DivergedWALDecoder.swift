@@ -52,7 +52,10 @@ enum DivergedWALDecoder {
         if divergedWAL.isReadToEnd == nil, !endsWithShutdown {
             emit(
                 .missingChanges(
-                    "the saved WAL might be incomplete: the earlier release that saved it did not verify its end LSN"))
+                    """
+                    the saved WAL might be incomplete: it was saved by an older version of patroni-swift, which did \
+                    not check for missing WAL
+                    """))
         }
     }
 }

@@ -53,7 +53,10 @@ package struct DivergedWALPreserver: Sendable {
         divergedWAL.isReadToEnd = found.problems.isEmpty
         if found.rows.mightMissEarlierChanges {
             divergedWAL.problems.append(
-                "row counts might be too low for transactions that began before \(found.startLSN)")
+                """
+                the number of lost rows might be underreported for transactions that began before LSN \
+                \(found.startLSN)
+                """)
         }
         var rows = found.rows
         var tables: CatalogSnapshotFiles?
