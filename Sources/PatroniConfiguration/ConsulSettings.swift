@@ -1,6 +1,7 @@
 // The `consul` section (CFG-145 to CFG-157).
 
 import PatroniClusterModel
+import PatroniSupport
 import SystemPackage
 
 /// The settings for connecting to Consul and for registering this member as a Consul service.
@@ -38,7 +39,9 @@ extension ConsulSettings {
         } else if let text = reader.nonEmptyText("consul.host") {
             guard let split = HostPortParser.split(text, defaultPort: endpoint.port), !split.host.isEmpty else {
                 throw ConfigurationError(
-                    "invalid value \"\(text)\" for setting \"consul.host\": expected host or host:port")
+                    """
+                    invalid value "\(Redaction.redactURL(text))" for setting "consul.host": expected host or host:port
+                    """)
             }
             endpoint = Endpoint(host: split.host, port: split.port)
         }
@@ -67,7 +70,9 @@ extension ConsulSettings {
             let split = HostPortParser.split(String(rest), defaultPort: endpoint.port), !split.host.isEmpty
         else {
             throw ConfigurationError(
-                "invalid value \"\(text)\" for setting \"consul.url\": expected http(s)://host[:port]")
+                """
+                invalid value "\(Redaction.redactURL(text))" for setting "consul.url": expected http(s)://host[:port]
+                """)
         }
         endpoint = Endpoint(host: split.host, port: split.port)
     }

@@ -83,8 +83,8 @@ extension ZooKeeperSettings {
             else {
                 throw ConfigurationError(
                     """
-                    invalid value "\(address)" for setting "zookeeper.hosts": expected host or host:port, with a \
-                    port from 1 to 65535
+                    invalid value "\(Redaction.redactURL(String(address)))" for setting "zookeeper.hosts": expected \
+                    host or host:port, with a port from 1 to 65535
                     """
                 )
             }

@@ -19,7 +19,7 @@ package enum EtcdCommonNameCheck {
         return
             """
             etcd3.cert: the certificate in "\(file)" has the common name (CN) "\(name)". If etcd runs with \
-            --client-cert-auth and authentication is enabled, it rejects all requests that use this certificate. \
+            --client-cert-auth and authentication is enabled, etcd rejects all requests that use this certificate. \
             HINT: Use a certificate without a common name.
             """
     }

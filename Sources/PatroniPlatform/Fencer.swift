@@ -48,8 +48,8 @@ package final class Fencer: Sendable {
         var pid: Int32 = 0
         let line =
             """
-            patroni: fencer: killed PostgreSQL to prevent split-brain: the agent did not stop it before the lease \
-            expired\n
+            patroni: fencer: killed PostgreSQL to prevent split-brain: the lease on the leader lock expired, and the \
+            agent had not stopped the primary\n
             """
         let code = cfencer_start(directory.string, "patroni: fencer for \(directory)/", line, &page, &pid)
         guard code == 0, let page else { throw Errno(code) }

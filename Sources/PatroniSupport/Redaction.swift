@@ -34,6 +34,22 @@ package enum Redaction {
         return isHarmless ? text : maskingSecretValues(removingURLCredentials(text))
     }
 
+    /// Masks the credentials and the query of a single URL or address. Unlike ``redactText(_:)``, this also works for a
+    /// malformed value: the scheme can be missing, and the password can contain any character.
+    package static func redactURL(_ url: String) -> String {
+        let scheme = url.prefix { $0.isLetter || $0.isNumber }
+        let start = url.dropFirst(scheme.count).hasPrefix("://") ? scheme + "://" : ""
+        var rest = url.unicodeScalars.dropFirst(start.unicodeScalars.count)
+        var query = ""
+        if let mark = rest.firstIndex(of: "?") {
+            // With an `@` after the `?`, the password cannot be distinguished from the query.
+            if rest[mark...].contains("@") { return String(start) + placeholder }
+            (rest, query) = (rest[..<mark], "?" + placeholder)
+        }
+        guard let at = rest.lastIndex(of: "@") else { return "\(start)\(Substring(rest))\(query)" }
+        return "\(start)\(placeholder)\(Substring(rest[at...]))\(query)"
+    }
+
     private typealias Scalars = Substring.UnicodeScalarView
 
     private static func removingURLCredentials(_ text: String) -> String {

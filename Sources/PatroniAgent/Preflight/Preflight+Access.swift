@@ -46,8 +46,9 @@ extension Preflight {
         var findings = await DebianCluster.clusters(containing: postgresSettings.dataDirectory).map { cluster in
             PreflightFinding(
                 "Debian cluster", .warning,
-                "the data directory is registered as \(cluster.version)/\(cluster.name): purging the package "
-                    + "postgresql-\(cluster.version) deletes it", remedy: "Run \"patroni unregister\" as root.")
+                "the data directory is registered as Debian cluster \(cluster.version)/\(cluster.name), so "
+                    + "purging the package postgresql-\(cluster.version) would delete the data",
+                remedy: "Run \"patroni unregister\" as root.")
         }
         if await offPool({ EtcdMembership.read(EtcdMembership.path(scope: localConfiguration.scope)) })?.isRemoved
             == true

@@ -120,12 +120,12 @@ extension Preflight {
     /// agent's sessions and therefore releases the leader lock.
     static func consulFinding(agentLeavesWhenStopped: Bool) -> PreflightFinding {
         let name = "Consul's agent"
-        guard agentLeavesWhenStopped else { return .ok(name, "keeps its sessions when it is stopped") }
+        guard agentLeavesWhenStopped else { return .ok(name, "can be restarted without invalidating Consul sessions") }
         return PreflightFinding(
             name, .warning,
             """
-            leaves the Consul cluster when it is stopped, which releases the leader lock: restarting Consul on the \
-            primary's node causes a failover and a brief split-brain
+            restarting the Consul agent on the primary's node would release the leader lock, causing a failover and a \
+            brief split-brain
             """,
             remedy: "Set \"leave_on_terminate = false\" in the Consul agent's configuration.")
     }

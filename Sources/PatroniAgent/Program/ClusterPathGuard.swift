@@ -85,7 +85,7 @@ actor ClusterPathGuard: DCSClient {
         guard let (clusterLocation, text) = await response.value(by: deadline, time: time) else {
             throw DCSError(
                 .unavailable,
-                "no cluster found in \(configuredLocation); still checking whether it exists at another DCS location")
+                "no cluster found in \(configuredLocation); still checking whether the cluster is stored elsewhere")
         }
         guard let text else { return }
         logClusterLocation(text, clusterLocation)

@@ -16,7 +16,7 @@ package struct PatroniCommand: AsyncParsableCommand {
     @Argument(
         help: """
             Configuration file or directory. PATRONI_* environment variables override its settings. With \
-            --generate-sample-config or --generate-config, the file to write.
+            --generate-sample-config or --generate-config, this argument is the output file.
             """,
         completion: .file(extensions: ["yml", "yaml"]))
     var configfile: String?

@@ -25,8 +25,8 @@ struct ReplayCommand: ParsableCommand {
 
     @Argument(
         help: """
-            Flight record file (see the setting flight_record.path). By default, it is patroni.flight.jsonl in \
-            log.dir, or the path of the data directory with the suffix .flight.jsonl.
+            Flight record file (see the setting flight_record.path). By default, the agent writes patroni.flight.jsonl \
+            in log.dir. If log.dir is not set, it writes DATA_DIR.flight.jsonl next to the data directory.
             """
     )
     var file: String
@@ -102,12 +102,12 @@ struct FlightRecordReplay {
         case .shutdown(let record):
             decisionCount += record.steps.count
             if let step = record.firstStepDifferingOnReplay() {
-                decisionMismatches.append((line, "step \(step) of stepping down as leader differs in this version"))
+                decisionMismatches.append((line, "this version decides differently at step \(step) of stepping down"))
             }
         case .promotion(let record):
             decisionCount += record.steps.count
             if let step = record.firstStepDifferingOnReplay() {
-                decisionMismatches.append((line, "step \(step) of the promotion differs in this version"))
+                decisionMismatches.append((line, "this version decides differently at step \(step) of the promotion"))
             }
         case .agentStarted, .jobRequested, .jobEnded, .noLeader, .fenced, .primarySuspended, .primaryResumed,
             .transactionsLost:

@@ -80,7 +80,7 @@ struct ConfigurationCheck: Sendable {
         for server in servers {
             switch PortProbe.probe(server.host, server.port, timeout: portProbeTimeout) {
             case .unknownHost(let reason): return reason
-            case .unreachable: return "\(server) is not reachable"
+            case .unreachable: return Redaction.redactURL("\(server)") + " is not reachable"
             case .accepted: break
             }
         }

@@ -49,7 +49,8 @@ package struct BinDirectoryOverride: Sendable, Hashable {
 
     var fileContents: String {
         """
-        # Written by a major upgrade. While postgresql.bin_dir equals instead_of, the agent uses bin_dir below.
+        # Written by a major upgrade. If postgresql.bin_dir is still set to the old directory ("instead_of"),
+        # the agent uses the new directory ("bin_dir").
         # You can delete this file after you have set postgresql.bin_dir to the new directory.
         instead_of: \(JSON.string(configuredDirectory.string).text())
         bin_dir: \(JSON.string(replacementDirectory.string).text())

@@ -136,8 +136,8 @@ extension Etcd3Settings {
         else {
             throw ConfigurationError(
                 """
-                invalid value "\(text)" for setting "\(section).hosts": expected host or host:port, with a port \
-                from 1 to 65535
+                invalid value "\(Redaction.redactURL(text))" for setting "\(section).hosts": expected host or \
+                host:port, with a port from 1 to 65535
                 """
             )
         }
@@ -147,8 +147,9 @@ extension Etcd3Settings {
     private mutating func read(
         url text: String, setting: String, password: String?, defaultPort: Int
     ) throws(ConfigurationError) {
+        let shown = Redaction.redactURL(text)
         let message =
-            "invalid value \"\(text)\" for setting \"\(setting)\": expected http(s)://[user:password@]host[:port]"
+            "invalid value \"\(shown)\" for setting \"\(setting)\": expected http(s)://[user:password@]host[:port]"
         var rest: Substring
         if text.hasPrefix("https://") {
             usesTLS = true

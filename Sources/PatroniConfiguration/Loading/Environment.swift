@@ -105,9 +105,9 @@ struct EnvironmentReader {
             }
             warnings.append(
                 """
-                the value of environment variable "\(name)" includes \(what) and is used exactly as written. HINT: \
-                Check the environment file. Tools such as "docker run --env-file" do not strip quotes, comments or \
-                whitespace.
+                the value of environment variable "\(name)" includes \(what), which the agent treats as part of the \
+                value. HINT: Check the environment file. Tools such as "docker run --env-file" do not strip quotes, \
+                comments or whitespace.
                 """
             )
         }

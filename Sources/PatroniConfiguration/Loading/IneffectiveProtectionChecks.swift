@@ -81,8 +81,8 @@ enum IneffectiveProtectionChecks {
         let watchdog = WatchdogSettings(SettingsReader(tree))
         guard watchdog.mode == .required, case .unknown(let driver) = watchdog.driver else { return nil }
         return """
-            unrecognized value "\(driver)" for setting "watchdog.driver", and "watchdog.mode" is "required". HINT: \
-            Remove "watchdog.driver".
+            unrecognized value "\(driver)" for setting "watchdog.driver": the watchdog cannot be used, but \
+            "watchdog.mode" is "required". HINT: Remove "watchdog.driver".
             """
     }
 }

@@ -82,16 +82,17 @@ extension Schema {
             "fencer.mode", .choice(["automatic", "required", "off"]), default: "automatic", .agentRestart,
             env: "FENCER_MODE",
             help: """
-                Controls the fencer, a process that kills the local primary before the leader lock expires if the \
-                agent hangs or crashes. With required, the member cannot become leader without a working fencer.
+                Controls the fencer, a separate process that prevents split-brain. If the agent hangs or crashes, the \
+                fencer kills the local primary before the leader lock expires. If set to required, the member cannot \
+                become leader without a working fencer.
                 """
         ),
         Setting(
             "watchdog.mode", .text, default: "automatic", env: "WATCHDOG_MODE",
             help: """
-                Controls the watchdog, which resets the node if the leader lock is about to expire while the \
-                primary is still running: off, automatic or required. With required, the member cannot become \
-                leader without a working watchdog.
+                Watchdog mode: off, automatic or required. The watchdog resets the node if the leader lock is about to \
+                expire while the primary is still running. If set to required, the member cannot become leader without \
+                a working watchdog.
                 """
         ),
         Setting(
@@ -105,7 +106,7 @@ extension Schema {
         ),
         Setting(
             "watchdog.driver", .text, default: "default", env: "WATCHDOG_DRIVER",
-            help: "Watchdog driver: default for a Linux watchdog device, or testing for a named pipe in tests."),
+            help: "Watchdog driver: `default` uses a Linux watchdog device, and `testing` uses a named pipe."),
         Setting(
             "notifications.url", .text, env: "NOTIFICATIONS_URL",
             help: """
@@ -130,8 +131,8 @@ extension Schema {
         Setting(
             "flight_record.path", .text, .agentRestart, env: "FLIGHT_RECORD_PATH",
             help: """
-                Path of the flight record. Defaults to patroni.flight.jsonl in log.dir or, if log.dir is not set, \
-                to the path of the data directory with the suffix .flight.jsonl.
+                Path of the flight record. Defaults to patroni.flight.jsonl in log.dir. If log.dir is not set, the \
+                default is the path of the data directory with the suffix .flight.jsonl.
                 """
         ),
         Setting(
@@ -152,10 +153,10 @@ extension Schema {
         ),
         Setting(
             "restapi.authentication.username", .text, env: "RESTAPI_USERNAME",
-            help: "Basic authentication username for REST API requests that make changes."),
+            help: "Basic authentication username for protected REST API requests, such as those that make changes."),
         Setting(
             "restapi.authentication.password", .text, env: "RESTAPI_PASSWORD",
-            help: "Basic authentication password for REST API requests that make changes."),
+            help: "Basic authentication password for protected REST API requests, such as those that make changes."),
         Setting(
             "restapi.certfile", .text, env: "RESTAPI_CERTFILE",
             help: "Server certificate file (PEM). Setting it enables HTTPS for the REST API."),
@@ -173,8 +174,8 @@ extension Schema {
             "restapi.verify_client", .choice(["none", "optional", "required"]), default: "none",
             env: "RESTAPI_VERIFY_CLIENT",
             help: """
-                Which requests need a client certificate: none, only those that make changes (optional), or all \
-                (required).
+                Client certificate check: `none` disables it, `optional` requires a certificate for protected \
+                requests, such as those that make changes, and `required` requires one for all requests.
                 """
         ),
         Setting(

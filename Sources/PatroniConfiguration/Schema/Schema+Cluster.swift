@@ -193,8 +193,8 @@ extension Schema {
         dynamicSetting(
             "maximum_lag_on_syncnode", .integer(-1...Int64.max, unit: "B"), -1,
             """
-            Maximum lag in bytes of a synchronous standby, measured against the most advanced candidate or, if \
-            there is only one, against the primary. 0 or -1 means no limit.
+            Maximum replication lag of a synchronous standby, in bytes. The lag is measured against the most advanced \
+            candidate replica, or against the primary if there is only one candidate. 0 or -1 means no limit.
             """
         ),
         dynamicSetting(
@@ -210,8 +210,8 @@ extension Schema {
         dynamicSecondsSetting(
             "primary_start_timeout", nonNegativeSecondsRange, 300,
             """
-            Time in seconds that a primary is given to start or recover before a failover. 0 fails over \
-            immediately after a crash, if possible.
+            Time in seconds that a primary is given to start or recover before a failover. If set to 0, a crash causes \
+            an immediate failover, if one is possible.
             """
         ),
         dynamicSecondsSetting(
@@ -237,9 +237,8 @@ extension Schema {
         dynamicSetting(
             "sealed_failover", .choice(["off", "on", "always", "false", "true", "no", "yes", "0", "1"]), true,
             """
-            Enables sealed failover (fast failover, which does not wait for the leader lock to expire). With on, \
-            it is used only with synchronous replication. With always, it is also used with asynchronous \
-            replication.
+            Enables sealed failover (fast failover, which does not wait for the leader lock to expire). `on` enables \
+            it only for synchronous replication. `always` also enables it for asynchronous replication.
             """
         ),
         dynamicSetting(

@@ -50,8 +50,8 @@ extension Schema {
         kubernetesSetting(
             "leader_object", .choice(["auto", "lease"]), default: "auto",
             help: """
-                Object that holds the leader lock. auto uses a ConfigMap or Endpoints. lease uses a Lease, with \
-                EndpointSlices for routing.
+                Type of Kubernetes object that holds the leader lock. `auto` uses a ConfigMap or Endpoints. `lease` \
+                uses a Lease, with EndpointSlices for routing.
                 """
         ),
         kubernetesSetting(

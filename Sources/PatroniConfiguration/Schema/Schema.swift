@@ -78,7 +78,8 @@ extension JSON {
     func invalidValueMessage(at path: String, expectation: String) -> String {
         // A misplaced list can hold a whole section, with its secrets.
         let text = path + (isScalar ? "" : pythonRepresentation)
-        let isSecret = ["password", "auth", "consul.token", "'token'"].contains { text.contains($0) }
+        let isURL = path.hasSuffix(".url") || path.hasSuffix(".proxy")
+        let isSecret = isURL || ["password", "auth", "consul.token", "'token'"].contains { text.contains($0) }
         let shown = isSecret ? "" : Redaction.redactText(pythonText).truncatedForMessage.quotedForMessage + " "
         return "invalid value \(shown)for setting \"\(path)\": \(expectation)"
     }

@@ -18,7 +18,10 @@ package struct ValidationIssue: Sendable, Hashable, CustomStringConvertible {
         self.message = message
     }
 
-    package var description: String { "\(path) \(value) \(message)" }
+    package var description: String {
+        let isAddress = path.split(separator: ".").contains { ["url", "proxy", "host", "hosts"].contains($0) }
+        return "\(path) \(isAddress ? Redaction.redactURL(value) : value) \(message)"
+    }
 }
 
 /// The result of validating a configuration without I/O: the issues found, and the checks that still have to run on the

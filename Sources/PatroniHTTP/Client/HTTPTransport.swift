@@ -189,6 +189,8 @@ extension HTTPRequest {
     /// The scheme, address and path, for use in messages. The query and user information are omitted because they can
     /// contain secrets.
     package var redactedURL: String {
+        // The user information of a malformed URL cannot be located reliably.
+        guard RequestAddress(url) != nil else { return Redaction.redactURL(url) }
         let plain = url.prefix { $0 != "?" }
         guard let at = plain.lastIndex(of: "@"), let scheme = plain.firstRange(of: "://"), at > scheme.upperBound else {
             return String(plain)

@@ -19,7 +19,7 @@ enum TLSErrorMessages {
         ("ALERT_CERTIFICATE_REQUIRED", "the server requires a client certificate, but none was sent"),
         (
             "WRONG_VERSION_NUMBER",
-            "the server does not use TLS on this port, so the protocol might have to be http instead of https"
+            "the server does not use TLS on this port (check whether the protocol should be http instead of https)"
         ),
     ]
     static let verificationFailedErrorCode = "CERTIFICATE_VERIFY_FAILED"

@@ -77,7 +77,7 @@ struct BarmanAPIClient: Sendable {
             do throws(HTTPFailure) {
                 let response = try await http.send(request, by: time.now + .seconds(60))
                 if let value = response.json.flatMap(read) { return value }
-                lastError = "\(request.url) returned HTTP status \(Self.summary(response))"
+                lastError = "\(request.redactedURL) returned HTTP status \(Self.summary(response))"
             } catch {
                 lastError = "\(error)"
                 guard request.method == .get || error.wasNotSent else { break }

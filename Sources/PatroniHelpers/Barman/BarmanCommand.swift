@@ -7,6 +7,7 @@ import Logging
 import PatroniConfiguration
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 import SystemPackage
 
 /// The options that precede the subcommand (TOOL-031).
@@ -64,7 +65,7 @@ struct BarmanCommand: ParsableCommand {
         switch await api.readiness() {
         case .ready: status = await body(api)
         case .notReady(let response):
-            logger.error("pg-backup-api at \(apiURL) is not working: \(response)")
+            logger.error("pg-backup-api at \(Redaction.redactURL(apiURL)) is not working: \(response)")
             status = 254
         case .unreachable(let reason):
             logger.error("could not connect to pg-backup-api: \(reason)")

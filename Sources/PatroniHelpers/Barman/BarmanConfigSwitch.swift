@@ -49,7 +49,7 @@ struct BarmanConfigSwitch: HelperCommand {
 
     /// The role changes that trigger the Barman configuration switch. The default is `promoted`. Patroni documents a
     /// default but requires the option (TOOL-082).
-    @Option(name: .customLong("switch-when"), help: "Role changes that trigger the switch")
+    @Option(name: .customLong("switch-when"), help: "Role changes that trigger the configuration switch")
     var switchWhen = SwitchCondition.promoted
 
     @Argument(parsing: .allUnrecognized, help: .hidden) var others: [String] = []

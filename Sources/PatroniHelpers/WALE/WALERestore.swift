@@ -52,7 +52,7 @@ struct WALERestore {
                 walBytesToReplay: wal, thresholdMegabytes: options.thresholdMegabytes,
                 thresholdPercentage: options.thresholdPercentage)
         else {
-            logger.info("skipping the WAL-E restore because the WAL to replay reaches a threshold: \(figures)")
+            logger.info("skipping the WAL-E restore because there is too much WAL to replay: \(figures)")
             return Self.giveUpExitStatus
         }
         logger.info("restoring from WAL-E: \(figures)")

@@ -23,7 +23,7 @@ struct EtcdCommand: NodeCommand {
         guard node.stage == .fullMember else {
             throw NodeError(
                 """
-                a setup or leave operation on this node is unfinished
+                this node has not finished joining or leaving its cluster
                 HINT: Run the interrupted "patroni init", "patroni join" or "patroni leave" command again.
                 """)
         }
@@ -65,7 +65,7 @@ struct EtcdRestoreCommand: NodeCommand {
 
     @Option(
         name: .customLong("attempt"),
-        help: "Attempt number. To restore the same file again, use a new number, the same on every node.")
+        help: "Restore attempt number. To restore the same file again, specify the same new number on every node.")
     var attempt = 1
 
     @Flag(
@@ -115,8 +115,8 @@ struct EtcdRestoreCommand: NodeCommand {
             host.printLine(
                 """
                 If you have not already done so, run the same command with the same file on \
-                \(others.joinedAsList("and")). It must print the same restore ID. Do not restart any agent until \
-                "patronictl list" shows a leader.
+                \(others.joinedAsList("and")). Every node must print the same restore ID. Do not restart any agent \
+                until "patronictl list" shows a leader.
                 """)
         }
     }

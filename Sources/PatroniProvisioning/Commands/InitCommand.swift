@@ -44,7 +44,8 @@ struct InitCommand: NodeCommand {
         name: .customLong("asynchronous"),
         help: """
             Use asynchronous replication. Commits do not wait, but a failover takes longer and can lose the latest \
-            commits. This is the default with --yes or without a terminal. Otherwise, init prompts for the mode.
+            commits. If no mode is specified, init prompts for one. With --yes or without a terminal, the default is \
+            asynchronous.
             """)
     var asynchronous = false
 
@@ -147,7 +148,7 @@ struct InitCommand: NodeCommand {
 
                 psql "host=\(address) port=\(port) user=\(user) dbname=postgres \(tls) target_session_attrs=read-write"
 
-            The password is postgresql.authentication.superuser.password in \(layout.configurationFile).
+            The password is in \(layout.configurationFile), under postgresql.authentication.superuser.password.
             List every database node in host=, separated by commas, so that clients find the primary after a failover.
             """
     }
@@ -163,7 +164,10 @@ struct InitCommand: NodeCommand {
         let hosts = servers.map { String($0.trimmingPrefix("https://").trimmingPrefix("http://").prefix { $0 != "/" }) }
         guard let first = hosts.first, name != "consul" || hosts.count == 1,
             hosts.allSatisfy({ Endpoint.splitHostAndPort($0, defaultPort: 1) != nil })
-        else { throw NodeError("invalid DCS address \"\(text)\": expected HOST:PORT (see \"patroni init --help\")") }
+        else {
+            let shown = Redaction.redactURL(text)
+            throw NodeError("invalid DCS address \"\(shown)\": expected HOST:PORT (see \"patroni init --help\")")
+        }
         var section: JSONObject = name == "consul" ? ["host": .string(first)] : ["hosts": JSON(strings: hosts)]
         if isTLS {
             section.apply(
@@ -209,7 +213,7 @@ struct InitCommand: NodeCommand {
             try plan.existingServer?.requireNoDebianEnvironmentVariables()
             if !acceptDataLoss, try await found.hasUnloggedRelations(host.toolsAsPostgresUser) {
                 throw NodeError(
-                    "cannot adopt the server: its unlogged tables and sequences would be reset, as in every failover\n"
+                    "cannot adopt the server: its unlogged tables and sequences would be reset now and on failover\n"
                         + "HINT: Convert them with ALTER ... SET LOGGED, or add --accept-data-loss.")
             }
             plan.supersededConfigurationFiles = found.supersededConfigurationFiles

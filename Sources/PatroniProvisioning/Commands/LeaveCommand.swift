@@ -42,7 +42,7 @@ struct LeaveCommand: NodeCommand {
                 """)
             if force, !isRemoved, node.runsEtcd {
                 host.printLine(
-                    "Any other nodes keep this node in etcd until you run \"patroni remove\" on one of them.")
+                    "If other nodes remain, run \"patroni remove\" on one of them to remove this node from etcd.")
             }
             try await host.confirm(unless: yes)
             try await departure.run(withoutContactingCluster: force || isRemoved)

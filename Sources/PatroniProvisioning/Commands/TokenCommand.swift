@@ -9,8 +9,8 @@ struct TokenCommand: NodeCommand {
         commandName: "patroni token",
         abstract: "Create a join token and print the command that adds a node to the cluster.",
         discussion: """
-            Until it expires, a token gives any number of nodes access to the cluster's private keys and passwords. \
-            Protect it like the superuser password.
+            A token gives access to the cluster's private keys and passwords, and can be reused until it expires. \
+            Protect the token like the superuser password.
             """)
 
     @Option(
@@ -45,7 +45,7 @@ struct TokenCommand: NodeCommand {
             guard node.stage == .fullMember else {
                 throw NodeError(
                     """
-                    a setup or leave operation on this node is unfinished
+                    this node has not finished joining or leaving its cluster
                     HINT: Run the interrupted "patroni init", "patroni join" or "patroni leave" command again.
                     """)
             }

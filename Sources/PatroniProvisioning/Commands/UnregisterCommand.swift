@@ -11,9 +11,9 @@ struct UnregisterCommand: NodeCommand {
         commandName: "patroni unregister",
         abstract: "Unregister this member's data directory from Debian's cluster list (pg_lsclusters).",
         discussion: """
-            Debian deletes the data directory of a registered cluster when its postgresql-N package is purged. This \
-            command renames the cluster's postgresql.conf in /etc/postgresql. PostgreSQL keeps running. patroni init, \
-            patroni join and package upgrades do this automatically.
+            Debian deletes the data directory of a registered cluster when its postgresql-N package is purged. To \
+            prevent that, this command renames the cluster's postgresql.conf in /etc/postgresql. PostgreSQL keeps \
+            running. "patroni init", "patroni join" and package upgrades unregister the data directory automatically.
             """)
 
     func execute() async throws(NodeError) {
@@ -33,8 +33,8 @@ struct UnregisterCommand: NodeCommand {
         where FileReading.areSameFile(cluster.configurationDirectory, postgres.configDirectory) {
             throw NodeError(
                 """
-                cannot unregister the Debian cluster \(cluster.version)/\(cluster.name): this member uses its \
-                configuration directory
+                cannot unregister the Debian cluster \(cluster.version)/\(cluster.name): this member still uses that \
+                cluster's configuration directory
                 HINT: Copy "\(cluster.configurationDirectory)" to a location outside /etc/postgresql, set \
                 postgresql.config_dir to the copy, and restart patroni.service.
                 """)

@@ -39,8 +39,8 @@ struct EtcdUpgradePath: Sendable, Equatable {
         // marked as a learner (etcd issue 19557) or keep a removed one. Version 3.5.26 repairs both.
         guard target.starts(with: [3, 6]), Self.isOlder(oldestMemberVersion, than: "3.5.26") else { return nil }
         return """
-            etcd 3.6 requires all members to run 3.5.26 or later first, but one member runs \(oldestMemberVersion). \
-            Install 3.5.26 or a later 3.5 release on all nodes.
+            Before an upgrade to etcd 3.6, all etcd members must run 3.5.26 or later, but one runs \
+            \(oldestMemberVersion). Install 3.5.26 or a later 3.5 release on all nodes.
             """
     }
 

@@ -38,8 +38,8 @@ struct LocalAddresses: Sendable {
             guard let own = addresses.first(where: { IPAddress($0) == IPAddress(seenByJoinService) }) else {
                 throw NodeError(
                     """
-                    the cluster sees connections from this node as coming from \(seenByJoinService), which is not a \
-                    local address
+                    could not determine the IP address of this node: its join request arrived from \
+                    \(seenByJoinService), which is not one of its own addresses
                     HINT: Specify this node's IP address with --address (available: \(available)).
                     """)
             }

@@ -18,8 +18,8 @@ struct JoinClient: Sendable {
         if !token.requiresServiceCertificate {
             host.printLine(
                 """
-                WARNING: This token was issued by an earlier release, which uses weaker server verification. \
-                \(endpoint) is verified as a node of the cluster, but not as its join service.
+                WARNING: This token was issued by an earlier release, which uses weaker server verification. The \
+                server at \(endpoint) belongs to the cluster, but might not be the cluster's join service.
                 """)
         }
         let response = try await send(.get, asWitness ? "invitation?witness&csr" : "invitation", trusting: authority)

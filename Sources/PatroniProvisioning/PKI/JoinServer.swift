@@ -76,7 +76,8 @@ final class JoinServer: RequestHandler {
         guard !isWitness || request.valuelessQueryParameters.contains("csr") else {
             throw NodeError(
                 """
-                this version of "patroni join" is too old to add a witness, because it requires the CA key
+                "patroni join" on the witness is too old: that version requires the CA private key, which is not sent \
+                to witnesses
                 HINT: Upgrade the patroni-swift package on the witness.
                 """)
         }

@@ -61,8 +61,8 @@ struct NodeCertificates: Sendable {
         else {
             throw NodeError(
                 """
-                could not install the new certificate: its validity period is shorter than that of the current \
-                certificate
+                could not install the new certificate: it expires before the current certificate, or its start date is \
+                later than that of the CA certificate
                 """)
         }
         for (path, user) in files { try OwnedFile.write(path, identity, for: .group(of: user)) }

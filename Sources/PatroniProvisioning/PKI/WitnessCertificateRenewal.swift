@@ -57,8 +57,8 @@ struct WitnessCertificateRenewal {
             throw NodeError(
                 """
                 no database node has signed the certificate request of witness "\(name)". HINT: Check that \
-                patroni-care.service is running on the database nodes, and that their patroni-swift version is not \
-                older than on the witness.
+                patroni-care.service is running on the database nodes, and that they run the same patroni-swift \
+                version as the witness, or a later one.
                 """)
         }
         return false

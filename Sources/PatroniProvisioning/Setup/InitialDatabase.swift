@@ -57,7 +57,8 @@ struct InitialDatabase: Sendable {
             if text == planned {
                 try await DebianClusterRegistry.renameWithAdoptedSuffix(file, host.toolsAsPostgresUser)
             } else {
-                host.printLine("WARNING: \"\(file)\" was modified during the adoption, and remains in effect")
+                host.printLine(
+                    "WARNING: \"\(file)\" was kept and still applies, because it changed during the adoption")
             }
         }
         let files = ["postgresql.conf", "postgresql.auto.conf", "pg_hba.conf", "pg_ident.conf"]

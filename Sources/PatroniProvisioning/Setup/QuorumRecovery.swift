@@ -67,7 +67,7 @@ struct QuorumRecovery: Sendable {
         if !state.configuration.agent.tags.isEligibleForPromotion {
             return """
                 its tags prohibit failover.
-                HINT: Remove the nofailover or failover_priority tag from its configuration file, reload \
+                HINT: Remove the nofailover or failover_priority tag from this node's configuration file, reload \
                 patroni.service, and then run this command again.
                 """
         }

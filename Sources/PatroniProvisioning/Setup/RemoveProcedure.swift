@@ -58,8 +58,9 @@ struct RemoveProcedure: Sendable {
         for node in nodes where current[node] == nil {
             host.printLine(
                 """
-                WARNING: \(node) might be running an earlier release, which rejoins the cluster if the node comes back \
-                online. Keep it off the network until you have run "patroni leave --force" on it.
+                WARNING: \(node) might be running an earlier release of patroni-swift, and could rejoin the cluster \
+                when it comes back online. Keep that node off the network until you have run "patroni leave --force" \
+                on it.
                 """)
         }
     }
@@ -76,7 +77,7 @@ struct RemoveProcedure: Sendable {
             if etcdStatus != nil, !nodesToRemove.contains(label), !nodesToRemove.contains(address) {
                 throw NodeError(
                     """
-                    --force removes all other nodes, but "\(label)" was not specified
+                    --force requires the names of all other nodes, but "\(label)" is missing
                     HINT: Add "\(label)" to the command, or bring that node back online.
                     """)
             }

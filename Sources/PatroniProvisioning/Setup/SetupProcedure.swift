@@ -26,7 +26,8 @@ struct SetupProcedure {
                 server in "\(data)"
                 """)
             lines.append(
-                "disable the server's current service, and RESTART the server once, listening on all addresses")
+                "disable the current PostgreSQL service, and RESTART the server once (it will listen on all addresses)"
+            )
         } else if node.role != .witness {
             if let server = plan.existingServer {
                 lines.append(

@@ -43,11 +43,11 @@ enum SurvivorDataLossRisk: Sendable, Equatable {
             lost.
             """
         return switch self {
-        case .wasLeader: "\(name) was the leader when it lost quorum. \(partition)"
+        case .wasLeader: "\(name) was the leader when etcd lost quorum. \(partition)"
         case .wasSynchronousStandby, .mightHaveLostSynchronousStatus:
-            "\(name) was a synchronous standby when it lost quorum. \(partition)"
+            "\(name) was a synchronous standby when etcd lost quorum. \(partition)"
         case .wasAsynchronousReplica:
-            "\(name) was not a required synchronous standby. All commits that it has not received will be lost."
+            "Commits did not have to wait for \(name). All commits that \(name) has not received will be lost."
         case .hadNoQuorumSinceEtcdStart:
             """
             etcd on \(name) is down or has not had quorum since it started, so the data on \(name) might be stale. All \

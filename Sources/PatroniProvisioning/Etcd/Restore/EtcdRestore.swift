@@ -49,7 +49,7 @@ struct EtcdRestore: Sendable {
         throw NodeError(
             """
             this snapshot has already been restored on "\(node.name)"
-            HINT: To restore it again, use a new value of --attempt, the same on every node.
+            HINT: To restore it again, choose a new --attempt number and use that number on every node.
             """)
     }
 

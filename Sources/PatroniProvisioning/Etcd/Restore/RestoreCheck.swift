@@ -40,18 +40,19 @@ struct RestoreCheck: Sendable {
         guard unknown.isEmpty else {
             return """
                 restoring could cause data loss: no primary is running, and the snapshot does not list \
-                \(unknown.joinedAsList("and")), so a node without the latest commits might be promoted
-                HINT: Use a more recent snapshot. Otherwise, stop patroni.service on all nodes, restore with --force, \
-                and start patroni.service on the most recent primary first.
+                \(unknown.joinedAsList("and")) among the cluster members
+                HINT: A node that lacks the latest commits might be promoted. Use a more recent snapshot. Otherwise, \
+                stop patroni.service on all nodes, restore with --force, and start patroni.service on the most recent \
+                primary first.
                 """
         }
         let missing = unreachableAddresses.filter { !snapshot.witnessAddresses.contains($0) }
         if missing.isEmpty { return nil }
         return """
             restoring could cause data loss: no primary is running, and the agent on \(missing.joinedAsList("and")) is \
-            not responding, so a node without the latest commits might be promoted
-            HINT: Start patroni.service on every database node. If the unresponsive nodes are witnesses or are \
-            permanently lost, use --force.
+            not responding
+            HINT: A node that lacks the latest commits might be promoted. Start patroni.service on every database \
+            node. If the unresponsive nodes are witnesses or are permanently lost, use --force.
             """
     }
 }
