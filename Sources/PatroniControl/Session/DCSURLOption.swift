@@ -27,7 +27,9 @@ enum DCSURLOption {
         if let colon = rest.lastIndex(of: ":"), !rest[colon...].contains("]") {
             host = rest[..<colon]
             let digits = rest[rest.index(after: colon)...]
-            guard digits.isEmpty || Int(digits) != nil else { throw .failed("invalid port in DCS URL \"\(url)\"") }
+            guard digits.isEmpty || Int(digits) != nil else {
+                throw .failed("invalid port in DCS URL \"\(Redaction.redactURL(url))\"")
+            }
             port = Int(digits)
         }
         let kind = scheme ?? defaultPortsByScheme.first { $0.port == port }?.scheme ?? "etcd"

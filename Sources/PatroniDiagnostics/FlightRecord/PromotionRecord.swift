@@ -71,7 +71,7 @@ package struct PromotionRecord: Sendable, Hashable, Codable {
         case .standbyNamesNotSet(let why): "could not set synchronous_standby_names: \(why)"
         case .timelineIDReserved(let claim):
             claim.skippedTimelines.isEmpty
-                ? nil : "reserved timeline \(claim.newTimeline), skipping IDs reserved by other promotions"
+                ? nil : "reserved timeline \(claim.newTimeline), skipping IDs that earlier attempts might have used"
         case .timelineIDNotReserved(let why): "promotion postponed because no timeline ID could be reserved: \(why)"
         case .promoted: "PostgreSQL is accepting writes"
         case .promotionFailed(let why, _): "could not promote PostgreSQL: \(why)"
