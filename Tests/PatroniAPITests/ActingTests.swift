@@ -134,7 +134,7 @@ import Testing
     {
         try await withAPI { rig in
             rig.backend.change { $0.cluster = .success(threeMembers(["ttl": 30])) }
-            let problem = "ttl: 'abc' is not allowed, expected whole seconds"
+            let problem = #"invalid value "abc" for setting "ttl": expected an integer (in seconds)"#
             for method in [HTTPRequest.Method.patch, .put] {
                 let refused = try await rig.ask(method, "/config", #"{"ttl": "abc"}"#)
                 #expect(refused == Answer(status: 400, body: problem))

@@ -48,13 +48,17 @@ import Testing
             let answer = try await api.send(.get, "/why")
             #expect(answer.status == 200)
             let page = try JSON.parse(answer.body)
-            #expect(page["last_change"]?["summary"] == "p1 follows p2 after p0")
+            #expect(page["last_change"]?["summary"] == "p1 is now following p2 instead of p0")
             #expect(page["last_leader_change"]?["after"] == ["role": "follower", "leader": "p2"])
             #expect(page["nobody_leads"] == .null)
             #expect(page["recent"]?.array?.count == 2)
             let step = page["last_change"]?["steps"]?.array?.last
             #expect(step?["rule"] == "following/streams")
-            #expect(step?["because"] == "A standby that streams the leader's timeline can't have diverged from it.")
+            #expect(
+                step?["because"] == """
+                    If the replica is streaming on the leader's timeline, it cannot have diverged, and no action is \
+                    needed.
+                    """)
         }
     }
 
@@ -78,7 +82,7 @@ import Testing
         #expect(try await told { _ in } == ["possible": true, "obstacle": .null])
         let patroni = try await told { $0.cluster?.members[2].sealedFailoverStatus = nil }
         #expect(patroni?["possible"] == false)
-        #expect(patroni?["obstacle"]?.string?.hasPrefix("p2 can't take part") == true)
+        #expect(patroni?["obstacle"]?.string?.hasPrefix("p2 does not support sealed failover") == true)
         #expect(try await told { $0.settings.allowsSealedFailover = false }?["obstacle"] == "sealed_failover is off")
         #expect(try await told { $0.settings.synchronousMode = .off } == nil)
     }
@@ -106,8 +110,8 @@ import Testing
             api.backend.change { $0.flight = log }
             let answer = try await api.send(.get, path, headers: accept.map { [("Accept", $0)] } ?? [])
             #expect(answer.status == 200)
-            #expect(answer.text.hasPrefix("p1 follows p2 after p0 ("))
-            #expect(answer.text.contains("p2 holds the leader key\n"))
+            #expect(answer.text.hasPrefix("p1 is now following p2 instead of p0 ("))
+            #expect(answer.text.contains("p2 holds the leader lock\n"))
         }
     }
 
@@ -122,16 +126,18 @@ import Testing
         let page = WhyPage(snapshot: .replica(), flightLog: log, now: WallTime(secondsSince1970: 0))
         #expect(
             page.json["nobody_leads"]?["members"] == [
-                ["name": "p0", "obstacle": "unreachable", "text": "p0 does not answer"],
+                ["name": "p0", "obstacle": "unreachable", "text": "p0 is not responding"],
                 ["name": "p1", "obstacle": "behind", "text": "p1 is 8 B behind p2"],
-                ["name": "p2", "obstacle": .null, "text": "p2 is free to take the leader key"],
+                ["name": "p2", "obstacle": .null, "text": "p2 is eligible for promotion"],
             ])
-        #expect(page.text(zone: { _ in 0 }).hasPrefix("nobody leads (it was p0): p0 does not answer; "))
+        #expect(
+            page.text(zone: { _ in 0 }).hasPrefix(
+                "the cluster has no leader (previous leader: p0): p0 is not responding; "))
     }
 
     @Test func `nothing has happened yet`() {
         let page = WhyPage(snapshot: .replica(), flightLog: FlightLog(), now: WallTime(secondsSince1970: 0))
         #expect(page.json["last_change"] == .null)
-        #expect(page.text(zone: { _ in 0 }) == "Nothing has changed at p1 since its agent started.\n")
+        #expect(page.text(zone: { _ in 0 }) == "The state of p1 has not changed since its agent started.\n")
     }
 }

@@ -87,17 +87,17 @@ import Testing
     }
 
     @Test func `writes that don't get through are told once, and when they do again`() {
-        let blocked = "writes on alpha don't get through: no standby confirms its commits"
+        let blocked = "writes on alpha are blocked: no synchronous standby is confirming commits"
         #expect(told(of: [.written]).isEmpty)
         #expect(
             told(of: [.written, .unconfirmedByStandbys, .unconfirmedByStandbys, .written])
-                == [blocked, "writes on alpha get through again"])
+                == [blocked, "writes on alpha have resumed"])
         #expect(
             told(of: [.unconfirmedByStandbys, .loginRefused("no password"), .written]).count == 2,
             "not knowing changes nothing")
         #expect(
             told(of: [.readOnly("default_transaction_read_only")])
-                == ["writes on alpha don't get through: default_transaction_read_only is on"])
+                == ["writes on alpha are blocked: default_transaction_read_only is on"])
         var paused = ClusterSettings()
         paused.isPaused = true
         #expect(told(of: [.unconfirmedByStandbys], paused).isEmpty)

@@ -42,7 +42,7 @@ import Testing
     @Test func `a replica without a cluster is left running, everything else is stopped (HA-031)`() {
         #expect(
             ShutdownSequence.Outcome.leftRunning(.neverJoinedCluster).text
-                == "PostgreSQL is left running: this member never joined the cluster")
+                == "leaving PostgreSQL running because this member never joined the cluster")
     }
 }
 

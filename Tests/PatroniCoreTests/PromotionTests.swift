@@ -201,7 +201,7 @@ import Testing
             throw RecordDecodingError("another event")
         }
         #expect(read == record)
-        #expect(record.reportLines.map(\.text).last == "PostgreSQL accepts writes")
+        #expect(record.reportLines.map(\.text).last == "PostgreSQL is accepting writes")
         record.steps[1].step = .promote(Self.claim)
         #expect(record.firstStepDifferingOnReplay() == 2)
     }

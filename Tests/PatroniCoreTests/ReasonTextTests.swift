@@ -54,7 +54,7 @@ import Testing
             "My (alpha) wal position moved since last heart beat loop, 17 seconds until leader race"
         ),
         (.demotedDCSUnreachable, "demoted self because DCS is not accessible and I was a leader"),
-        (.leaderKeyGone, "the leader key is gone from the DCS, looking whether it may be taken again"),
+        (.leaderKeyGone, "the leader lock has disappeared from the DCS; checking whether this member can reacquire it"),
         (.notPromotingAfterFailedLockRenewal, "not promoting because failed to update leader lock in DCS"),
         (
             .stayingPrimaryAfterFailedRenewalWhilePaused,
@@ -164,7 +164,7 @@ import Testing
             .noHealthyCandidate(switchover, ["beta": .unreachable]),
             "switchover: no healthy members found, switchover is not possible"
         ),
-        (.noHealthyCandidate(switchover, ["beta": .unreachable]), "beta does not answer"),
+        (.noHealthyCandidate(switchover, ["beta": .unreachable]), "beta is not responding"),
         (.noHealthyCandidate(failover, [:]), "manual failover: no healthy members found, failover is not possible"),
         (
             .failoverRequestStale(.switchover(at: .noon)),

@@ -45,7 +45,7 @@ import Testing
             undoing.restoredConfiguration["postgresql"]?["parameters"] == [
                 "work_mem": "4MB", "a.b": 1, "shared_buffers": "1GB",
             ])
-        #expect(undoing.summaryMessage.hasSuffix("changed again since, so left as it is: ttl"))
+        #expect(undoing.summaryMessage.hasSuffix("settings that were changed again later were not rolled back: ttl"))
     }
 
     @Test func `whoever has gone back by hand is not contradicted`() {

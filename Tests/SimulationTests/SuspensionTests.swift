@@ -81,7 +81,7 @@ import Testing
     @Test func `failing heartbeats are logged once`() async {
         let lines = await events(of: 0, in: plan(["synchronous_mode": true], [(.agentFreeze(2), 60, 10)]))
         #expect(lines.count { $0.contains("could not send heartbeats to member \"gamma\"") } == 1)
-        #expect(lines.count { $0.contains("member \"gamma\" accepts heartbeats again") } == 1)
+        #expect(lines.count { $0.contains("member \"gamma\" is accepting heartbeats again") } == 1)
     }
 
     /// Beta is promoted at about 61 s and replays for a minute. Its agent dies at 70 s.

@@ -30,7 +30,9 @@ import Testing
         let headline = Assessment(
             facts(["pg1": well.replacedByWarningIfStale(from: "pg1", at: Scene.noon + .seconds(600))])
         ).headline
-        #expect(headline.advice.hasPrefix("patroni-care on pg1 has been silent for 10 min") && headline.details.isEmpty)
+        #expect(
+            headline.advice.hasPrefix("The etcd status on pg1 has not been updated for 10 min")
+                && headline.details.isEmpty)
     }
 
     @Test func `a machine that has left is not missed`() {

@@ -18,7 +18,10 @@ import Testing
 
     static let troubles: [(Reason, String?, Bool)] = [
         (.notStreaming(leader: "pg1", .recoverable("no route")), "no route", false),
-        (.standbyLeadingNotStreaming(.walRemoved("gone")), "gone; only a new copy helps (patronictl reinit)", true),
+        (
+            .standbyLeadingNotStreaming(.walRemoved("gone")),
+            "gone; the replica must be reinitialized (patronictl reinit)", true
+        ),
         (.needsReinit("diverged"), nil, true),
         (.startFailed("no space"), nil, false),
     ]

@@ -61,7 +61,7 @@ import Testing
     @Test func `the answer names the member, the price and what to do`() {
         let lines = FailureReadiness(.healthy, FailureBudget(maximumDowntime: .seconds(20))).lines
         #expect(lines.first == "Not ready.")
-        #expect(lines.contains { $0.hasPrefix("  If alpha died, nothing could be written for up to ") })
+        #expect(lines.contains { $0.hasPrefix("  If alpha failed, write downtime would be up to ") })
         #expect(lines.contains { $0.contains("synchronous_mode") })
     }
 }

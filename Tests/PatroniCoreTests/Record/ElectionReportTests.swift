@@ -42,8 +42,10 @@ import Testing
         #expect(found["gamma"] == nil)
         #expect(
             found.text
-                == "nobody leads (it was alpha): alpha does not answer; beta is 60 B behind gamma (this member); gamma is free to take the leader key"
-        )
+                == """
+                the cluster has no leader (previous leader: alpha): alpha is not responding; beta is 60 B behind \
+                gamma (this member); gamma is eligible for promotion
+                """)
     }
 
     @Test func `a member whose entry says that its server is down is not just silent`() throws {

@@ -43,24 +43,30 @@ import Testing
         let log = takeover
         #expect(log.transitions.count == 2)
         let story = try #require(log.transitions.last)
-        #expect(story.title == "beta became the leader after alpha")
+        #expect(story.title == "beta replaced alpha as the leader")
         #expect(story.didBecomeLeader)
         #expect(
             story.text(zone: { _ in 0 }) == """
-                beta became the leader after alpha (2026-11-21, 1.01 s)
-                  12:00:08.000  no member holds the leader key (it was alpha's, last seen 3.00 s ago, ttl 30 s)
-                  12:00:08.000  asked alpha: no answer; gamma: 0/5A on timeline 1, not ahead (2.0 ms)
-                  12:00:08.002  the leader key: it is ours (2.0 ms)
-                                rule leader-race/healthiest: No member that answers is ahead of this one.
-                  12:00:08.004  began: promote (promoted self to leader by acquiring session lock)
-                                rule leader-race/won: The key is ours: become what it says.
+                beta replaced alpha as the leader (2026-11-21, 1.01 s)
+                  12:00:08.000  no member holds the leader lock (previous leader: alpha, last seen 3.00 s \
+                ago, ttl 30 s)
+                  12:00:08.000  asked the other members for their status; alpha: no answer; gamma: LSN 0/5A on \
+                timeline 1, not ahead of this member (2.0 ms)
+                  12:00:08.002  acquiring the leader lock: succeeded (2.0 ms)
+                                rule leader-race/healthiest: If the cluster has no leader and no reachable member is a \
+                better candidate, this member tries to acquire the leader lock.
+                  12:00:08.004  started operation: promote (promoted self to leader by acquiring session lock)
+                                rule leader-race/won: If this member has acquired the leader lock, the agent promotes \
+                PostgreSQL.
                   12:00:08.006  promote in progress
-                                rule job-in-progress/wait: Everything else waits for its end.
+                                rule job-in-progress/wait: If a job is running, the agent takes no other action until \
+                the job has finished.
                   12:00:08.110  promote: done (110 ms)
-                  12:00:09.000  we hold the leader key
-                  12:00:09.000  PostgreSQL runs as a primary at 0/64 on timeline 1
+                  12:00:09.000  this member holds the leader lock
+                  12:00:09.000  PostgreSQL is running as a primary at LSN 0/64 on timeline 1
                   12:00:09.002  no action. I am (beta), the leader with the lock
-                                rule holding-the-lock/no-action: A primary with the key: all is well.
+                                rule holding-the-lock/no-action: If this member is the primary and holds the leader \
+                lock, no action is needed.
 
                 """)
     }
@@ -80,18 +86,20 @@ import Testing
         _ = log.record(.of(later(.primary, 20).storeSilent), role: .primary)
         let story = try #require(log.transitions.last)
         #expect(story.stateAfter == nil)
-        #expect(story.title == "beta led before, and has not settled yet" || story.title.hasPrefix("alpha led before"))
+        #expect(
+            story.title == "beta was the leader and has not reached a stable state yet"
+                || story.title.hasPrefix("alpha was the leader"))
         #expect(!story.isLeaderChange)
     }
 
     @Test func `a new leader elsewhere, and small repairs`() throws {
         var log = FlightLog()
         _ = log.record(.of(.standby), role: .replica)
-        #expect(log.transitions.map(\.title) == ["beta came up and follows alpha"])
+        #expect(log.transitions.map(\.title) == ["beta started as a replica of alpha"])
         _ = log.record(.of(later(.standby.paused, 1)), role: .replica)
         #expect(log.transitions.count == 1)
         _ = log.record(.of(later(.standby.ledBy("gamma"), 2)), role: .replica)
-        #expect(log.transitions.last?.title == "beta follows gamma after alpha")
+        #expect(log.transitions.last?.title == "beta is now following gamma instead of alpha")
         #expect(log.transitions.last?.isLeaderChange == true)
     }
 
@@ -114,7 +122,7 @@ import Testing
                 at: .noon, member: "beta", event: .jobEnded(.restart(startTimeout: nil), .succeeded, took: .seconds(2)))
         )
         _ = log.record(.of(later(.standby.paused, 3)), role: .replica)
-        #expect(log.transitions.last?.title == "beta follows alpha again")
+        #expect(log.transitions.last?.title == "beta is following alpha again")
         log.record(
             FlightEntry(
                 at: .noon, member: "beta",

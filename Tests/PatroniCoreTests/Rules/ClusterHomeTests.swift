@@ -88,13 +88,13 @@ import Testing
         }
         let refusal = text(.atAlternateLocation(Self.place()))
         for part in [
-            "etcd3 below /service/demo/.", "etcd3 below /service/demo/0/", "7000000000000000001", "take citus.group",
-            "two primaries", "patronictl pause",
+            "etcd3 below /service/demo/,", "etcd3 below /service/demo/0/", "7000000000000000001", "remove citus.group",
+            "split-brain", "patronictl pause",
         ] { #expect(refusal.contains(part), "\(part): \(refusal)") }
         let other = text(.atAlternateLocation(Self.place(.otherDCSSection("etcd3", inUse: "consul"))), .empty)
-        #expect(other.contains("take the section consul out of the configuration, so that etcd3 is used"))
+        #expect(other.contains("remove the \"consul\" section from the configuration so that etcd3 is used"))
         #expect(text(.alternateLocationUnreachable(Self.silent, Self.silence)).contains("no answer"))
-        #expect(text(.moved(from: Self.place())).contains("moves from etcd3 below /service/demo/ to"))
+        #expect(text(.moved(from: Self.place())).contains("moving the cluster from etcd3 below /service/demo/ to"))
         #expect(text(.atConfiguredLocation) == "nothing")
     }
 

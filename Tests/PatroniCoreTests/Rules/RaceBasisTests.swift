@@ -22,14 +22,14 @@ import Testing
         #expect(LeaderRaceSnapshot(cluster(100)).evidenceOfInterveningLeader(in: cluster(100)) == nil)
         #expect(
             LeaderRaceSnapshot(cluster(100)).evidenceOfInterveningLeader(in: cluster(101))
-                == "the position was 0/64 and is 0/65")
+                == "the leader LSN changed from 0/64 to 0/65")
         #expect(
             LeaderRaceSnapshot(cluster(nil)).evidenceOfInterveningLeader(in: cluster(1))
-                == "the position was unknown and is 0/1")
+                == "the leader LSN changed from unknown to 0/1")
         #expect(
             LeaderRaceSnapshot(cluster(100, Self.history(1))).evidenceOfInterveningLeader(
                 in: cluster(100, Self.history(1, 2)))
-                == "the timeline was 2 and is 3")
+                == "the timeline changed from 2 to 3")
         var other = cluster(100)
         other.members = []
         #expect(LeaderRaceSnapshot(cluster(100)).evidenceOfInterveningLeader(in: other) == nil)
