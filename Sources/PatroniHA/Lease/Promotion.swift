@@ -181,16 +181,17 @@ package struct Promotion: Sendable, Hashable {
         case (.checkForInterveningLeader, .interveningLeader(let change)):
             releaseLockAndFinish(with: .postponed("another member has been the leader since the election: \(change)"))
         case (.checkForInterveningLeader, .dcsUnreachable(let failure)):
-            postponePromotion(because: "could not check the DCS for a newer leader: \(failure)")
+            postponePromotion(because: "the agent could not check the DCS for a newer leader: \(failure)")
         case (.writeSync, .syncWritten(let outcome, let isOurs)): handleSyncWrite(outcome, isOurs)
         case (.setSynchronousStandbyNames, .standbyNamesSet): step = .reserveTimelineID
         case (.setSynchronousStandbyNames(let names), .standbyNamesNotSet(let why))
         where names != nil && synchronousInputs?.needsSynchronousStandby == true:
-            postponePromotion(because: "could not set synchronous_standby_names: \(why)", retryAfter: .seconds(1))
+            postponePromotion(
+                because: "the agent could not set synchronous_standby_names: \(why)", retryAfter: .seconds(1))
         case (.setSynchronousStandbyNames, .standbyNamesNotSet): step = .reserveTimelineID
         case (.reserveTimelineID, .timelineIDReserved(let claim)): step = .promote(claim)
         case (.reserveTimelineID, .timelineIDNotReserved(let why)):
-            postponePromotion(because: "could not reserve a new timeline ID: \(why)")
+            postponePromotion(because: "the agent could not reserve a new timeline ID: \(why)")
         case (.promote, .promoted): step = .finished(.succeeded)
         case (.promote, .promotionFailed(let why, let wasTold)):
             finalOutcome = .failed(why)
@@ -213,7 +214,7 @@ package struct Promotion: Sendable, Hashable {
         case .conflict:
             releaseLockAndFinish(with: .postponed("synchronous replication state was updated by somebody else"))
         case .unknown(let failure):
-            postponePromotion(because: "could not determine whether the /sync key was written: \(failure)")
+            postponePromotion(because: "the agent could not determine whether the /sync key was written: \(failure)")
         }
     }
 
