@@ -124,7 +124,8 @@ extension IntegrationTests {
                 "\(cluster.lab.asUser.joined(separator: " ")) \(original.implementation.agent) \(folder)/patroni.yml"
             async let exit = Shell.run("\(command) > \(folder)/agent.log 2>&1", seconds: 90)
             try await eventually("the clone waits for the lock") {
-                try await Shell.run("grep -q 'waiting for it to expire' \(folder)/agent.log").succeeded ? true : nil
+                try await Shell.run("grep -q 'waiting for the lock to expire' \(folder)/agent.log").succeeded
+                    ? true : nil
             }
             original.agent?.send(SIGCONT)
             #expect(try await exit.status == 1)

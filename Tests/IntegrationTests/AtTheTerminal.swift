@@ -17,7 +17,7 @@ extension IntegrationTests {
                 let old = try await cluster.waitForLeader()
                 let terminal = try await TerminalSession(
                     Self.command(old, "top"), rows: 30, columns: 100, in: cluster.folder)
-                try await terminal.see("Writes work. \(old.name) leads.")
+                try await terminal.see("Writes OK. Leader: \(old.name).")
                 try await terminal.see("s of 20 s left")
                 try await terminal.type("s")
                 try await terminal.see("Switch over from \(old.name) to")
@@ -26,7 +26,7 @@ extension IntegrationTests {
                 try await terminal.type("y")
                 try await terminal.see("Successfully switched over", within: .seconds(60))
                 let new = try await cluster.waitForLeader(otherThan: old)
-                try await terminal.see("Writes work. \(new.name) leads.")
+                try await terminal.see("Writes OK. Leader: \(new.name).")
                 try await terminal.type("q")
                 let end = try await terminal.end()
                 #expect(end.status == 0 && end.isRestored)
@@ -40,7 +40,7 @@ extension IntegrationTests {
                 let member = cluster.members[0]
                 let terminal = try await TerminalSession(
                     Self.command(member, "top"), rows: 24, columns: 80, in: cluster.folder)
-                try await terminal.see("leads")
+                try await terminal.see("Leader: ")
                 try await terminal.send(signal)
                 #expect(try await terminal.end().isRestored)
             }
@@ -50,7 +50,7 @@ extension IntegrationTests {
             try await SharedCluster.embedded.run { cluster in
                 let leader = try await cluster.waitForLeader()
                 let result = try await leader.control("top")
-                #expect(result.succeeded && result.output.contains("Writes work. \(leader.name) leads."), "\(result)")
+                #expect(result.succeeded && result.output.contains("Writes OK. Leader: \(leader.name)."), "\(result)")
                 #expect(!result.output.contains("\u{1B}"))
             }
         }
@@ -65,11 +65,12 @@ extension IntegrationTests {
                 try await eventually("it counts") { try await leader.sql("SHOW work_mem") == "6MB" ? true : nil }
                 let result = try await leader.control("config explain work_mem")
                 #expect(result.output.hasPrefix("work_mem = 6MB on \(leader.name)\n"), "\(result)")
-                #expect(result.output.contains("6MB  ALTER SYSTEM (counts)"), "\(result)")
-                #expect(result.output.contains("5MB  what the cluster shares (shadowed)"), "\(result)")
-                #expect(result.output.contains("has another: 5MB, from what the cluster shares"), "\(result)")
+                #expect(result.output.contains("6MB  ALTER SYSTEM (in effect)"), "\(result)")
+                #expect(result.output.contains("5MB  dynamic configuration (overridden)"), "\(result)")
+                #expect(
+                    result.output.contains("has a different value: 5MB (source: dynamic configuration)"), "\(result)")
                 let other = try await leader.control("config explain loop_wiat")
-                #expect(other.status == 1 && other.errors.contains("is loop_wait meant?"), "\(other)")
+                #expect(other.status == 1 && other.errors.contains("Perhaps you meant \"loop_wait\""), "\(other)")
                 try await leader.sql("ALTER SYSTEM RESET work_mem")
                 try await leader.sql("SELECT pg_reload_conf()")
                 _ = try await leader.rest("PATCH", "/config", #"{"postgresql": {"parameters": {"work_mem": null}}}"#)
@@ -87,9 +88,9 @@ extension IntegrationTests {
                 #expect(first.succeeded && first.output.contains("edit-config --confirmed"), "\(first)")
                 #expect(try await value() == 7)
                 let second = try await leader.control("edit-config -q -s ttl=21 --force --confirm 1m")
-                #expect(second.status == 1 && second.errors.contains("waits to be confirmed"), "\(second)")
+                #expect(second.status == 1 && second.errors.contains("an earlier change is unconfirmed"), "\(second)")
                 let undone = try await leader.control("edit-config --undo")
-                #expect(undone.output == "Undone: maximum_lag_on_failover\n", "\(undone)")
+                #expect(undone.output == "Rolled back: maximum_lag_on_failover\n", "\(undone)")
                 #expect(try await leader.control("\(change) 2s").succeeded)
                 try await eventually("it is undone") { try await value() == 1_048_576 ? true : nil }
                 #expect(try await leader.control("\(change) 1h").succeeded)

@@ -57,8 +57,10 @@ extension IntegrationTests {
                 // Before the members are restarted the command refuses, and names the members that are not ready.
                 let early = try await services.migrate("to-temporary --temporary-label tmp_role")
                 #expect(!early.succeeded)
-                for member in cluster.members { #expect(early.output.contains("Not ready: \(member.name) has role=")) }
-                #expect(early.errors.contains("Nothing was changed"), "\(early)")
+                for member in cluster.members {
+                    #expect(early.output.contains("Not ready: pod \"\(member.name)\" has the label role="))
+                }
+                #expect(early.errors.contains("no Service was changed"), "\(early)")
                 try await services.expect("role=\(old)", "role=replica")
 
                 options.kubernetes = kept + older + ["tmp_role_label: tmp_role"]
@@ -75,7 +77,9 @@ extension IntegrationTests {
                 options.kubernetes = kept + ["tmp_role_label: tmp_role"]
                 let operators = try await services.configuration(options)
                 let tooSoon = try await services.migrate("to-role", configuration: operators)
-                #expect(!tooSoon.succeeded && tooSoon.output.contains("has role=\(old), not primary"), "\(tooSoon)")
+                #expect(
+                    !tooSoon.succeeded && tooSoon.output.contains("has the label role=\(old), expected \"primary\""),
+                    "\(tooSoon)")
                 try await services.expect("tmp_role=primary", "tmp_role=replica")
                 try await cluster.restart(with: options)
                 try await services.expect("tmp_role=primary", "tmp_role=replica")
@@ -83,7 +87,7 @@ extension IntegrationTests {
                 let back = try await services.migrate("to-role")
                 #expect(back.succeeded && back.output.contains("Changed Service copies:"), "\(back)")
                 try await services.expect("role=primary", "role=replica")
-                #expect(try await services.migrate("to-role").output.contains("No Service is to be changed"))
+                #expect(try await services.migrate("to-role").output.contains("No Service needs to be changed"))
             }
         }
 

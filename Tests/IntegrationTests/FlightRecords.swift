@@ -21,11 +21,12 @@ extension IntegrationTests {
                 let leader = try await cluster.waitForLeader(otherThan: old)
                 let story = try await eventually("the story of the failover") {
                     let told = try await leader.control("why").output
-                    return told.contains("\(leader.name) became the leader after \(old.name)") ? told : nil
+                    return told.contains("\(leader.name) replaced \(old.name) as the leader") ? told : nil
                 }
                 for part in [
-                    "no member holds the leader key (it was \(old.name)'s", "\(old.name): no answer", "not ahead",
-                    "the leader key: it is ours", "rule leader-race/healthiest:", "promote: done",
+                    "no member holds the leader lock (previous leader: \(old.name),", "\(old.name): no answer",
+                    "not ahead",
+                    "acquiring the leader lock: succeeded", "rule leader-race/healthiest:", "promote: done",
                 ] { #expect(story.contains(part), "\(part) is missing in:\n\(story)") }
                 try old.start()
                 try await cluster.waitForStreaming(old)
@@ -39,7 +40,7 @@ extension IntegrationTests {
                     let file = Self.record(member)
                     let result = try await Self.replay(file, member)
                     #expect(result.status == 0, "\(member.name): \(result.output) \(result.errors)")
-                    #expect(result.output.contains("this version decides the same"))
+                    #expect(result.output.contains("all decisions match this version"))
                     #expect(try await !Shell.run("grep -E 'secret-[srw]' \(file)").succeeded, "a secret in \(file)")
                 }
                 try await Self.damage(Self.record(leader), leader)
@@ -53,11 +54,11 @@ extension IntegrationTests {
                 "cp \(file) \(copy); printf '\\001' | dd of=\(copy) bs=1 seek=200 conv=notrunc 2>/dev/null")
             let flipped = try await replay(copy, member)
             #expect(flipped.status == 2)
-            #expect(flipped.output.contains(": its checksum is wrong"))
+            #expect(flipped.output.contains(": checksum mismatch"))
             try await Shell.check("head -c -30 \(file) > \(copy)")
             let torn = try await replay(copy, member)
             #expect(torn.status == 0)
-            #expect(torn.output.contains("the last line is torn"))
+            #expect(torn.output.contains("the last line is incomplete"))
             #expect(try await replay("\(member.folder)/nowhere", member).status == 2)
             #expect(try await replay(member.configurationFile, member).status == 2)
         }
@@ -85,19 +86,23 @@ extension IntegrationTests {
 
                 let told = try await eventually("everybody's reason", within: .seconds(60)) {
                     let told = try await barred.control("why").output
-                    return told.contains("as \(barred.name) sees it") && told.contains("as \(late.name) sees it")
+                    return told.contains("as reported by \(barred.name)")
+                        && told.contains("as reported by \(late.name)")
                         ? told : nil
                 }
                 #expect(
-                    told.hasPrefix("Writes don't work. No member leads.") && told.contains("No member leads batman."))
-                for view in told.components(of: "sees it:").dropFirst().prefix(2) {
-                    #expect(view.contains("\(leader.name) does not answer"), "\(view)")
+                    told.hasPrefix("Writes unavailable. The cluster has no leader.")
+                        && told.contains("Cluster batman has no leader."))
+                for view in told.components(of: "as reported by ").dropFirst().prefix(2) {
+                    #expect(view.contains("\(leader.name) is not responding"), "\(view)")
                     #expect(view.contains("\(barred.name) is tagged nofailover"), "\(view)")
-                    #expect(view.contains("\(late.name) is ") && view.contains(" behind"), "\(view)")
+                    #expect(view.contains("\(late.name) has a replication lag of "), "\(view)")
                 }
                 let log = await late.agent?.log ?? ""
                 #expect(log.contains("following a different leader because i am not the healthiest node"))
-                #expect(log.components(of: "nobody leads (it was \(leader.name))").count == 2, "not told once")
+                #expect(
+                    log.components(of: "the cluster has no leader (previous leader: \(leader.name))").count == 2,
+                    "not told once")
                 kill(stopped, SIGCONT)
                 try leader.start()
                 try await cluster.waitForLeader(within: .seconds(60))

@@ -14,7 +14,7 @@ extension IntegrationTests {
                 // The uid has no name, so initdb fails: the agent says why and what to do.
                 let nameless = try pod.start(namesUser: false)
                 try await nameless.waitForEnd()
-                #expect(await nameless.log.contains("uid \(Pod.user) has no name in this system's user database"))
+                #expect(await nameless.log.contains("initdb requires a user name for UID \(Pod.user)"))
 
                 let first = try pod.start()
                 try await pod.waitForPrimary()
@@ -48,7 +48,9 @@ extension IntegrationTests {
                 try await first.waitForEnd()
                 #expect(try await pod.controlState() == "shut down")
                 let log = await first.log
-                #expect(log.contains("left PostgreSQL") && !log.contains("has not stopped within"), "\(log)")
+                #expect(
+                    log.contains("is still running; requesting a fast shutdown")
+                        && !log.contains("did not stop within"), "\(log)")
             }
         }
 
@@ -63,14 +65,15 @@ extension IntegrationTests {
 
                 let second = try pod.start()
                 try await pod.waitForPrimary()
-                #expect(await second.log.contains("\(pod.data) had mode 2770, with which PostgreSQL does not start"))
+                #expect(
+                    await second.log.contains("changed the permissions of data directory \"\(pod.data)\" from 2770"))
                 kill(try #require(ProcessTable.children(of: second.pid).first).pid, SIGTERM)
                 try await second.waitForEnd()
 
                 try await Shell.check("chown 1:1 \(pod.data) && chmod 777 \(pod.data)")
                 let third = try pod.start()
                 try await eventually("the foreign directory is explained") {
-                    await third.log.contains("belongs to uid 1 and we are uid \(Pod.user)") ? true : nil
+                    await third.log.contains("owned by UID 1, but the agent runs as UID \(Pod.user)") ? true : nil
                 }
                 kill(try #require(ProcessTable.children(of: third.pid).first).pid, SIGTERM)
                 try await third.waitForEnd()

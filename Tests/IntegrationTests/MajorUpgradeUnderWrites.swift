@@ -43,8 +43,11 @@ extension IntegrationTests {
                 try await expectRefusal(scenario)
 
                 let result = try await scenario.upgrade()
-                #expect(result.succeeded && result.output.contains("Writes were away"), "\(result)")
-                for advice in ["NOTICE: subscriptions STOP", "ALTER EXTENSION … UPDATE for pg_stat_statements"] {
+                #expect(result.succeeded && result.output.contains("Write downtime: "), "\(result)")
+                for advice in [
+                    "NOTICE: the upgrade DISABLES these subscriptions",
+                    "\"ALTER EXTENSION … UPDATE\" for these extensions: pg_stat_statements",
+                ] {
                     #expect(result.output.contains(advice), "\(result)")
                 }
                 try await scenario.expectAllRows(on: 17)
@@ -52,7 +55,7 @@ extension IntegrationTests {
                 // The archive holds a history file of timeline 2.
                 #expect(try await primary.timeline() == 3)
                 let lost = try await primary.control("lost")
-                #expect(lost.succeeded && !lost.output.contains("no member tells"), "\(lost)")
+                #expect(lost.succeeded && !lost.output.contains("Could not determine whether"), "\(lost)")
                 for member in scenario.cluster.members {
                     let links = try await UpgradeScenario.shell(on: member, "readlink data/pg_hba.conf data/pg_wal")
                     #expect(links == "../rules.conf\n\(member.folder)/wal")

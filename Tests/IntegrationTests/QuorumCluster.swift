@@ -122,7 +122,7 @@ extension IntegrationTests {
                 try await eventually("rows on \(leader.name)") { await writer.hasWritten(after: count) ? true : nil }
                 #expect(try await writer.lost(on: leader) == [])
                 let why = try await leader.control("why").output
-                #expect(why.contains("have given it up (2 needed)"), "\(why)")
+                #expect(why.contains("stopped replicating from it (standbys required: 2)"), "\(why)")
                 try await cluster.becomeHealthy()
                 try await Self.waitForVoters(cluster, 2, quorum: 1)
                 await writer.stop()
@@ -256,8 +256,10 @@ extension IntegrationTests {
                 #expect(ContinuousClock.now - began > .seconds(5), "the standby was not silent")
                 #expect(try await Self.sync(cluster).standbys.first?.text != name)
                 #expect(
-                    try await Shell.run("grep -F '\(name) is connected but has confirmed nothing' \(leader.logFile)")
-                        .succeeded)
+                    try await Shell.run(
+                        "grep -F '\"\(name)\" is connected but has not acknowledged any WAL' \(leader.logFile)"
+                    )
+                    .succeeded)
                 kill(receiver, SIGCONT)
                 _ = try await leader.rest("PATCH", "/config", #"{"synchronous_node_count": 2}"#)
                 try await eventually("\(name) is synchronous again") {

@@ -14,7 +14,7 @@ extension IntegrationTests {
                 "mkdir \(member.dataDirectory) && echo \(version) > \(member.dataDirectory)/PG_VERSION")
             try await cluster.run { _ in
                 try await member.start().waitForEnd()
-                #expect(await member.logged("is too old, 13 is the oldest that can be managed: upgrade it first"))
+                #expect(await member.logged("is not supported: version 13 or later is required"))
                 #expect(try await Shell.check("ls \(member.dataDirectory)") == "PG_VERSION")
             }
             try await Janitor.release(cluster.folder)
@@ -118,7 +118,7 @@ extension IntegrationTests {
             let told = try await Shell.run(
                 "echo n | EDITOR=\(editor) \(member.lab.ours.control) -c \(member.configurationFile) edit-config 2>&1")
             #expect(!told.succeeded)
-            let words = told.output.split { $0.isWhitespace || $0 == ":" }
+            let words = told.output.split { $0.isWhitespace || $0 == ":" || $0 == "\"" }
             let kept = try #require(words.last { $0.hasSuffix(".yaml") }, "\(told.output)")
             #expect(try await Shell.check("cat \(kept) && rm \(kept)") == "ttl: [30")
             let check = try await Shell.run(

@@ -207,7 +207,7 @@ final class TestCluster: Sendable {
     /// After every test: no loop may have woken itself again and again.
     private func expectCalm() async throws {
         for member in members {
-            let found = try await Shell.run("grep -m1 'the loop has turned' \(member.logFile)").output
+            let found = try await Shell.run("grep -m1 'throttling the HA loop' \(member.logFile)").output
             if !found.isEmpty { throw Spinning(member: member.name, line: found) }
         }
     }

@@ -20,7 +20,7 @@ extension IntegrationTests {
                 #expect(forecast["next_leaders"]?.array?.count == 2, "\(forecast)")
                 #expect(try await other.control("ready --allow-downtime 60s").status == 0)
                 let refused = try await other.control("ready --allow-downtime 1s")
-                #expect(refused.status == 1 && refused.output.contains("If \(leader.name) died"), "\(refused)")
+                #expect(refused.status == 1 && refused.output.contains("If \(leader.name) failed"), "\(refused)")
 
                 let target = TestMember.conninfo(
                     cluster.members.map(\.postgresPort), extra: "target_session_attrs=read-write")
@@ -43,7 +43,7 @@ extension IntegrationTests {
                 let ready = try await leader.control("ready")
                 for member in cluster.members { member.agent?.send(SIGCONT) }
                 #expect(ready.status == 3, "\(ready)")
-                #expect(ready.output.hasPrefix("Unknown."))
+                #expect(ready.output.hasPrefix("Readiness unknown."))
             }
         }
     }

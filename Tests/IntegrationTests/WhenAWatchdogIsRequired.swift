@@ -41,7 +41,8 @@ extension IntegrationTests {
         }
 
         private func expectRefusal(of member: TestMember) async throws {
-            let words = "Watchdog device is not usable: \(Self.missing) is not there; load a driver (modprobe softdog)"
+            let finding = "watchdog device \"\(Self.missing)\" does not exist"
+            let words = "Watchdog device is not usable: \(finding). HINT: Load a watchdog driver (\"modprobe softdog\")"
             try await eventually("the log says what to do") { await member.logged(words) ? true : nil }
             try await eventually("others are told") {
                 try await member.report()["watchdog_failed"] == true ? true : nil
@@ -51,8 +52,9 @@ extension IntegrationTests {
                 "\(member.lab.asUser.joined(separator: " ")) \(member.implementation.agent) preflight "
                     + member.configurationFile, seconds: 60)
             #expect(preflight.status == 1, "\(preflight)")
-            #expect(preflight.output.contains("this member may not lead: \(Self.missing) is not there"), "\(preflight)")
-            #expect(preflight.output.contains("or set watchdog.mode to automatic"), "\(preflight)")
+            #expect(preflight.output.contains("this member cannot become leader"), "\(preflight)")
+            #expect(preflight.output.contains("the watchdog is unavailable: \(finding)"), "\(preflight)")
+            #expect(preflight.output.contains(#"set "watchdog.mode" to "automatic""#), "\(preflight)")
         }
     }
 }

@@ -42,8 +42,8 @@ extension IntegrationTests {
                 try standby.start(with: ["NOTIFY_SOCKET": heard.socket, "WATCHDOG_USEC": "6000000"])
                 try await eventually("\(standby.name) says what helps") {
                     let why = try await standby.control("why").output
-                    return why.contains("has already been removed; only a new copy helps")
-                        && why.contains(#/Copy its data anew \(.*\): [\d.]+ MB, at 100 MB\/s some/#) ? true : nil
+                    return why.contains("has already been removed; the replica must be reinitialized")
+                        && why.contains(#/Reinitialize \S+ \(.*\)\. .*: [\d.]+ MB, about .+ at 100 MB\/s/#) ? true : nil
                 }
                 #expect(try await standby.control("reinit batman \(standby.name) --force --wait").succeeded)
                 try await cluster.waitForStreaming(standby)

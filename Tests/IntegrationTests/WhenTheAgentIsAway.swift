@@ -30,9 +30,9 @@ extension IntegrationTests {
                 case .killed: try old.start()
                 }
                 try await cluster.waitForStreaming(old, within: .seconds(60))
-                #expect(await old.logged("the fencer ended PostgreSQL"))
+                #expect(await old.logged("the fencer killed PostgreSQL"))
                 let why = try await old.control("why \(cluster.scope) \(old.name)").output
-                #expect(why.contains("the fencer ended PostgreSQL"), "\(why)")
+                #expect(why.contains("the fencer killed PostgreSQL"), "\(why)")
             }
         }
 
@@ -74,11 +74,11 @@ extension IntegrationTests {
                 old.agent?.send(SIGSTOP)
                 let new = try await cluster.waitForLeader(otherThan: old, within: .seconds(60))
                 #expect(await old.postmasterPID() == nil)
-                #expect(await new.logged("without waiting for its lock to expire"))
+                #expect(await new.logged("without waiting for the lock of the unreachable leader to expire"))
 
                 old.agent?.send(SIGCONT)
                 try await cluster.waitForStreaming(old, within: .seconds(60))
-                #expect(await old.logged("the fencer ended PostgreSQL"))
+                #expect(await old.logged("the fencer killed PostgreSQL"))
                 try await Self.switchOff(cluster, by: new)
             }
         }

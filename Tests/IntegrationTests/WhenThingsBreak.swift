@@ -109,7 +109,9 @@ extension IntegrationTests {
                 try await old.killNode()
                 let refused = try await replica.rest("POST", "/reinitialize", "{}")
                 #expect(refused.status == 503)
-                #expect(refused.body.contains("nothing is thrown away, as \(old.name) gives no sign of life"))
+                #expect(
+                    refused.body.contains(
+                        "not removing the data directory: source member \"\(old.name)\" is not responding"))
                 #expect(try await cluster.waitForLeader(otherThan: old, within: .seconds(50)) === replica)
                 #expect(try await replica.sql("SELECT t FROM rows") == "before the crash")
             }
@@ -181,7 +183,7 @@ extension IntegrationTests {
                 try await old.killNode()
                 let new = try await cluster.waitForLeader(otherThan: old, within: .seconds(60))
                 try await eventually("\(new.name) accepts writes") { await new.isWritable ? true : nil }
-                #expect(try await Shell.run("grep 'promoting without restore_command' \(new.logFile)").succeeded)
+                #expect(try await Shell.run("grep 'promoting with restore_command disabled' \(new.logFile)").succeeded)
                 try old.start()
                 try await cluster.becomeHealthy()
                 #expect(try await old.sql("SHOW restore_command") == "cp ../../archive/%f %p")

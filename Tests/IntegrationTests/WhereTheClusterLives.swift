@@ -18,7 +18,7 @@ extension IntegrationTests {
                 options.sections = ["citus: {group: 0, database: postgres}"]
                 try await cluster.writeFiles(of: member, options)
                 try member.start()
-                let wanted = ["below /service/batman/.", "below /service/batman/0/", "take citus.group"]
+                let wanted = ["under /service/batman/,", "under /service/batman/0/", "remove citus.group"]
                 try await eventually("both places are named") {
                     let log = await member.agent?.log ?? ""
                     return wanted.allSatisfy(log.contains) ? true : nil

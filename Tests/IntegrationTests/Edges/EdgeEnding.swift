@@ -26,7 +26,7 @@ extension IntegrationTests {
                 try await member.agent?.end(SIGTERM, within: .seconds(50))
                 #expect(await member.postmasterPID() == nil)
                 #expect(try await Shell.run("grep -q on_stop \(script).log").succeeded)
-                #expect(await member.logged("a callback still runs"))
+                #expect(await member.logged("timed out waiting for a callback to finish"))
             }
             try await Janitor.release(cluster.folder)
         }

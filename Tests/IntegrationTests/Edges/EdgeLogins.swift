@@ -27,7 +27,7 @@ extension IntegrationTests {
                 for replica in try await cluster.replicas() {
                     try await eventually("\(replica.name) says why it does not stream") {
                         let why = try await replica.control("why").output
-                        return why.contains("does not stream: password authentication failed") ? true : nil
+                        return why.contains("is not streaming: password authentication failed") ? true : nil
                     }
                 }
                 try await leader.killNode()
@@ -99,7 +99,7 @@ extension IntegrationTests {
                 for member in cluster.members {
                     try await eventually("\(member.name) has the right lines, and its agent is let in") {
                         let log = try await Shell.run("tail -n 1 \(member.logFile)").output
-                        return log.contains("no action") && !log.contains("can't log in") ? true : nil
+                        return log.contains("no action") && !log.contains("the agent could not connect") ? true : nil
                     }
                 }
                 #expect(await leader.postmasterPID() == postmaster)

@@ -62,7 +62,8 @@ extension IntegrationTests {
                 try await eventually("top advises a new copy", within: .seconds(60)) {
                     let said = try await leader.control("top").output.split(whereSeparator: \.isWhitespace).joined(
                         separator: " ")
-                    if said.contains(#/use_pg_rewind on, or copy its data anew \(.*\): [\d.]+ MB, at 100 MB\/s some/#) {
+                    let advice = #/use_pg_rewind, or reinitialize \S+ \(.*\)\. .*: [\d.]+ MB, about .+ at 100 MB\/s/#
+                    if said.contains(advice) {
                         return true
                     }
                     throw Missing(what: "advice: \(said)")

@@ -66,7 +66,7 @@ extension IntegrationTests {
                 try await old.killAgent()
                 try old.start()
                 try await eventually("the new agent knows PostgreSQL") {
-                    await old.logged("found PostgreSQL running, pid \(pid)") ? true : nil
+                    await old.logged("found a running PostgreSQL server (PID \(pid))") ? true : nil
                 }
                 try await steadily("\(old.name) is the only primary", for: .seconds(10)) {
                     let (isPrimary, isOther) = (await old.isWritable, await other.isWritable)
@@ -85,7 +85,7 @@ extension IntegrationTests {
                 #expect(await old.postmasterPID() == nil)
                 old.agent?.send(SIGCONT)
                 try await cluster.waitForStreaming(old, within: .seconds(60))
-                #expect(await old.logged("the fencer ended PostgreSQL"))
+                #expect(await old.logged("the fencer killed PostgreSQL"))
                 for member in cluster.members { try await member.stop() }
             }
             try await Janitor.release(cluster.folder)
@@ -130,17 +130,17 @@ extension IntegrationTests {
                     "agent without a view", command: ["/usr/bin/unshare", "-m", "/bin/sh", "-c", command],
                     logFile: member.logFile)
                 try await eventually("the log says it", within: .seconds(60)) {
-                    await member.logged("no fencer: /proc hides PostgreSQL") ? true : nil
+                    await member.logged("is not visible to this user in /proc") ? true : nil
                 }
                 if isRequired {
                     try await eventually("it gives way", within: .seconds(60)) {
-                        await member.logged("fencer.mode is required: no fencer") ? true : nil
+                        await member.logged("fencer.mode is \"required\", but the fencer cannot") ? true : nil
                     }
                     try await steadily("it is no primary", for: .seconds(5)) { await !member.isWritable }
                 } else {
                     try await eventually("it leads", within: .seconds(60)) { await member.isWritable ? true : nil }
                     try await eventually("operators see it") {
-                        try await member.control("list -e \(cluster.scope)").output.contains("none: no fencer")
+                        try await member.control("list -e \(cluster.scope)").output.contains("none: the fencer cannot")
                             ? true : nil
                     }
                 }

@@ -20,7 +20,7 @@ extension IntegrationTests {
                 let frozen = [cluster.etcd?.daemon, replica.agent, primary.agent].compactMap(\.self)
                 for daemon in frozen.dropLast() { daemon.send(SIGSTOP) }
                 try await eventually("the primary is suspended") {
-                    await primary.logged("PostgreSQL stands still") ? true : nil
+                    await primary.logged("suspending PostgreSQL to prevent split-brain") ? true : nil
                 }
                 // The agent must not be the one that prevents the commit.
                 primary.agent?.send(SIGSTOP)

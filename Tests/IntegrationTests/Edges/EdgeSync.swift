@@ -199,7 +199,7 @@ extension IntegrationTests {
                 }
                 try await Self.waitForSynchronous(cluster, 1)
                 #expect(
-                    try await Shell.run("grep -F 'streams under its name' \(leader.logFile)").succeeded,
+                    try await Shell.run("grep -F 'both use the application_name' \(leader.logFile)").succeeded,
                     "the operator isn't told")
                 let receiver = try await Self.receiver(of: standby)
                 kill(receiver, SIGSTOP)

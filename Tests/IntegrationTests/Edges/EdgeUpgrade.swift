@@ -9,10 +9,10 @@ extension IntegrationTests {
         func `no acknowledged row is lost`(_ versions: [Int]) async throws {
             try await UpgradeScenario.with(from: versions[0], to: versions[1]) { scenario in
                 let check = try await scenario.upgrade("--check")
-                #expect(check.succeeded && check.output.contains("can begin"), "\(check)")
+                #expect(check.succeeded && check.output.contains("Ready to upgrade"), "\(check)")
                 #expect(try await scenario.cluster.key("upgrade") == "")
                 let result = try await scenario.upgrade()
-                #expect(result.succeeded && result.output.contains("Writes were away"), "\(result)")
+                #expect(result.succeeded && result.output.contains("Write downtime: "), "\(result)")
                 try await scenario.expectAllRows(on: versions[1])
                 // The new binaries are found again, although the configuration names the old ones.
                 try await scenario.cluster.waitForLeader().stop()
@@ -26,7 +26,7 @@ extension IntegrationTests {
                 let isPossible = try await scenario.upgrade("--check").succeeded
                 let result = try await scenario.upgrade()
                 #expect(result.succeeded == isPossible, "\(result)")
-                #expect(result.output.contains("Writes were away") == isPossible, "\(result)")
+                #expect(result.output.contains("Write downtime: ") == isPossible, "\(result)")
                 try await scenario.expectAllRows(on: isPossible ? 18 : 17)
             }
         }
@@ -82,10 +82,11 @@ extension IntegrationTests {
                 #expect(abort.succeeded, "\(abort)")
                 let result = try await watched
                 #expect(await scenario.cluster.members[0].isWritable)
-                #expect(!result.succeeded && result.output.contains("Writes were away"), "\(result)")
+                #expect(!result.succeeded && result.output.contains("Write downtime: "), "\(result)")
                 try await scenario.expectAllRows(on: 15)
                 let log = try await Shell.check("cat \(scenario.cluster.members[0].logFile)")
-                #expect(!log.contains("found PostgreSQL running"), "the agent has adopted a server of pg_upgrade")
+                #expect(
+                    !log.contains("found a running PostgreSQL server"), "the agent has adopted a server of pg_upgrade")
                 #expect(try await scenario.leftovers(on: scenario.cluster.members[0]) == [])
             }
         }
@@ -130,7 +131,7 @@ extension IntegrationTests {
                 #expect(try await scenario.upgrade("--force --manual-reinit").succeeded)
                 for member in [first, second] {
                     try await eventually("\(member.name) waits") {
-                        try await member.rest("GET", "/why").body.contains("not deleting the old data") ? true : nil
+                        try await member.rest("GET", "/why").body.contains("while keeping the old data") ? true : nil
                     }
                     try await UpgradeScenario.shell(on: member, "test -e data/base/1/999999")
                 }

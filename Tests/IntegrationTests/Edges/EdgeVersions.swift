@@ -44,7 +44,7 @@ extension IntegrationTests {
                 }
                 for member in cluster.members {
                     try await Shell.check("test -e \(member.dataDirectory)/marker")
-                    let found = try await Shell.run("grep 'has diverged' \(member.logFile)")
+                    let found = try await Shell.run("grep 'the local timeline has diverged' \(member.logFile)")
                     #expect(found.output == "")
                 }
             }
