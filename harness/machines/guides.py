@@ -138,7 +138,7 @@ def follow_full_disk(machines):
     sql(pg1, create_slot)
     pg1.attempt('while runuser -u postgres -- timeout 20 psql -c "INSERT INTO rows DEFAULT VALUES"'
                 ' -c "SELECT pg_switch_wal()"; do :; done')
-    shows(pg1, 'patronictl top', 'volume is full')
+    shows(pg1, 'patronictl top', 'disk full')
     with Page('runbooks/full-disk.md', machines) as page:
         page.section('Restoring service')
         page.run(1, 2)

@@ -80,7 +80,7 @@ def certificates(site):
         shift_care_clock(machine, 0)
         machine.run(f'openssl verify -CAfile /etc/patroni/tls/ca.crt {MEMBER} /etc/patroni-etcd/etcd.pem')
     witness.run(f'! test -e {CA_KEY}')
-    shows(pg1, f'{CONTROL} why', 'Nothing to do')
+    shows(pg1, f'{CONTROL} why', 'No action needed')
 
     say('the primary dies, and is rewound over a verified connection')
     until(lambda: pg1.run(f'{CONTROL} ready'))
@@ -131,7 +131,7 @@ def restore(site):
     ids = {re.search(r'Restore (\w+) is complete', machine.run(command, loud=True))[1] for machine in machines}
     expect(len(ids) == 1, f'the restore IDs differ: {ids}')
     expect('already restored' in pg1.run(command), 'a repeated restore replaces the data')
-    shows(pg1, f'{CONTROL} why', 'Nothing to do')
+    shows(pg1, f'{CONTROL} why', 'No action needed')
     leader.run('touch /tmp/stop')
     writer.communicate()
     written = leader.run('cat /tmp/written').split()
@@ -150,7 +150,7 @@ def restore(site):
     for machine in machines:
         shutil.rmtree(machine.disk / 'upper/var/lib/patroni/etcd/member')
     pg1.boot()
-    shows(pg1, 'journalctl -b -u patroni-etcd', 'has been lost')
+    shows(pg1, 'journalctl -b -u patroni-etcd', '/var/lib/patroni/etcd" is missing')
     refuses(pg1, command, '--attempt')
     refuses(pg1, command + ' --attempt 2', 'is not responding')
     for machine in machines[1:]:
@@ -177,7 +177,7 @@ def mixed(site):
     for machine in (pg1, witness, pg4):
         machine.run('install /mnt/patroni-earlier /usr/bin/patroni')
     join = invitation(pg1.run('patroni init shop --yes'))
-    expect('earlier version' in pg2.run(join, loud=True), 'the weaker verification is not reported')
+    expect('issued by an earlier release' in pg2.run(join, loud=True), 'the weaker verification is not reported')
     witness.run(f'{join} --witness; test -e {CA_KEY}')
     healthy([pg1, pg2], [pg1, pg2, witness])
 
@@ -185,7 +185,7 @@ def mixed(site):
     witness.run('dpkg -i /mnt/patroni-swift.deb')
     until(lambda: witness.run(f'! test -e {CA_KEY}'), 120)
     witness.run('systemctl restart patroni-etcd')
-    shows(pg2, f'{CONTROL} why', 'Nothing to do')
+    shows(pg2, f'{CONTROL} why', 'No action needed')
 
     say('the earlier version issues certificates that are not valid yet, and the upgrade replaces them')
     verify = f'openssl verify -CAfile /etc/patroni/tls/ca.crt {MEMBER} /etc/patroni-etcd/etcd.pem'
@@ -194,7 +194,7 @@ def mixed(site):
     shift_care_clock(pg1, 0)
     pg1.run('dpkg -i /mnt/patroni-swift.deb')
     until(lambda: pg1.run(verify))
-    shows(pg2, f'{CONTROL} why', 'Nothing to do')
+    shows(pg2, f'{CONTROL} why', 'No action needed')
 
     say('an earlier version joins through a current one')
     join = invitation(pg2.run('patroni token'))
