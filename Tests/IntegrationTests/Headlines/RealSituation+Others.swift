@@ -139,7 +139,7 @@ extension RealSituation {
         },
         RealSituation(
             "Replica problems", "A replica's data directory is unreadable (an earlier failure is not shown)",
-            ["pg_control:": "…pg_control:"]
+            ["pg_control:": "…pg_control\":"]
         ) { stage in
             try await Shell.check("chmod 0 \(stage.pg3.dataDirectory)/global")
             try await stage.pg3.killPostmaster()
