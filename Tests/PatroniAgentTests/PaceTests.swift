@@ -18,8 +18,8 @@ import Testing
             if let text { told.append(text) }
         }
         #expect(told.count == 1)
-        #expect(told.first?.contains("turned 61 times within 1 s") == true)
-        #expect(told.first?.contains("PostgreSQL (45 times), a member's news (16 times)") == true)
+        #expect(told.first?.contains("ran 61 cycles in 1 s") == true)
+        #expect(told.first?.contains("PostgreSQL state change (45 times), member key change (16 times)") == true)
         #expect(pace.isThrottled)
         // Something has changed: it was worth it.
         let news = pace.recordCycle(startedAt: start + .seconds(2), hasChanges: true)

@@ -24,7 +24,7 @@ import Testing
                 FAIL  long name  gone
                                  → bring it back
                                  → quickly
-                not ready: 1 of 3 checks failed, 1 warnings
+                not ready: 1 of 3 checks failed, 1 warning
 
                 """)
         #expect(PreflightReport(findings: [good]).text.hasSuffix("\nready\n"))
@@ -52,7 +52,7 @@ import Testing
         #expect(Preflight.clockSkewFinding(.seconds(5)).verdict == .warning)
         let behind = Preflight.clockSkewFinding(.seconds(-90))
         #expect(behind.verdict == .failure)
-        #expect(behind.detail == "ours is 90 s behind the store's")
+        #expect(behind.detail == "the local clock is 90 s behind the DCS clock")
     }
 
     @Test func `what guards the lease is told, and why something doesn't`() {
@@ -60,7 +60,7 @@ import Testing
         let both = Preflight.fencerAndWatchdogFinding(fencer: .automatic, watchdog: .automatic, problem: nil)
         #expect(both == .ok("guards", "fencer, watchdog"))
         let fencer = Preflight.fencerAndWatchdogFinding(fencer: .automatic, watchdog: .automatic, problem: missing)
-        #expect(fencer == .ok("guards", "fencer; no watchdog: /dev/watchdog is not there"))
+        #expect(fencer == .ok("guards", "fencer (watchdog not in use: /dev/watchdog is not there)"))
         let none = Preflight.fencerAndWatchdogFinding(fencer: .off, watchdog: .automatic, problem: missing)
         #expect(none.verdict == .warning)
         #expect(none.detail.hasPrefix("none: fencer.mode is off; /dev/watchdog is not there."))

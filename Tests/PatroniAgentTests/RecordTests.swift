@@ -49,17 +49,18 @@ final class HeardRecord: FlightRecording {
         let log = await beta.agent.flightLog
         let takeover = log.transitions.last { $0.didBecomeLeader }
         let story = try #require(takeover)
-        #expect(story.title == "beta became the leader after alpha")
+        #expect(story.title == "beta replaced alpha as the leader")
         let text = story.text(zone: { _ in 0 })
         for part in [
-            "an operator asked for a switchover from alpha to beta", "the leader key: it is ours", "promote: done",
+            "an operator asked for a switchover from alpha to beta", "acquiring the leader lock: succeeded",
+            "promote: done",
         ] {
             #expect(text.contains(part), "\(part) is missing in:\n\(text)")
         }
         let change = await alpha.agent.flightLog.transitions.last { $0.isLeaderChange }
         let former = try #require(change)
-        #expect(former.title == "alpha led before and follows beta now")
-        #expect(former.lines.contains { $0.text == "gave the leader key away" })
+        #expect(former.title == "alpha was demoted and is now following beta")
+        #expect(former.lines.contains { $0.text == "released the leader lock" })
     }
 
     @Test func `while nobody may lead, every member says why, once`() async throws {
@@ -110,7 +111,7 @@ final class HeardRecord: FlightRecording {
         let found = replay(line + "\n" + line + "\n")
         #expect(found.exitStatus == 0)
         #expect(found.cycleCount == 2)
-        #expect(found.verdict == "2 turns, 2 decisions: this version decides the same\n")
+        #expect(found.verdict == "2 HA loop cycles, 2 decisions: all decisions match this version\n")
     }
 
     @Test func `a torn last line is no damage`() {
@@ -123,7 +124,7 @@ final class HeardRecord: FlightRecording {
         let found = replay(line + "\n" + line.replacing("beta", with: "betb") + "\n" + line + "\n")
         #expect(found.exitStatus == 2)
         #expect(found.cycleCount == 2)
-        #expect(found.verdict.hasPrefix("line 2: its checksum is wrong"))
+        #expect(found.verdict.hasPrefix("line 2: checksum mismatch"))
     }
 
     @Test(arguments: ["", "no record", "{}\n", "\u{0}\u{FFFD}\n\n"])
@@ -138,15 +139,22 @@ final class HeardRecord: FlightRecording {
         let other = try FlightEntry(at: turn.observation.wallTime, member: "beta", event: .cycle(turn)).encodedLine()
         let found = replay(line + "\n" + other + "\n")
         #expect(found.exitStatus == 1)
-        #expect(found.verdict.contains("line 2: step 1 was decided by store-silent/wait"))
-        #expect(found.verdict.contains("and would be by store-silent/lease-ends (began: demoting self) now"))
+        #expect(found.verdict.contains("line 2: step 1 differs: the recorded rule is store-silent/wait"))
+        #expect(
+            found.verdict.contains(
+                "but this version applies store-silent/lease-ends (started operation: demoting self)"))
         #expect(found.json["same"] == false)
     }
 
     @Test func `the story is told line by line`() {
         var told = ""
         replay(line + "\n").render(quiet: false, zone: { _ in 0 }) { told += $0 }
-        #expect(told.contains("line 1, 2026-11-21, beta\n  12:00:00.000  the store gives no answer: no answer\n"))
-        #expect(told.contains("rule store-silent/wait: Without the store a standby stays what it is."))
+        #expect(told.contains("line 1, 2026-11-21, beta\n  12:00:00.000  the DCS is unreachable: no answer\n"))
+        #expect(
+            told.contains(
+                """
+                rule store-silent/wait: If the DCS is unreachable and this member is not a primary, the agent changes \
+                nothing and retries.
+                """))
     }
 }

@@ -77,7 +77,9 @@ import Testing
             try place.preflight(postgres: ", \"config_dir\": \"\(folder)\"").configurationDirectoryFinding
         }
         try place.run("touch file")
-        #expect(try found("\(place.path)/file/conf")?.detail == "\(place.path)/file/conf is not there")
+        #expect(
+            try found("\(place.path)/file/conf")?.detail
+                == "\"\(place.path)/file/conf\" does not exist and cannot be created")
         #expect(try found("\(place.path)/file/conf")?.verdict == .failure)
         #expect(try found("\(place.path)/conf")?.verdict == .ok)
     }
@@ -98,7 +100,8 @@ import Testing
         let expired = try findings(days: -1)
         #expect(expired.map(\.verdict) == [.failure])
         #expect(
-            expired.first?.detail.hasPrefix("restapi.certfile: the certificate in \(place.path)/m.crt expired on 20")
+            expired.first?.detail.hasPrefix(
+                "restapi.certfile: the certificate in \"\(place.path)/m.crt\" expired on 20")
                 == true)
     }
 
@@ -113,6 +116,8 @@ import Testing
             try await database.server.bootstrapper.bootstrap(try #require(local.bootstrap))
         }
         #expect(failure?.explanation.contains("/nowhere/bin/postgres") == true, "\(failure as Any)")
-        #expect(failure?.explanation.hasSuffix("is postgresql.bin_dir right?") == true, "\(failure as Any)")
+        #expect(
+            failure?.explanation.hasSuffix("HINT: Check the setting \"postgresql.bin_dir\".") == true,
+            "\(failure as Any)")
     }
 }

@@ -92,11 +92,11 @@ private struct Leashed: LeaseGuard {
 
     @Test func `what can't work is told with a way out`() {
         let short = order(ttl: 20, loopWait: 10, margin: 11).problem
-        #expect(short?.finding == "the watchdog's timeout would be 9 s, less than loop_wait (10 s)")
-        #expect(short?.remedy.contains("raise ttl") == true)
+        #expect(short?.finding == "the watchdog timeout (9 s) would be shorter than loop_wait (10 s)")
+        #expect(short?.remedy.contains("Increase \"ttl\"") == true)
         var missing = order()
         missing.settings.device = FilePath("\(directory)/none")
-        #expect(missing.problem?.finding == "\(directory)/none is not there")
+        #expect(missing.problem?.finding == "watchdog device \"\(directory)/none\" does not exist")
         #expect(missing.problem?.remedy.contains("modprobe softdog") == true)
     }
 
@@ -197,7 +197,9 @@ private struct Leashed: LeaseGuard {
         // Something that can be written to, and is no watchdog.
         (order.settings.device, order.settings.driver) = ("/dev/null", .linux)
         _ = keeper.update(order, at: start)
-        #expect(keeper.problem(order, at: start)?.finding.hasPrefix("could not find out about /dev/null") == true)
+        #expect(
+            keeper.problem(order, at: start)?.finding.hasPrefix(
+                "could not get the capabilities of watchdog device \"/dev/null\"") == true)
         #expect(keeper.problem(order, at: start + .seconds(61)) == nil)
         order.settings.device = FilePath(pipe.path)
         order.settings.driver = .testing

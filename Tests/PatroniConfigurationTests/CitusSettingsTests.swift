@@ -27,7 +27,7 @@ import Testing
 
     @Test func `a database without a group is named`() throws {
         let lines = IgnoredSettings.warnings(inLocal: ["citus": ["database": "shop"]], dynamic: [:])
-        #expect(lines == ["citus.database is set, but citus.group is not: this is no Citus cluster"])
+        #expect(lines == ["Citus support is disabled: setting \"citus.database\" is set, but \"citus.group\" is not"])
         #expect(IgnoredSettings.warnings(inLocal: ["citus": ["database": "shop", "group": 0]], dynamic: [:]).isEmpty)
     }
 

@@ -89,13 +89,15 @@ import Testing
     }
 
     @Test(arguments: [
-        ("\"demo\"", "stands in quotes"), ("demo\r", "ends in a line break"), ("demo ", "ends in a blank"),
-        ("demo # ours", "has a comment"),
+        ("\"demo\"", "quotes"), ("demo\r", "a trailing newline"), ("demo ", "trailing whitespace"),
+        ("demo # ours", "a comment"),
     ])
     func `what a file of variables leaves in a value is named`(text: String, words: String) {
         let reader = EnvironmentReader(["PATRONI_SCOPE": text, "PATRONI_SUPERUSER_PASSWORD": "a #b "])
         #expect(reader.settingsTree["scope"] == .string(text))
-        #expect(reader.warnings.count == 1 && reader.warnings[0].contains("PATRONI_SCOPE: the value \(words)"))
+        #expect(
+            reader.warnings.count == 1
+                && reader.warnings[0].contains("environment variable \"PATRONI_SCOPE\" includes \(words),"))
     }
 
     @Test func `a misspelt variable is named, a script's is not`() {
@@ -104,7 +106,10 @@ import Testing
         ])
         #expect(
             reader.warnings == [
-                "PATRONI_RESTAPI_ALOWLIST: there is no such variable, it is ignored; is PATRONI_RESTAPI_ALLOWLIST meant?"
+                """
+                unrecognized environment variable "PATRONI_RESTAPI_ALOWLIST" is ignored. HINT: Did you mean \
+                "PATRONI_RESTAPI_ALLOWLIST"?
+                """
             ])
     }
 
@@ -112,8 +117,14 @@ import Testing
         let reader = EnvironmentReader(["PATRONI_TAGS": "{nofailover: true}", "PATRONI_TTL": "20"])
         #expect(
             reader.warnings == [
-                "PATRONI_TAGS: there is no such variable, it is ignored; write tags into the configuration file",
-                "PATRONI_TTL: there is no such variable, it is ignored; write ttl into the cluster's settings (patronictl edit-config)",
+                """
+                unrecognized environment variable "PATRONI_TAGS" is ignored. HINT: Set "tags" in the local \
+                configuration file.
+                """,
+                """
+                unrecognized environment variable "PATRONI_TTL" is ignored. HINT: Set "ttl" in the dynamic \
+                configuration with "patronictl edit-config".
+                """,
             ])
     }
 

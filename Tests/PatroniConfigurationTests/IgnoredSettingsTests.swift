@@ -7,47 +7,69 @@ import Testing
 
 @Suite struct IgnoredSettingsTests {
     static let inFile: [(String, [String])] = [
-        ("loop_wiat: 5", ["loop_wiat: there is no such setting, it is ignored; is loop_wait meant?"]),
+        ("loop_wiat: 5", ["unrecognized setting \"loop_wiat\" is ignored. HINT: Did you mean \"loop_wait\"?"]),
         (
             "loop_wait: 5",
-            ["loop_wait: it belongs to what the cluster shares and is ignored here, use patronictl edit-config"]
+            [
+                """
+                setting "loop_wait" is ignored in the local configuration. HINT: Set it in the dynamic configuration \
+                with "patronictl edit-config".
+                """
+            ]
         ),
         (
             "postgresql: {use_slots: false}",
             [
-                "postgresql.use_slots: it belongs to what the cluster shares and is ignored here, use patronictl edit-config"
+                """
+                setting "postgresql.use_slots" is ignored in the local configuration. HINT: Set it in the dynamic \
+                configuration with "patronictl edit-config".
+                """
             ]
         ),
         (
             "postgresql: {paramters: {work_mem: 1MB}, authentication: {superuser: {pasword: x}}}",
             [
-                "postgresql.authentication.superuser.pasword: there is no such setting, it is ignored; is password meant?",
-                "postgresql.paramters: there is no such setting, it is ignored; is parameters meant?",
+                """
+                unrecognized setting "postgresql.authentication.superuser.pasword" is ignored. HINT: Did you mean \
+                "password"?
+                """,
+                "unrecognized setting \"postgresql.paramters\" is ignored. HINT: Did you mean \"parameters\"?",
             ]
         ),
-        ("restapi: {certfiel: c}", ["restapi.certfiel: there is no such setting, it is ignored; is certfile meant?"]),
-        ("something_else: 1", ["something_else: there is no such setting, it is ignored"]),
-        ("etcd3: {host: h}", ["embedded is the store, etcd3 beside it is ignored: there is only one"]),
+        (
+            "restapi: {certfiel: c}",
+            ["unrecognized setting \"restapi.certfiel\" is ignored. HINT: Did you mean \"certfile\"?"]
+        ),
+        ("something_else: 1", ["unrecognized setting \"something_else\" is ignored"]),
+        ("etcd3: {host: h}", ["more than one DCS is configured: using \"embedded\" and ignoring \"etcd3\""]),
         (
             "watchdog: {mode: sometimes}",
-            ["watchdog.mode is 'sometimes', allowed are off, automatic and required: no watchdog is used"]
+            [
+                """
+                the watchdog is disabled: invalid value "sometimes" for setting "watchdog.mode": expected off, \
+                automatic or required
+                """
+            ]
         ),
         (
             "watchdog: {driver: ipmi, safety_margn: 3}",
             [
-                "watchdog.safety_margn: there is no such setting, it is ignored; is safety_margin meant?",
-                "there is no watchdog.driver 'ipmi': no watchdog is used",
+                "unrecognized setting \"watchdog.safety_margn\" is ignored. HINT: Did you mean \"safety_margin\"?",
+                "the watchdog is disabled: unrecognized value \"ipmi\" for setting \"watchdog.driver\"",
             ]
         ),
         (
             "postgresql: {parameters: {Shared_Bufers: 1GB, DateStyle: iso, pg_bufers: 1, my.work_mme: 1}}",
             [
-                "postgresql.parameters.Shared_Bufers: no such parameter of PostgreSQL is known; is shared_buffers meant?"
+                """
+                unrecognized PostgreSQL parameter "Shared_Bufers" in "postgresql.parameters". HINT: Did you mean \
+                "shared_buffers"?
+                """
             ]
         ),
         (
             "postgresql: {rewind: [debug]}",
-            ["postgresql.rewind: Patroni has this setting, this version has not yet; it is ignored"]
+            ["Patroni setting \"postgresql.rewind\" is not supported by this version and is ignored"]
         ),
     ]
 
@@ -76,10 +98,15 @@ import Testing
     }
 
     @Test(arguments: [
-        ("loop_wiat: 5", ["loop_wiat: there is no such setting, it is ignored; is loop_wait meant?"]),
+        ("loop_wiat: 5", ["unrecognized setting \"loop_wiat\" is ignored. HINT: Did you mean \"loop_wait\"?"]),
         (
             "postgresql: {listen: 'h:1'}",
-            ["postgresql.listen: it only counts in a member's own file and is ignored in what the cluster shares"]
+            [
+                """
+                setting "postgresql.listen" is ignored in the dynamic configuration. HINT: Set it in the local \
+                configuration file of each member.
+                """
+            ]
         ),
         (
             "{master_start_timeout: 1, slots: {a: {type: physical}}, permanent_slots: {b: null}, standby_cluster: {host: h}}",

@@ -108,40 +108,54 @@ func problems(_ patch: String) throws -> [String] {
     private static let stores = "embedded, consul, etcd, etcd3, exhibitor, kubernetes, zookeeper"
 
     @Test(arguments: [
-        ("scope: null", "scope is not defined: The cluster's name."),
+        ("scope: null", "required setting \"scope\" is missing: Name of the cluster."),
         (
             "restapi: {listen: 'localhost:99999'}",
-            "restapi.listen: 'localhost:99999' is not allowed, expected host:port, the port a number from 1 to 65535"
+            """
+            invalid value "localhost:99999" for setting "restapi.listen": expected host:port, with a port from 1 to \
+            65535
+            """
         ),
         (
             "log: {level: CHATTY}",
-            "log.level: 'CHATTY' is not allowed, expected one of DEBUG, INFO, WARN, WARNING, ERROR, FATAL, CRITICAL"
+            """
+            invalid value "CHATTY" for setting "log.level": expected one of DEBUG, INFO, WARN, WARNING, ERROR, FATAL, \
+            CRITICAL
+            """
         ),
         (
             "postgresql: {use_unix_socket: perhaps}",
-            "postgresql.use_unix_socket: 'perhaps' is not allowed, expected true or false (also on/off, yes/no, 1/0)"
+            """
+            invalid value "perhaps" for setting "postgresql.use_unix_socket": expected a boolean (true/false, on/off, \
+            yes/no or 1/0)
+            """
         ),
-        ("restapi: [1]", "restapi: [1] is not allowed, expected names with values"),
+        ("restapi: [1]", "invalid value \"[1]\" for setting \"restapi\": expected a mapping"),
         (
-            "log: {mode: 644}", "log.mode: 644 is not allowed, expected a whole number from 0 to 511"
+            "log: {mode: 644}", "invalid value \"644\" for setting \"log.mode\": expected an integer from 0 to 511"
         ),
-        ("postgresql: {pg_hba: 'host all'}", "postgresql.pg_hba: 'host all' is not allowed, expected a list of texts"),
+        (
+            "postgresql: {pg_hba: 'host all'}",
+            "invalid value \"host all\" for setting \"postgresql.pg_hba\": expected a list of strings"
+        ),
         (
             "bootstrap: {dcs: {ttl: soon}}",
-            "bootstrap.dcs.ttl: 'soon' is not allowed, expected a whole number (counted in s)"
+            "invalid value \"soon\" for setting \"bootstrap.dcs.ttl\": expected an integer (in seconds)"
         ),
         (
             "bootstrap: {initdb: [pgdata]}",
-            "bootstrap.initdb: the option pgdata is not allowed, it is set by the agent"
+            "option \"pgdata\" is not allowed in setting \"bootstrap.initdb\": the agent controls this option"
         ),
         (
             "{embedded: null, raft: {self_addr: here}}",
-            "raft: only Patroni itself can use this store, expected one of \(stores). For members that are all on one machine it"
-                + " is embedded; docs/migration.md tells how to move a cluster"
+            """
+            DCS type "raft" is not supported: expected one of \(stores). HINT: Use "embedded" if all members run on \
+            one host. See docs/migration.md for how to move a cluster to another DCS.
+            """
         ),
         (
             "embedded: null",
-            "no section of a configuration store found, expected one of \(stores)"
+            "no DCS is configured: expected one of the sections \(stores)"
         ),
     ])
     func `a wrong value is one line that names key, value and what is allowed`(patch: String, line: String) throws {
@@ -151,7 +165,8 @@ func problems(_ patch: String) throws -> [String] {
 
     @Test func `a password never stands in a message`() throws {
         let lines = try problems("postgresql: {authentication: {superuser: {password: [s3cret]}}}")
-        #expect(lines == ["postgresql.authentication.superuser.password: the value is not allowed, expected one text"])
+        #expect(
+            lines == ["invalid value for setting \"postgresql.authentication.superuser.password\": expected a string"])
     }
 
     @Test func `numbers are taken as texts where a text is wanted`() throws {

@@ -7,38 +7,53 @@ import Testing
 
 @Suite struct RefusalTests {
     static let refused: [(String, String)] = [
-        ("restapi: {authentication: {username: admin}}", "restapi.authentication.password has no value"),
+        ("restapi: {authentication: {username: admin}}", "\"restapi.authentication.password\" has no value"),
         (
             "restapi: {authentication: {username: admin, password: null}}",
-            "restapi.authentication.password has no value"
+            "\"restapi.authentication.password\" has no value"
         ),
-        ("restapi: {authentication: {username: admin, password: ''}}", "restapi.authentication.password has no value"),
-        ("restapi: {authentication: {username: admin, pasword: x}}", "restapi.authentication.password has no value"),
-        ("restapi: {authentication: {password: x}}", "restapi.authentication.username has no value"),
+        (
+            "restapi: {authentication: {username: admin, password: ''}}",
+            "\"restapi.authentication.password\" has no value"
+        ),
+        (
+            "restapi: {authentication: {username: admin, pasword: x}}",
+            "\"restapi.authentication.password\" has no value"
+        ),
+        ("restapi: {authentication: {password: x}}", "\"restapi.authentication.username\" has no value"),
         (
             "restapi: {authentication: null}",
-            "restapi.authentication.username and restapi.authentication.password have no"
+            "\"restapi.authentication.username\" and \"restapi.authentication.password\" have no"
         ),
-        ("restapi: {auth: 'admin:'}", "restapi.authentication.password has no value"),
-        ("ctl: {authentication: {username: admin}}", "ctl.authentication.password has no value"),
+        ("restapi: {auth: 'admin:'}", "\"restapi.authentication.password\" has no value"),
+        ("ctl: {authentication: {username: admin}}", "\"ctl.authentication.password\" has no value"),
         (
             "restapi: {authentification: {username: a, password: b}}",
-            "restapi.authentification: there is no such setting"
+            "unrecognized setting \"restapi.authentification\""
         ),
-        ("restapi: {alowlist: [10.0.0.0/8]}", "restapi.alowlist: there is no such setting"),
-        ("restapi: {verify_client: required}", "restapi.certfile is not set"),
-        ("bootstrap: {method: pgbackrest}", "bootstrap.pgbackrest.command is not set"),
-        ("bootstrap: {method: pgbackrest, pgbackrest: {command: null}}", "bootstrap.pgbackrest.command is not set"),
-        ("bootstrap: {method: pgbackrest, pgbackrest: {no_params: true}}", "bootstrap.pgbackrest.command is not set"),
-        ("{embedded: null, zookeeper: {hosts: h}, etcd: {}}", "etcd and zookeeper are both there"),
-        ("{embedded: null, zookeeper: {hosts: h, set_acls: {x: [EAT]}}}", "'EAT' is no right on ZooKeeper"),
-        ("{embedded: null, zookeeper: {hosts: 'h:0'}}", "zookeeper.hosts: 'h:0' is not allowed"),
-        ("{embedded: null, exhibitor: {hosts: h}}", "exhibitor: expected hosts and port"),
-        ("citus: {group: 0}", "members would share one leader key"),
-        ("{embedded: null, etcd3: {host: h}, citus: {group: 1, database: ''}}", "members would share one leader key"),
-        ("citus: {group: -1, database: c}", "citus.group: -1 is not allowed"),
-        ("{embedded: null, kubernetes: {labels: {a: b}}, etcd3: {}}", "etcd3 and kubernetes are both there"),
-        ("watchdog: {mode: required, driver: ipmi}", "there is no watchdog.driver 'ipmi'"),
+        ("restapi: {alowlist: [10.0.0.0/8]}", "unrecognized setting \"restapi.alowlist\""),
+        ("restapi: {verify_client: required}", "\"restapi.certfile\" is not set"),
+        ("bootstrap: {method: pgbackrest}", "\"bootstrap.pgbackrest.command\" is not set"),
+        ("bootstrap: {method: pgbackrest, pgbackrest: {command: null}}", "\"bootstrap.pgbackrest.command\" is not set"),
+        (
+            "bootstrap: {method: pgbackrest, pgbackrest: {no_params: true}}",
+            "\"bootstrap.pgbackrest.command\" is not set"
+        ),
+        ("{embedded: null, zookeeper: {hosts: h}, etcd: {}}", "conflicting DCS sections \"etcd\" and \"zookeeper\""),
+        ("{embedded: null, zookeeper: {hosts: h, set_acls: {x: [EAT]}}}", "invalid ZooKeeper permission \"EAT\""),
+        ("{embedded: null, zookeeper: {hosts: 'h:0'}}", "invalid value \"h:0\" for setting \"zookeeper.hosts\""),
+        ("{embedded: null, exhibitor: {hosts: h}}", "\"exhibitor.hosts\" and \"exhibitor.port\" are both required"),
+        ("citus: {group: 0}", "would compete for the same leader lock"),
+        (
+            "{embedded: null, etcd3: {host: h}, citus: {group: 1, database: ''}}",
+            "would compete for the same leader lock"
+        ),
+        ("citus: {group: -1, database: c}", "invalid value \"-1\" for setting \"citus.group\""),
+        (
+            "{embedded: null, kubernetes: {labels: {a: b}}, etcd3: {}}",
+            "conflicting DCS sections \"etcd3\" and \"kubernetes\""
+        ),
+        ("watchdog: {mode: required, driver: ipmi}", "unrecognized value \"ipmi\" for setting \"watchdog.driver\""),
     ]
 
     @Test(arguments: refused)

@@ -23,7 +23,7 @@ import Testing
         #expect(found?.value == "40")
         #expect(
             layers(found) == [
-                "60 the member's own file ignored", "40 what the cluster shares counts", "30 default shadowed",
+                "60 local configuration file ignored", "40 dynamic configuration counts", "30 default shadowed",
             ])
         #expect(found?.changeRequirement.contains("loop_wait") == true)
     }
@@ -35,7 +35,7 @@ import Testing
         #expect(found?.value == "false")
         let name = explain("name", file: ["name": "a"], environment: ["name": "b"])
         #expect(name?.value == "b")
-        #expect(layers(name) == ["b PATRONI_NAME counts", "a the member's own file shadowed"])
+        #expect(layers(name) == ["b PATRONI_NAME counts", "a local configuration file shadowed"])
     }
 
     private func memory(_ value: String, _ entries: [ParameterReading.ConfigurationFileEntry]) -> ParameterReading {
@@ -58,11 +58,11 @@ import Testing
         #expect(found?.value == "32MB")
         #expect(
             layers(found) == [
-                "32MB ALTER SYSTEM counts", "16MB the member's own file shadowed",
-                "8MB what the cluster shares shadowed",
-                "1MB /data/postgresql.base.conf shadowed", "4MB PostgreSQL's default shadowed",
+                "32MB ALTER SYSTEM counts", "16MB local configuration file shadowed",
+                "8MB dynamic configuration shadowed",
+                "1MB /data/postgresql.base.conf shadowed", "4MB PostgreSQL default shadowed",
             ])
-        #expect(found?.notes == ["Other for role anna: work_mem=1GB"])
+        #expect(found?.notes == ["Overridden for role anna: work_mem=1GB"])
         #expect(
             found
                 == explain(
@@ -91,8 +91,8 @@ import Testing
         #expect(found?.value == "100")
         #expect(
             layers(found) == [
-                "7 ALTER SYSTEM ignored", "300 the member's own file ignored", "200 what the cluster shares counts",
-                "100 PostgreSQL's default shadowed",
+                "7 ALTER SYSTEM ignored", "300 local configuration file ignored", "200 dynamic configuration counts",
+                "100 PostgreSQL default shadowed",
             ])
         #expect(found?.changeRequirement.contains("restart of PostgreSQL") == true)
         #expect(found?.notes.count == 2)
@@ -101,12 +101,14 @@ import Testing
     @Test func `a refused value of the cluster is said to be refused`() {
         let mode = explain("synchronous_mode", dynamic: ["synchronous_mode": "maybe"])
         #expect(mode?.value == "false")
-        #expect(layers(mode) == ["maybe what the cluster shares ignored", "false default counts"])
-        #expect(mode?.notes.first?.hasPrefix("The cluster's value is refused: maybe is not allowed, expected") == true)
+        #expect(layers(mode) == ["maybe dynamic configuration ignored", "false default counts"])
+        #expect(
+            mode?.notes.first?.hasPrefix(
+                "The value \"maybe\" in the dynamic configuration is invalid and is ignored: expected") == true)
 
         let ttl = explain("ttl", dynamic: ["ttl": 5])
         #expect(
-            layers(ttl) == ["20 patroni itself counts", "5 what the cluster shares shadowed", "30 default shadowed"])
+            layers(ttl) == ["20 set by the agent counts", "5 dynamic configuration shadowed", "30 default shadowed"])
         #expect(ttl?.notes.first == "ttl=5 can't be smaller than 20, adjusting...")
     }
 
@@ -115,7 +117,7 @@ import Testing
         sources.dynamicInDCS = ["ttl": "soon"]
         let found = SettingExplanation("ttl", sources)
         #expect(found?.value == "40")
-        #expect(layers(found).first == "soon the store's new settings ignored")
+        #expect(layers(found).first == "soon rejected dynamic configuration ignored")
         #expect(found?.notes.count == 1)
     }
 
@@ -125,14 +127,17 @@ import Testing
         sources.appliedLocalConfiguration = ["postgresql": ["listen": "127.0.0.1:5432"]]
         let found = SettingExplanation("postgresql.listen", sources)
         #expect(found?.value == "127.0.0.1:5432")
-        #expect(found?.notes.first?.hasPrefix("The file is refused") == true)
+        #expect(found?.notes.first?.hasPrefix("The local configuration file was rejected") == true)
     }
 
     /// The value that the cluster shares, the one in postgresql.conf, and what is said of them.
     static let values: [(String, String?, String, String?)] = [
-        ("some", nil, "some what the cluster shares ignored", "would refuse it"),
-        ("1kB", "16", "1kB what the cluster shares ignored", "The agent writes 16 instead of 1kB"),
-        ("8MB", "8MB", "8MB what the cluster shares counts", nil),
+        ("some", nil, "some dynamic configuration ignored", "\"some\" was not written to postgresql.conf"),
+        (
+            "1kB", "16", "1kB dynamic configuration ignored",
+            "The agent wrote \"16\" to postgresql.conf instead of \"1kB\""
+        ),
+        ("8MB", "8MB", "8MB dynamic configuration counts", nil),
     ]
 
     @Test(arguments: values)
@@ -155,12 +160,13 @@ import Testing
             name: "max_connections", value: "100", context: "postmaster", source: "command line", defaultValue: "100")
         let found = explain(
             "max_connections", dynamic: ["postgresql": ["parameters": ["max_connections": "lots"]]], running: running)
-        #expect(layers(found).prefix(2) == ["lots what the cluster shares ignored", "100 patroni itself counts"])
+        #expect(layers(found).prefix(2) == ["lots dynamic configuration ignored", "100 set by the agent counts"])
         #expect(found?.notes.first?.contains("max_connections=lots failed validation") == true)
 
         let slip: JSONObject = ["postgresql": ["parameters": ["shared_bufers": "1GB"]]]
         let unknown = explain("shared_bufers", dynamic: slip, running: .unknown("shared_bufers"))
-        #expect(unknown?.value == nil && unknown?.changeRequirement.hasSuffix("is shared_buffers meant?") == true)
+        #expect(
+            unknown?.value == nil && unknown?.changeRequirement.hasSuffix("Did you mean \"shared_buffers\"?") == true)
         #expect(explain("shared_bufers", running: .unknown("shared_bufers")) == nil)
     }
 

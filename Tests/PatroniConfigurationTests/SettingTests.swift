@@ -134,7 +134,7 @@ import Testing
     @Test func `users are not made any more, and that is said`() throws {
         let local = try tree(minimal).patched(with: try tree("bootstrap: {users: {admin: {password: x}}}"))
         let lines = IgnoredSettings.warnings(inLocal: local, dynamic: [:])
-        #expect(lines.count == 1 && lines[0].hasPrefix("bootstrap.users: it creates no user"), "\(lines)")
+        #expect(lines.count == 1 && lines[0].hasPrefix("setting \"bootstrap.users\" is ignored"), "\(lines)")
     }
 
     @Test func `etcd's certificates`() throws {

@@ -58,16 +58,16 @@ import Testing
         let whole = ["PATRONI_CONFIGURATION": "{scope: b}", "PATRONI_SCOPE": "a", "PATRONI_NAME": "n"]
         #expect(try load("/nowhere.yml", whole) == ["scope": "b"])
         #expect(problem(nil)?.hasPrefix("Config is empty.") == true)
-        #expect(problem("/nowhere.yml")?.contains("/nowhere.yml does not exist") == true)
+        #expect(problem("/nowhere.yml")?.contains("\"/nowhere.yml\" does not exist") == true)
     }
 
     @Test(arguments: ["", "batman", "[scope, batman]"])
     func `a file that is no mapping is named`(_ text: String) throws {
         let folder = try Folder(["a.yml": text])
-        #expect(problem(folder.path + "/a.yml")?.contains("\(folder.path)/a.yml: invalid config file") == true)
+        #expect(problem(folder.path + "/a.yml")?.contains("invalid config file \(folder.path)/a.yml:") == true)
     }
 
     @Test func `a path to something else is refused`() {
-        #expect(problem("/dev/null")?.contains("/dev/null: invalid config path") == true)
+        #expect(problem("/dev/null")?.contains("invalid config path \"/dev/null\"") == true)
     }
 }

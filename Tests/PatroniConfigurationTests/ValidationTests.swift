@@ -85,11 +85,17 @@ import Testing
     }
 
     @Test(arguments: [
-        ("{slots: {a: {type: Logical, database: d, plugin: p}}}", "slots.a.type: 'Logical' makes no slot"),
-        ("{slots: {a: logical}}", "slots.a: expected names with values"),
-        ("{slots: {a: {type: logical, database: d}}}", "slots.a: a logical slot needs database and plugin"),
-        ("{postgresql: {parameters: {work_mem: 16 mb}}}", "is 16MB meant?"),
-        ("{postgresql: {parameters: {checkpoint_timeout: 5Min}}}", "is 5min meant?"),
+        (
+            "{slots: {a: {type: Logical, database: d, plugin: p}}}",
+            "invalid value \"Logical\" for setting \"slots.a.type\""
+        ),
+        ("{slots: {a: logical}}", "\"slots.a\": expected a mapping"),
+        (
+            "{slots: {a: {type: logical, database: d}}}",
+            "\"slots.a\": a logical slot requires \"database\" and \"plugin\""
+        ),
+        ("{postgresql: {parameters: {work_mem: 16 mb}}}", "Did you mean \"16MB\"?"),
+        ("{postgresql: {parameters: {checkpoint_timeout: 5Min}}}", "Did you mean \"5min\"?"),
     ])
     func `edit-config names what members would leave out`(text: String, complaint: String) throws {
         let doubts = DynamicSettings.newWarnings(try tree(text), replacing: [:])

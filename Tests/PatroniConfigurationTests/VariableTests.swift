@@ -29,7 +29,7 @@ import Testing
     static let withoutEffect: Set = ["log.static_fields"]
 
     static let settings = Schema.localSettings.filter {
-        !$0.environmentVariables.isEmpty && !$0.help.hasPrefix("Accepted for compatibility")
+        !$0.environmentVariables.isEmpty && !$0.help.hasPrefix("Has no effect. Accepted for compatibility")
             && !withoutEffect.contains($0.path)
     }
 

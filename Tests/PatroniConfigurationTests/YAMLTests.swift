@@ -137,12 +137,12 @@ import Testing
 
     static let unreadable: [([UInt8], Int, Int, String)] = [
         // "Grün" as Latin-1 and Windows-1252 have it.
-        (Array("a: 1\nb: 'Gr".utf8) + [0xFC] + Array("n'\nc: 2\n".utf8), 2, 7, "is not UTF-8 (byte 0xFC)"),
-        (Array("# \u{FC}\nb: \u{FC}".utf8) + [0xC3], 2, 5, "is not UTF-8"),
-        (Array("a: 1".utf8).flatMap { [$0, 0] }, 1, 2, "probably UTF-16"),
-        (Array("a: 1\nb:\n\tc: 2\n".utf8), 3, 1, "found a tab, where YAML takes only spaces"),
+        (Array("a: 1\nb: 'Gr".utf8) + [0xFC] + Array("n'\nc: 2\n".utf8), 2, 7, "invalid UTF-8 (byte 0xFC)"),
+        (Array("# \u{FC}\nb: \u{FC}".utf8) + [0xC3], 2, 5, "invalid UTF-8"),
+        (Array("a: 1".utf8).flatMap { [$0, 0] }, 1, 2, "probably encoded in UTF-16"),
+        (Array("a: 1\nb:\n\tc: 2\n".utf8), 3, 1, "found a tab character, but YAML allows only spaces"),
         (Array("a: @x\n".utf8), 1, 4, "found character '@' that cannot start any token"),
-        (Array("```yaml\na: 1\n```\n".utf8), 1, 1, "found the mark of a code block (```)"),
+        (Array("```yaml\na: 1\n```\n".utf8), 1, 1, "found a Markdown code fence (```)"),
         (Array("a:\u{A0}1\nb: 2\n".utf8), 2, 2, "Line 1 has an invisible character (U+00A0) in column 3"),
     ]
 

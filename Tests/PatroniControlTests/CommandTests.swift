@@ -161,17 +161,19 @@ struct Run {
     }
 
     static let unusable: [([String], String)] = [
-        (["-s", "ttl=abc"], "ttl: 'abc' is not allowed, expected a whole number (counted in s)"),
+        (["-s", "ttl=abc"], "invalid value \"abc\" for setting \"ttl\": expected an integer (in seconds)"),
         (
             ["-s", "pause=perhaps"],
-            "pause: 'perhaps' is not allowed, expected true or false (also on/off, yes/no, 1/0)"
+            "invalid value \"perhaps\" for setting \"pause\": expected a boolean (true/false, on/off, yes/no or 1/0)"
         ),
         (
             ["-p", "archive_command=\"cp %p /a\\n\""],
-            "postgresql.parameters.archive_command: 'cp %p /a\\n' is not allowed, expected one line (in YAML, >- and |- leave"
-                + " out the line break at the end)"
+            """
+            invalid value "cp %p /a\\n" for setting "postgresql.parameters.archive_command": expected a single line. \
+            HINT: In YAML, use ">-" or "|-" to omit the trailing newline.
+            """
         ),
-        (["-p", "work mem=1MB"], "postgresql.parameters: 'work mem' is no name"),
+        (["-p", "work mem=1MB"], "invalid parameter name \"work mem\" in \"postgresql.parameters\""),
     ]
 
     @Test(arguments: unusable)
@@ -188,15 +190,15 @@ struct Run {
             [["edit-config", "--force", "-q", "-s", "loop_wiat=5"], ["show-config"]], configuration: ["ttl": "soon"])
         #expect(runs[0].code == 0)
         #expect(
-            runs[0].complaints == "loop_wiat: there is no such setting, it is ignored; is loop_wait meant?\n")
+            runs[0].complaints == "unrecognized setting \"loop_wiat\" is ignored. HINT: Did you mean \"loop_wait\"?\n")
         #expect(runs[1].output.contains("loop_wiat: 5"))
     }
 
     @Test(arguments: [
-        (["-s", "synchronous_mod=true"], "is synchronous_mode meant?"),
-        (["-s", "postgresql.use_slot=true"], "is use_slots meant?"),
-        (["-s", "postgresql.parameters.shared_bufers=1GB"], "is shared_buffers meant?"),
-        (["-p", "work_mme=1MB"], "is work_mem meant?"),
+        (["-s", "synchronous_mod=true"], "Did you mean \"synchronous_mode\"?"),
+        (["-s", "postgresql.use_slot=true"], "Did you mean \"use_slots\"?"),
+        (["-s", "postgresql.parameters.shared_bufers=1GB"], "Did you mean \"shared_buffers\"?"),
+        (["-p", "work_mme=1MB"], "Did you mean \"work_mem\"?"),
     ])
     func `a misspelt name is told before the question`(arguments: [String], hint: String) async throws {
         let runs = try await run(
@@ -215,8 +217,8 @@ struct Run {
             [["edit-config", "--apply", file], ["edit-config", "--replace", file]], typing: ["n"],
             configuration: ["ttl": 30])
         for run in runs {
-            #expect(run.complaints.contains("is synchronous_mode meant?"), "\(run)")
-            #expect(run.complaints.contains("is work_mem meant?"), "\(run)")
+            #expect(run.complaints.contains("Did you mean \"synchronous_mode\"?"), "\(run)")
+            #expect(run.complaints.contains("Did you mean \"work_mem\"?"), "\(run)")
         }
     }
 
@@ -242,7 +244,10 @@ struct Run {
         #expect(code == 1)
         #expect(
             terminal.complaints.hasPrefix(
-                "Error: raft: only Patroni itself can use this store, expected one of embedded, consul, etcd, etcd3, exhibitor, kubernetes, zookeeper."
+                """
+                Error: DCS type "raft" is not supported: expected one of embedded, consul, etcd, etcd3, exhibitor, \
+                kubernetes, zookeeper.
+                """
             )
         )
     }

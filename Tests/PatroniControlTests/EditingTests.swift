@@ -55,7 +55,7 @@ import Testing
     }
 
     @Test func `an editor that isn't there is said so`() async {
-        await #expect(throws: ControlError.failed("/nowhere/vim can't be run: No such file or directory")) {
+        await #expect(throws: ControlError.failed("could not run \"/nowhere/vim\": No such file or directory")) {
             try await InteractiveProgram.run("/nowhere/vim", [], [:])
         }
     }
@@ -85,11 +85,15 @@ import Testing
                 clusterName: nil)
         }
         #expect(
-            try promise(isLeader: true).hasPrefix("It is undone at \(LocalTime.timestamp(now + .seconds(300))), unless")
+            try promise(isLeader: true).hasPrefix(
+                "The change will be rolled back at \(LocalTime.timestamp(now + .seconds(300))). To keep it")
         )
         // A replica waits for two turns and five seconds.
         let late = try promise(isLeader: false)
-        #expect(late.hasPrefix("It is undone at \(LocalTime.timestamp(now + .seconds(325))) by new ("), "\(late)")
+        #expect(
+            late.hasPrefix(
+                "The change will be rolled back at \(LocalTime.timestamp(now + .seconds(325))) by member new, because"),
+            "\(late)")
     }
 
     /// `date` prints the zone's name, which means something only here.

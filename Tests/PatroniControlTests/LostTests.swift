@@ -39,11 +39,11 @@ import Testing
         let text = report.text(.pretty) { _ in 0 }
         for part in [
             "| pg1    | 2026-11-21 12:00:01+00:00 |  1 | 0/5000148 | 0/5001148 |            3 |    5 |",
-            "app: public.old, dropped", "app: public.orders +4 ~1", "changes of the catalogue: 1",
+            "app: public.old, dropped", "app: public.orders +4 ~1", "system catalog changes: 1",
             "none found on this member",
             "\npg3 can't be asked: connection refused\n",
         ] { #expect(text.contains(part), "\(part)\n\(text)") }
-        #expect(!text.contains("no member tells"))
+        #expect(!text.contains("Could not determine whether transactions were lost"))
         #expect((try? JSON.parse(report.text(.json) { _ in 0 }))?.array?.first?["lost"]?["rows"] == 5)
         #expect(report.text(.tsv) { _ in 0 }.hasPrefix("Member\tWhen\tTL\tFrom\tTo\tTransactions\tRows\t"))
     }
@@ -67,7 +67,8 @@ import Testing
         var report = LostTransactionReport(history: [row(1, 0x500_0148)])
         report.add(.divergedWAL([]))
         let text = report.text(.pretty) { _ in 0 }
-        #expect(text.hasPrefix("Timeline 1 ended at 0/5000148, and no member tells what was lost there"))
+        #expect(
+            text.hasPrefix("Could not determine whether transactions were lost when timeline 1 ended (LSN 0/5000148)"))
 
         var calm = LostTransactionReport(history: [])
         calm.add(.divergedWAL([]))
@@ -144,6 +145,7 @@ import Testing
         )
         #expect(DivergedWAL(json: .object(known.json)) == known)
         #expect(
-            known.summary == "pg1 had 3 transactions with 5 rows, 1 change of the catalogue that the cluster lacks")
+            known.summary
+                == "pg1 had 3 transactions with 5 rows, 1 system catalog change that did not reach the new primary")
     }
 }

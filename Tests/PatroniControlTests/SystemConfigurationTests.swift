@@ -28,7 +28,7 @@ import Testing
     @Test func `every other source takes precedence`() async throws {
         defer { try? FileTree.remove(FilePath(root)) }
         try FileTree.create(FilePath(root + "/etc"))
-        #expect(await list().contains("no section of a configuration store"))
+        #expect(await list().contains("no DCS is configured"))
         try write("/etc/patroni.yml", scope: "system")
         try write("/named.yml", scope: "named")
         #expect(await list([], ["PATRONI_LOG_LEVEL": "ERROR"]).contains("Cluster: system"))

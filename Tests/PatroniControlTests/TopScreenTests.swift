@@ -81,29 +81,29 @@ enum TopExample {
         #expect(
             TopExample.text(facts) == """
                  batman                                                                \(clock)
-                 ok Writes work. pg1 leads.
-                    Nothing to do. pg2 or pg3 can take over.
+                 ok Writes OK. Leader: pg1.
+                    No action needed. Failover candidates: pg2, pg3.
 
-                 MEMBER  ROLE     STATE      BEHIND  TL  GUARD
-                 pg1     primary  running            3   fencer
+                 MEMBER  ROLE     STATE      LAG  TL  GUARDS
+                 pg1     primary  running         3   fencer
                    lease [#####################---------] 21 s of 30 s left
-                 pg2     replica  streaming  0 B     3   fencer
-                 pg3     replica  streaming  0 B     3   fencer
+                 pg2     replica  streaming  0 B  3   fencer
+                 pg3     replica  streaming  0 B  3   fencer
 
-                 Last events
+                 Recent events
                  \(change)  pg1 became the leader on timeline 3
                 """)
         #expect(
             TopExample.text(facts, width: 40, height: 12) == """
                  batman                        \(clock)
-                 ok Writes work. pg1 leads.
-                    Nothing to do. pg2 or pg3 can take
-                    over.
-                 MEMBER  ROLE     STATE      BEHIND  TL
-                 pg1     primary  running            3
+                 ok Writes OK. Leader: pg1.
+                    No action needed. Failover
+                    candidates: pg2, pg3.
+                 MEMBER  ROLE     STATE      LAG  TL
+                 pg1     primary  running         3
                    lease [####--] 21 s of 30 s left
-                 pg2     replica  streaming  0 B     3
-                 pg3     replica  streaming  0 B     3
+                 pg2     replica  streaming  0 B  3
+                 pg3     replica  streaming  0 B  3
 
 
                  s r i p w  ? help  q quit
@@ -113,11 +113,15 @@ enum TopExample {
     @Test func `advice names its key, and the lease runs down`() {
         var facts = TopExample.facts()
         facts.responses["pg1"] = MemberResponse(status: .unreachable("connection refused"))
-        #expect(TopExample.text(facts).contains("when the lease ends, in 21 s at the latest."))
+        #expect(TopExample.text(facts, width: 160).contains("when the leader lock expires, in 21 s at the latest."))
         let paused = TopExample.facts(#"{"pause":true}"#)
         (facts.cluster, facts.settings) = (paused.cluster, paused.settings)
-        #expect(TopExample.text(facts, width: 160, height: 40).contains("End it (p), or choose another leader (s)."))
-        #expect(TopExample.text(facts, width: 160).contains("End it (patronictl resume), or choose"))
+        #expect(
+            TopExample.text(facts, width: 160, height: 40).contains(
+                "Fail over manually (press s), or turn off maintenance mode (press p)."))
+        #expect(
+            TopExample.text(facts, width: 160).contains(
+                "(patronictl failover), or turn off maintenance mode (patronictl resume)."))
     }
 
     @Test func `the acts say what will happen and which command they are`() throws {
@@ -128,13 +132,13 @@ enum TopExample {
             TopExample.text(facts, model.bottomPanel, width: 100).hasSuffix(
                 """
                  Switch over from pg1 to
-                   pg2  0 B behind
-                 > pg3  0 B behind
-                   the best replica
-                 pg1 stops and comes back as a replica; pg3 takes over. Clients lose their connections and can't
-                 write until then, usually for a few seconds.
+                   pg2  lag 0 B
+                 > pg3  lag 0 B
+                   best candidate (automatic)
+                 pg1 will restart as a replica, and pg3 will be promoted. Clients will be disconnected, and writes
+                 are usually unavailable for a few seconds.
                  patronictl switchover batman --leader pg1 --force --candidate pg3
-                 y  do it    Esc  leave it    up, down  choose
+                 y  confirm    Esc  cancel    up/down  select
                 """))
         // Return alone does nothing: it may have been meant for another window.
         #expect(model.handleKeyPress(.enter) == nil)

@@ -25,10 +25,10 @@ import Testing
         downtime.observe(plan.advanced(to: .runPgUpgrade), at: start)
         downtime.observe(plan.advanced(to: .cancelled), at: start + .seconds(1))
         #expect(downtime.isOngoing)
-        #expect(downtime.finishAndDescribe(at: start + .seconds(9)) == "Writes were away for 9 s")
+        #expect(downtime.finishAndDescribe(at: start + .seconds(9)) == "Write downtime: 9 s")
 
         var late = WriteDowntimeTracker(plan.advanced(to: .runPgUpgrade))
         late.observe(plan.advanced(to: .runPgUpgrade), at: start)
-        #expect(late.finishAndDescribe(at: start + .seconds(2)) == "Writes were away for at least 2 s")
+        #expect(late.finishAndDescribe(at: start + .seconds(2)) == "Write downtime: at least 2 s")
     }
 }

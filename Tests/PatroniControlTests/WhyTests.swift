@@ -41,14 +41,14 @@ import Testing
         ])
         #expect(
             report.text(zone: { _ in 0 }) == """
-                beta became the leader after alpha (2026-11-21, 20 ms)
+                beta replaced alpha as the leader (2026-11-21, 20 ms)
                   12:00:07.000  a line of beta (3.0 ms)
                                 rule a/b: Why.
 
-                12:00:08.020  gamma follows beta after alpha: a line of gamma
+                12:00:08.020  gamma is now following beta instead of alpha: a line of gamma
 
-                alpha can't be asked: connection refused
-                delta keeps no flight record: it runs another program, or an older version
+                could not query member "alpha": connection refused
+                member "delta" does not record its state changes: it runs Patroni or an older version of patroni-swift
 
                 """)
         #expect(report.json["last_leader_change"]?["member"] == "beta")
@@ -61,7 +61,9 @@ import Testing
             "sealed_failover": ["possible": false, "obstacle": "it rains"],
         ]
         let text = report([.init(member: "beta", kind: .jsonBody(page))]).text(zone: { _ in 0 })
-        #expect(text.hasSuffix("\nSealed failover, which doesn't wait for the lease, is not possible: it rains.\n"))
+        #expect(
+            text.hasSuffix(
+                "\nSealed failover (fast failover before the leader lock expires) is not possible: it rains.\n"))
     }
 
     @Test func `when the leader can't be asked, who follows it tells`() {
@@ -71,16 +73,16 @@ import Testing
                 .init(member: "beta", kind: page(story("beta", .following("alpha"), .following("gamma"), 5))),
                 .init(member: "gamma", kind: .unreachable("no answer")),
             ], leader: "gamma")
-        #expect(report.text(zone: { _ in 0 }).hasPrefix("beta follows gamma after alpha"))
+        #expect(report.text(zone: { _ in 0 }).hasPrefix("beta is now following gamma instead of alpha"))
     }
 
     @Test func `an earlier leader's story is not told as the present one's`() {
         let old = WhyReport.Response(member: "alpha", kind: page(story("alpha", .following("beta"), .leading, 90)))
         let unknown = report([old, .init(member: "beta", kind: .unreachable("no answer"))]).text(zone: { _ in 0 })
-        #expect(unknown.hasPrefix("No member that could be asked has seen how beta became the leader.\n"))
+        #expect(unknown.hasPrefix("No reachable member has a record of how beta became the leader.\n"))
         // By alpha's clock, which is ahead, its own takeover was the later one.
         let known = report([old, .init(member: "beta", kind: page(story("beta", .following("alpha"), .leading, 7)))])
-        #expect(known.text(zone: { _ in 0 }).hasPrefix("beta became the leader after alpha"))
+        #expect(known.text(zone: { _ in 0 }).hasPrefix("beta replaced alpha as the leader"))
     }
 
     @Test func `while nobody leads, every member's own view is shown`() {
@@ -90,8 +92,9 @@ import Testing
         let report = report([.init(member: "beta", kind: page(.null, nobody: election))], leader: nil)
         let text = report.text(zone: { _ in 0 })
         #expect(
-            text.hasPrefix("No member leads batman.\n  as beta sees it:\n    alpha does not answer\n    beta waits\n"))
-        #expect(text.contains("No member that could be asked has seen a change of leader."))
+            text.hasPrefix(
+                "Cluster batman has no leader.\n  as reported by beta:\n    alpha does not answer\n    beta waits\n"))
+        #expect(text.contains("No reachable member has a record of a leader change."))
     }
 
     @Test func `one member tells its last change, and the last change of leader`() {
@@ -100,7 +103,7 @@ import Testing
             [.init(member: "beta", kind: page(restart, story("beta", .following("alpha"), .leading, 7)))], one: true)
         let text = report.text(zone: { _ in 0 })
         #expect(text.hasPrefix("beta is the leader again"))
-        #expect(text.contains("\n\nbeta became the leader after alpha"))
+        #expect(text.contains("\n\nbeta replaced alpha as the leader"))
         #expect(report.json["last_change"] == restart)
     }
 }

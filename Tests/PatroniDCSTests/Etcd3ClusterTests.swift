@@ -159,7 +159,7 @@ import Testing
             try await servers.call(
                 "auth/user/changepw", ["name": "root", "password": .string(new)], token: token?.string)
         }
-        #expect(await reload("second")?.contains("the old login goes on") == true)
+        #expect(await reload("second")?.contains("using the previous credentials") == true)
         #expect(await leader.renewLeader(by: bench.soon()).outcome == .held)
         try await change(from: "secret", to: "second")
         #expect(await leader.renewLeader(by: bench.soon()).outcome == .held)

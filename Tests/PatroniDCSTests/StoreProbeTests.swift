@@ -67,7 +67,10 @@ import Testing
             Issue.record("\(rights)")
             return
         }
-        #expect(missing.map(\.displayText) == ["patch pods in patroni-lab", "get endpoints/kubernetes in default"])
+        #expect(
+            missing.map(\.displayText) == [
+                "patch pods in namespace patroni-lab", "get endpoints/kubernetes in namespace default",
+            ])
         #expect(missing.map { $0.necessity == .alwaysRequired } == [true, false])
         let manifest = KubernetesPermission.manifest(granting: missing, to: account)
         let objects = try manifest.split(separator: "---\n").map { try YAML.parse(String($0)) }

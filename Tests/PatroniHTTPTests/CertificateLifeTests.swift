@@ -25,6 +25,6 @@ import Testing
 
     @Test func `over, and not yet begun`() {
         #expect(problem(days: 30, left: -1) == "expired on 2033-05-17T03:33:20+00:00")
-        #expect(problem(days: 30, left: 31)?.hasPrefix("is good only from 2033-05-19") == true)
+        #expect(problem(days: 30, left: 31)?.hasPrefix("is not valid until 2033-05-19") == true)
     }
 }

@@ -124,7 +124,7 @@ private final class EchoServer: Sendable {
             } catch { return error }
         }
         question.cancel()
-        #expect(await question.value == .timedOut("\(url): cancelled"))
+        #expect(await question.value == .timedOut("\(url): the request was cancelled"))
         try await silent.close()
     }
 
@@ -134,6 +134,6 @@ private final class EchoServer: Sendable {
         let failure = await #expect(throws: HTTPFailure.self) {
             _ = try await http.send(HTTPRequest(.get, url), by: deadline)
         }
-        #expect(failure == .cannotConnect("\(url): not a valid address"))
+        #expect(failure == .cannotConnect("\(url): invalid URL"))
     }
 }

@@ -23,7 +23,7 @@ import Testing
             return EtcdCommonNameCheck.warning(.etcd3(settings))
         }
         let found = try #require(try warning(subject: "/O=shop/CN=pg1"))
-        #expect(found.contains("has the common name pg1: "), "\(found)")
+        #expect(found.contains("has the common name (CN) \"pg1\". "), "\(found)")
         #expect(try warning(subject: "/O=shop") == nil)
         #expect(try warning(subject: "/CN=pg1", login: false) == nil)
     }

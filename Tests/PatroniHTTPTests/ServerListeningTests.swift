@@ -24,7 +24,7 @@ import Testing
             let text = failure?.description ?? ""
             #expect(text.contains("'127.0.0.1:\(rig.port)'"))
             #expect(text.contains("restapi.listen"))
-            #expect(text.contains("another process already listens there"))
+            #expect(text.contains("address already in use"))
         }
     }
 
@@ -33,7 +33,7 @@ import Testing
         let failure = await #expect(throws: ServerFailure.self) {
             try await server.apply(ServerOptions(listen: Endpoint(host: "192.0.2.1", port: 0)))
         }
-        #expect(failure?.description.contains("this machine has no such address") == true)
+        #expect(failure?.description.contains("the address is not assigned to this host") == true)
     }
 
     @Test func `a host name is looked up`() async throws {

@@ -197,9 +197,9 @@ private func get(_ client: HTTPTransport, _ port: Int) async throws -> String {
             return text
         }
         let expired = try await complaint(files.issue("expired", days: -1), files.client())
-        #expect(expired.contains("its certificate expired on 20") && !expired.contains("Error: "), "\(expired)")
+        #expect(expired.contains("the server certificate expired on 20") && !expired.contains("Error: "), "\(expired)")
         let foreign = try await complaint(files.issue("server"), Certificates().client())
-        #expect(foreign.contains("its certificate is not signed by a trusted authority"), "\(foreign)")
+        #expect(foreign.contains("the server certificate is not signed by a trusted CA"), "\(foreign)")
     }
 
     @Test func `https where only http is spoken is said so`() async throws {
@@ -207,7 +207,9 @@ private func get(_ client: HTTPTransport, _ port: Int) async throws -> String {
         try await withServer { _ in
         } _: { rig in
             let failure = await #expect(throws: HTTPFailure.self) { try await get(files.client(), rig.port) }
-            #expect(failure.map { "\($0)" }?.contains("is it http instead of https?") == true, "\(failure as Any)")
+            #expect(
+                failure.map { "\($0)" }?.contains("the protocol should be http instead of https") == true,
+                "\(failure as Any)")
         }
     }
 

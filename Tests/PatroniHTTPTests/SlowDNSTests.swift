@@ -56,7 +56,9 @@ private final class ScriptedResolver: Sendable {
             let failure = await #expect(throws: HTTPFailure.self) {
                 try await get(http, "slow.test", rig, timeout: .milliseconds(50))
             }
-            #expect(failure?.description.contains("slow.test could not be resolved in time") == true)
+            #expect(
+                failure?.description.contains("could not resolve host name \"slow.test\": the lookup timed out") == true
+            )
             #expect(try await get(http, "fast.test", rig) == 200)
         }
     }

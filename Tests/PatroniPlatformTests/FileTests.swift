@@ -23,7 +23,7 @@ import Testing
 
     @Test func `an error names the file and the system's reason`() {
         let error = #expect(throws: FileError.self) { try FileReading.text(FilePath(path + "/none")) }
-        #expect(error?.description == "could not open \(path)/none: No such file or directory")
+        #expect(error?.description == "could not open \"\(path)/none\": No such file or directory")
         #expect(error?.isNotFound == true)
         #expect(throws: FileError.self) { try AtomicFile.write(FilePath(path + "/none/a"), "x") }
     }

@@ -143,7 +143,7 @@ import Testing
 
         let reader = open(path, O_RDONLY)
         var text = ""
-        while !text.contains("2 log lines were lost") {
+        while !text.contains("dropped 2 log messages") {
             var buffer = [UInt8](repeating: 0, count: 4096)
             let count = read(reader, &buffer, buffer.count)
             guard count > 0 else { break }

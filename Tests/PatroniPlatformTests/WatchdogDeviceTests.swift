@@ -32,7 +32,7 @@ import Testing
         let device = try WatchdogDevice(opening: FilePath(path), as: .testPipe)
         pipe = nil
         #expect(throws: FileError.self) { try device.keepAlive() }
-        #expect(WatchdogDevice.reasonCannotOpen(FilePath(path)) == "\(path) is not there")
+        #expect(WatchdogDevice.reasonCannotOpen(FilePath(path)) == "watchdog device \"\(path)\" does not exist")
     }
 
     @Test func `a file that is no watchdog is not written to`() throws {
@@ -40,7 +40,9 @@ import Testing
         let path = directory.path + "/notes"
         try AtomicFile.write(FilePath(path), "precious")
         let error = #expect(throws: FileError.self) { try WatchdogDevice(opening: FilePath(path), as: .linux) }
-        #expect(error?.description == "could not find out about \(path): Inappropriate ioctl for device")
+        #expect(
+            error?.description
+                == "could not get the capabilities of watchdog device \"\(path)\": Inappropriate ioctl for device")
         #expect(try FileReading.text(FilePath(path)) == "precious")
     }
 }

@@ -184,7 +184,12 @@ import Testing
         let (root, data) = try spread()
         #expect(
             try await DataDirectoryRemoval.remove(FilePath(data))
-                == .removedLeavingOtherFiles(["\(root)/space/other is not of this database and stays"]))
+                == .removedLeavingOtherFiles([
+                    """
+                    not removing "\(root)/space/other": the agent removes only files that belong to this member's data \
+                    directory
+                    """
+                ]))
         #expect(!FileReading.exists(FilePath(data)))
         #expect(try FileReading.entryNames(in: FilePath("\(root)/wal")) == [])
         #expect(try FileReading.entryNames(in: FilePath("\(root)/space")) == ["other"])

@@ -87,7 +87,9 @@ private func layOut(_ entries: [String]) throws -> String {
         let place = try #require(FileReading.realPath(FilePath("\(root)/other")))
         #expect(
             try await DataDirectoryRemoval.remove(FilePath("\(root)/data"))
-                == .removedLeavingOtherFiles(["\(root)/space belongs to the database in \(place): it stays as it is"]))
+                == .removedLeavingOtherFiles([
+                    "not removing the files in \"\(root)/space\": they are used by the data directory \"\(place)\""
+                ]))
         #expect(
             FileReading.exists(FilePath("\(root)/space/PG_15_1/5/1")) && !FileReading.exists(FilePath("\(root)/data")))
         try FileTree.remove(FilePath(root))

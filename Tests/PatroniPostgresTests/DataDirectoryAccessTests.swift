@@ -48,8 +48,9 @@ import Testing
             let error = #expect(throws: DataDirectoryAccessError.self) {
                 try DataDirectoryAccess.correctMode(FilePath(path), user: owner + 1)
             }
-            #expect(error?.description.contains("belongs to uid \(owner) and we are uid \(owner + 1)") == true)
-            #expect(error?.description.contains("directory below it") == true)
+            #expect(
+                error?.description.contains("owned by UID \(owner), but the agent runs as UID \(owner + 1)") == true)
+            #expect(error?.description.contains("to a subdirectory") == true)
             #expect(try FileOwnership.of(FilePath(path))?.mode == 0o2770)
         }
     }

@@ -170,13 +170,13 @@ import Testing
         let other = TimelineHistory(historyFile: "1\t0/3000000\tx\n")
         let verdict = DivergenceCheck.evaluate(
             .standby(Timeline(2), replayed: .zero), leaderTimeline: Timeline(3), leaderHistory: other)
-        #expect(verdict == .diverged(because: "our timeline 2 is no part of the leader's history"))
+        #expect(verdict == .diverged(because: "local timeline 2 is not in the leader's timeline history"))
     }
 
     @Test func `without the leader's history nothing is known`() {
         let verdict = DivergenceCheck.evaluate(
             .standby(Timeline(2), replayed: .zero), leaderTimeline: Timeline(3), leaderHistory: nil)
-        #expect(verdict == .unknown("the leader has no history of its timeline 3"))
+        #expect(verdict == .unknown("the leader has no history file for timeline 3"))
     }
 
     @Test func `a former primary may follow only when its log ends exactly where the leader left it`() {

@@ -177,7 +177,7 @@ import Testing
                 Issue.record("no control file is there")
                 return
             }
-            #expect(reason.contains("global/pg_control: No such file or directory"))
+            #expect(reason.contains("global/pg_control\": No such file or directory"))
             let inside = ControlDataReader(dataDirectory: FilePath(path + "/PG_VERSION/x"), binaries: server.programs)
             guard case .inaccessible = await inside.inspect(by: soon()) else {
                 Issue.record("a file is in the way")

@@ -224,7 +224,7 @@ import Testing
             #expect(truncate("\(folder)/\(file)", off_t(tail.forkLSN.rawValue % wal.segmentSize + 30000)) == 0)
             let truncated = try await LostReplay(tail, new: replay.new)
             #expect(truncated.transactions.count < 40)
-            #expect(truncated.script.contains("-- INCOMPLETE: the kept WAL is damaged or truncated"))
+            #expect(truncated.script.contains("-- INCOMPLETE: the saved WAL is corrupt or truncated"))
 
             try AtomicFile.write(FilePath("\(folder)/lost.json"), "{")
             let kept = LostWALRepository(data: "", wal: "", directory: FilePath(folder).parent)

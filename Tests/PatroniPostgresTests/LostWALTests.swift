@@ -191,7 +191,7 @@ import Testing
                 after: fork, catalogServer: old.rewind.sourceConnection(ServerAddress(new.endpoint)))
             #expect(tail.lossSummary?.isEmpty == true)
             #expect(tail.preservedWALDirectory == nil)
-            #expect(tail.summary == "nothing was lost: old had no transaction that the cluster lacks")
+            #expect(tail.summary == "nothing was lost: all transactions on old were replicated")
         }
     }
 
@@ -201,7 +201,7 @@ import Testing
             let small = await keeper(old).preserveWAL(after: fork, catalogServer: names)
             #expect(small.lossSummary?.rowCount == 1)
             #expect(small.preservedWALDirectory == nil)
-            #expect(small.problems.contains { $0.contains("postgresql.lost_wal.size is 1000") })
+            #expect(small.problems.contains { $0.contains("exceeds postgresql.lost_wal.size (1000 bytes)") })
 
             var server = old.server
             server.settings.lostWAL.directory = FilePath(old.directory + "/log/no folder")
@@ -209,7 +209,7 @@ import Testing
                 after: fork, catalogServer: names)
             #expect(nowhere.lossSummary?.rowCount == 1)
             #expect(!nowhere.isPersisted)
-            #expect(nowhere.problems.contains { $0.contains("nothing of it could be written down") })
+            #expect(nowhere.problems.contains { $0.contains("could not save the diverged WAL or its summary") })
         }
     }
 }

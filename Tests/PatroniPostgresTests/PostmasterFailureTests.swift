@@ -76,7 +76,7 @@ import Testing
                 try await failure(server, options, sharedOutput: output)
                     == "could not locate a valid checkpoint record")
             let why = try await failure(server, options)
-            #expect(why.hasPrefix("PostgreSQL ended while starting (exit code 1); it wrote the reason to"), "\(why)")
+            #expect(why.hasPrefix("PostgreSQL exited during startup (exit code 1); see the agent's output"), "\(why)")
         }
     }
 

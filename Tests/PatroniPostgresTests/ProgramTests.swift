@@ -33,10 +33,10 @@ import Testing
     }
 
     @Test func `a program that is not there is an error with its name`() async {
-        await #expect(throws: ProgramError.notStarted(executable: "no-such", reason: "there is no such program")) {
+        await #expect(throws: ProgramError.notStarted(executable: "no-such", reason: "executable not found")) {
             try await programs.run("no-such", [], by: soon())
         }
-        await #expect(throws: ProgramError.notStarted(executable: "/no/such", reason: "there is no such program")) {
+        await #expect(throws: ProgramError.notStarted(executable: "/no/such", reason: "executable not found")) {
             try await programs.run("/no/such", [], by: soon())
         }
     }

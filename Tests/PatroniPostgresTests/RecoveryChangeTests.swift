@@ -62,14 +62,14 @@ import Testing
         wanted.upstream?["sslpassword"] = "second"
         #expect(
             RecoveryConfiguration.requiredChange(to: wanted, from: running, server, isFirstCheck: false)
-                == .reload(because: ["primary_conninfo: another sslpassword"]))
+                == .reload(because: ["primary_conninfo has an outdated sslpassword"]))
     }
 
     @Test func `a new upstream needs a reload`() {
         let other = Endpoint(host: "10.0.0.3", port: 5433, database: "postgres")
         #expect(
             change(to: other, from: running(leader))
-                == .reload(because: ["primary_conninfo: the passfile holds other passwords"]))
+                == .reload(because: ["the password file for primary_conninfo is out of date"]))
         #expect(change(to: nil, from: running(leader)) != .none)
     }
 
@@ -89,13 +89,13 @@ import Testing
             slotName: "postgresql0")
         #expect(
             change(to: leader, from: running)
-                == .reload(because: ["primary_conninfo: host=10.0.0.9 instead of 10.0.0.2"]))
+                == .reload(because: ["primary_conninfo has host=10.0.0.9, expected 10.0.0.2"]))
         running.receiver = .init(
             conninfo: "user=replicator passfile=/tmp/pgpass0 dbname=replication host=10.0.0.2 port=5433 "
                 + "application_name=postgresql0", slotName: "another")
         #expect(
             change(to: leader, from: running)
-                == .reload(because: ["primary_slot_name: 'another' instead of 'postgresql0'"]))
+                == .reload(because: ["primary_slot_name is 'another', expected 'postgresql0'"]))
     }
 
     @Test func `another password is noticed through the passfile`() {
@@ -103,7 +103,7 @@ import Testing
         running.passfileContents = "10.0.0.2:5433:*:replicator:old\n"
         #expect(
             change(to: leader, from: running)
-                == .reload(because: ["primary_conninfo: the passfile holds other passwords"]))
+                == .reload(because: ["the password file for primary_conninfo is out of date"]))
     }
 
     @Test func `a missing standby.signal needs a restart`() {

@@ -279,7 +279,7 @@ import Testing
                 return if case .unknown(let why) = verdict { why } else { nil }
             }
             // Any other answer would throw our data away for somebody else's.
-            #expect(await whyUnknown()?.contains("is another database: its system identifier is ") == true)
+            #expect(await whyUnknown()?.contains("system identifier mismatch: ") == true)
 
             // Nor may it pass for one when nobody can tell which database ours is.
             let control = ours.server.files.dataDirectory.appending("global/pg_control")

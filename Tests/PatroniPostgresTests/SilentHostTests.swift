@@ -70,7 +70,7 @@ private final class SilentHost: Sendable {
                 Issue.record("neither lets us in")
             } catch {
                 guard case .cannotConnect(.rejectedByServer("3D000"), let message) = error else { throw error }
-                #expect(message.contains("no answer from 127.0.0.1:\(silent.port)"), "\(message)")
+                #expect(message.contains("connection to 127.0.0.1:\(silent.port) timed out"), "\(message)")
             }
         }
     }

@@ -52,7 +52,7 @@ import Testing
 
             await arrange(database, on: "one", leader: one, slots: [:])
             #expect(
-                log.containing("\"b\" no longer belongs").count == 1 && log.containing("dropped replication").isEmpty)
+                log.containing("\"b\" is no longer needed").count == 1 && log.containing("dropped replication").isEmpty)
             let later = await arrange(database, on: "one", leader: one, slots: [:])
             #expect(Array(later.slotLSNs.keys) == ["capture"] && later.slotProblems.isEmpty)
             #expect(log.containing("dropped replication slot \"b\"").count == 1)

@@ -105,8 +105,10 @@ import Testing
             #expect(try files.commentOut(["gone", "also_gone"], below: layout.newClusterStagingDirectory) == ["gone"])
             #expect(
                 text(layout.newClusterStagingDirectory, "base.conf")
-                    == base.replacing("  Gone", with: "# not in this version:   Gone"))
-            #expect(text(layout.newClusterStagingDirectory, "it's/a.conf") == "# not in this version: gone 1")
+                    == base.replacing("  Gone", with: "# not supported by this PostgreSQL version:   Gone"))
+            #expect(
+                text(layout.newClusterStagingDirectory, "it's/a.conf")
+                    == "# not supported by this PostgreSQL version: gone 1")
             #expect(text(layout.newClusterStagingDirectory, "other.conf") == "gone = 1")
             #expect(text(root, "outside.conf") == "gone = 1\nalso_gone = 2")
         }

@@ -75,7 +75,7 @@ import Testing
                 let tail = await tests.keeper(old).preserveWAL(
                     after: fork, catalogServer: old.rewind.sourceConnection(ServerAddress(new.endpoint)))
                 #expect(tail.lossSummary?.transactionCount == (hasLaterCommit ? 1 : nil))
-                #expect(tail.problems.contains { $0.hasPrefix("could not read the WAL at") })
+                #expect(tail.problems.contains { $0.hasPrefix("the WAL is corrupt or missing at") })
                 #expect(try #require(tail.endLSN) >= fork.minimumLocalWALEnd)
                 #expect(tail.preservedWALDirectory != nil)
             })

@@ -34,7 +34,7 @@ import Testing
     @Test func `a clock beyond the end of the CA changes nothing`() async throws {
         let node = try await TestMachine(1)
         let before = try OwnedFile.read(node.layout.memberCertificateAndKeyFile)
-        #expect(await complaint { try await node.certificates(clockOffset: 40000).renew() }.contains("the clock"))
+        #expect(await complaint { try await node.certificates(clockOffset: 40000).renew() }.contains("the system time"))
         #expect(try OwnedFile.read(node.layout.memberCertificateAndKeyFile) == before)
     }
 

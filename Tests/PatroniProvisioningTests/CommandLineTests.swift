@@ -42,7 +42,9 @@ import Testing
 
     @Test(arguments: ["", "a b", "../a", "-a", "a\nETCD_X=1", "ä", "a,b=c", String(repeating: "a", count: 64)])
     func `a name is a plain word`(_ name: String) async {
-        #expect(await complaint { try NodeRecord.validateName(name, describedAs: "the name") }.contains("won't do"))
+        #expect(
+            await complaint { try NodeRecord.validateName(name, describedAs: "the name") }.contains(
+                "expected up to 63 letters"))
     }
 
     @Test func `a token's life is a time with a unit`() throws {
@@ -102,7 +104,7 @@ import Testing
             let refusal = await complaint {
                 try NodeOptions.parse(other).requireSameAsFirstRun(recordedIn: machine, isSameCommand: true)
             }
-            #expect(refusal.contains("Repeat that command as it was"))
+            #expect(refusal.contains("Run that command again with its original arguments"))
         }
     }
 }

@@ -29,6 +29,6 @@ import Testing
         let failure = #expect(throws: NodeError.self) {
             try SetupPreflight.requireBinaries(["sh", "/nonexistent/etcd"], from: .etcd)
         }
-        #expect(failure?.description.hasPrefix("could not find program \"/nonexistent/etcd\"\nHINT: ") == true)
+        #expect(failure?.description.hasPrefix("could not find executable \"/nonexistent/etcd\"\nHINT: ") == true)
     }
 }

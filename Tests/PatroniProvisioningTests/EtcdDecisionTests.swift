@@ -22,8 +22,8 @@ import Testing
     }
 
     @Test(arguments: [
-        ("www", 0, ""), ("ww", 1, ""), ("wwd", 2, ""), ("wwwwd", 0, ""), ("wl", 1, ""), ("w", 0, "only machine"),
-        ("wl", 0, "only machine"), ("wwd", 0, "Bring pg3 back first"), ("wwc", 0, "Bring pg3 back first"),
+        ("www", 0, ""), ("ww", 1, ""), ("wwd", 2, ""), ("wwwwd", 0, ""), ("wl", 1, ""), ("w", 0, "only node"),
+        ("wl", 0, "only node"), ("wwd", 0, "Bring pg3 back online first"), ("wwc", 0, "Bring pg3 back online first"),
         ("wwwdd", 0, "Bring pg4 and pg5 back"), ("cd", 1, "patroni remove --force"),
     ])
     func `a member goes only where the rest keeps a majority`(_ states: String, _ index: Int, _ words: String) {
@@ -33,7 +33,7 @@ import Testing
     }
 
     @Test(arguments: [
-        ("ww", "pg3", 3, false, ""), ("wl", "pg2", 2, true, ""), ("ww", "pg2", 3, false, "another --name"),
+        ("ww", "pg3", 3, false, ""), ("wl", "pg2", 2, true, ""), ("ww", "pg2", 3, false, "another name with --name"),
         ("wwd", "pg3", 3, false, "patroni remove pg3"), ("wwd", "pg4", 4, false, "patroni remove pg3"),
     ])
     func `a machine comes only with a name and an address of its own`(
@@ -64,7 +64,7 @@ import Testing
         let condition = EtcdHealth(
             clusterStatus: survey("www"), localAddress: "10.0.0.1", newlyInstalledBinaryVersion: version)
         #expect(condition.pendingTask == nil)
-        #expect(condition.problems.first?.contains("can't follow 3.4.23") == true)
+        #expect(condition.problems.first?.contains("running version 3.4.23 cannot be upgraded to it") == true)
     }
 
     @Test func `the operator is told of each member that is not well`() {
@@ -72,8 +72,10 @@ import Testing
             EtcdHealth(clusterStatus: survey(states), localAddress: "10.0.0.1")
         }
         #expect(condition("www").problems.isEmpty)
-        #expect(condition("wwd").summary == "etcd 3.4.23: 2 of 3 voters answer, pg1 leads, 0 B of 2.0 GB.")
-        #expect(condition("wwd").problems.first?.hasPrefix("etcd on pg3 does not answer") == true)
+        #expect(
+            condition("wwd").summary == "etcd 3.4.23: 2 of 3 voting members responding, leader pg1, 0 B of 2.0 GB used."
+        )
+        #expect(condition("wwd").problems.first?.hasPrefix("etcd on pg3 is not responding") == true)
         #expect(condition("wl").problems.first?.hasPrefix("pg2 has not finished joining") == true)
         #expect(condition("ww").problems.first?.contains("--witness") == true)
     }

@@ -117,7 +117,7 @@ import Testing
         for node in [pg2, pg3] { try versions.save(in: node.layout, allMembersReported: true) }
         #expect(
             await complaint { try EtcdStartCheckCommand.requireSafeToStart(pg3.layout, installedVersion: nil) }
-                .contains("has been lost"))
+                .contains("is missing"))
         try EtcdStartCheckCommand.requireSafeToStart(pg2.layout, installedVersion: nil)
         withExtendedLifetime(nodes) {}
     }
@@ -137,7 +137,9 @@ import Testing
             systemIdentifiers: ["7000000001"], hasRunningPrimary: true, unreachableAddresses: ["10.0.0.3"])
         #expect(obstacle("7000000001", healthy).isEmpty)
         #expect(obstacle(nil, healthy, force: true).contains("does not contain"))
-        #expect(obstacle("7000000002", healthy, force: true).contains("system identifier 7000000002"))
+        #expect(
+            obstacle("7000000002", healthy, force: true).contains(
+                "system identifier mismatch: the snapshot has 7000000002"))
         #expect(obstacle("7000000001", isUpgrading: true, healthy, force: true).contains("during a major upgrade"))
         #expect(
             obstacle("7000000001", RestoreCheck(unreachableAddresses: ["10.0.0.3"])).contains(

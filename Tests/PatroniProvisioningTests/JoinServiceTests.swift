@@ -65,10 +65,12 @@ import Testing
         #expect(try await door.ask(door.token, asWitness: true).scope == "witnessed")
         var foreign = door.token
         foreign.caHash = String(repeating: "0", count: 64)
-        #expect(await complaint { _ = try await door.ask(foreign) }.contains("was told no secret"))
+        #expect(
+            await complaint { _ = try await door.ask(foreign) }.contains(
+                "issued this token, so the token's secret was not sent"))
         var wrong = door.token
         wrong.secret = String(repeating: "0", count: 32)
-        #expect(await complaint { _ = try await door.ask(wrong) }.contains("does not know this token"))
+        #expect(await complaint { _ = try await door.ask(wrong) }.contains("rejected the join token"))
     }
 
     @Test func `a door that shows the right authority without a certificate from it is not asked`() async throws {
@@ -77,7 +79,7 @@ import Testing
         try OwnedFile.write(door.machine.layout.caCertificate, shown, for: .all)
         var token = door.token
         token.caHash = try await CertificateAuthority.firstCertificate(in: shown, ToolRunner()).hash
-        #expect(await complaint { _ = try await door.ask(token) }.contains("Check the address"))
+        #expect(await complaint { _ = try await door.ask(token) }.contains("Check the address, and the clocks"))
     }
 
     /// Responds as a join service does, and records the secrets that it receives.
@@ -106,7 +108,9 @@ import Testing
         var token = try await TokenFile(host: node.host).add(lifetime: .seconds(3600)).token
 
         let client = JoinClient(endpoint: place, token: try JoinToken("\(token)"), host: node.host)
-        #expect(await complaint { _ = try await client.fetchBundle(asWitness: false) }.contains("secret was not sent"))
+        #expect(
+            await complaint { _ = try await client.fetchBundle(asWitness: false) }.contains(
+                "join service, so the token's secret was not sent"))
         #expect(recorder.secrets.withLock { $0 }.isEmpty)
 
         token.publicID = "0123456789abcdef"
@@ -134,7 +138,8 @@ import Testing
         for (name, address) in [(CertificateSubject.joinServiceName, "127.0.0.3"), ("pg3", "::1%x, DNS:other")] {
             (record.name, record.address) = (name, address)
             #expect(
-                await complaint { _ = try await client.addingCertificate(to: record) }.contains("rejected the join"))
+                await complaint { _ = try await client.addingCertificate(to: record) }.contains(
+                    "rejected the join request"))
         }
         #expect(try await door.get("invitation?witness", door.token.secret).text.contains("Upgrade the patroni-swift"))
     }
@@ -154,7 +159,7 @@ import Testing
         #expect(try await door.get("invitation", door.token.secret).status == 200)
         time.pass(.seconds(3600))
         try await door.serving.value
-        #expect(await complaint { _ = try await door.ask(door.token) }.contains("open only while a token is valid"))
+        #expect(await complaint { _ = try await door.ask(door.token) }.contains("only until the token expires"))
     }
 
     @Test func `an address gets about one guess a minute, and many addresses share a wait`() {
@@ -173,6 +178,6 @@ import Testing
 
     @Test(arguments: ["", "K1", "K1abc.def.012", "K2" + String(repeating: "0", count: 114)])
     func `a token that is not whole is told from a wrong one`(_ text: String) async {
-        #expect(await complaint { _ = try JoinToken(text) }.contains("no whole token"))
+        #expect(await complaint { _ = try JoinToken(text) }.contains("invalid join token: expected 116 characters"))
     }
 }

@@ -46,7 +46,7 @@ import Testing
     @Test func `a comment of its own stands above each value`() {
         let lines = LocalConfigurationFile.text(first()).split(separator: "\n").map { $0.drop { $0 == " " } }
         for (above, line) in zip(lines, lines.dropFirst()) where line.contains(": ") && line.first?.isLetter == true {
-            #expect(above.hasPrefix("# ") && !above.contains("has invited"), "\(line)")
+            #expect(above.hasPrefix("# ") && !above.contains("issued the join token"), "\(line)")
         }
     }
 

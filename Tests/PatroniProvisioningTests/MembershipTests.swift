@@ -91,7 +91,7 @@ import Testing
         host.printLine = { line in output.withLock { $0 += line } }
         await RemoveProcedure(host: host, localNode: pg1.record, admin: admin, nodesToRemove: [])
             .warnOfEarlierReleases(["pg2", "pg3"], etcd: pg1.url)
-        #expect(output.withLock { $0.contains("pg3 might run an earlier release") && !$0.contains("pg2") })
+        #expect(output.withLock { $0.contains("pg3 might be running an earlier release") && !$0.contains("pg2") })
         withExtendedLifetime(pg1) {}
     }
 

@@ -95,7 +95,7 @@ import Testing
             guard condition.pendingTask == .clearNoSpaceAlarm else { throw NodeError("no alarm is seen") }
             return condition
         }
-        #expect(full.problems.contains { $0.hasPrefix("etcd is full") })
+        #expect(full.problems.contains { $0.hasPrefix("etcd has exceeded its quota") })
         let upkeep = EtcdMaintenance(admin: admin, host: pg1.host)
         var cramped = full
         cramped.freeDiskBytesByMember = ["pg1": 1 << 20]

@@ -51,7 +51,7 @@ import Testing
         let node = try await rig.node("alpha")
         let loop = node.components()
         let runner = loop.services.jobRunner
-        for expected in [JobOutcome.failed("the leader key was lost"), .succeeded] {
+        for expected in [JobOutcome.failed("the leader lock was lost"), .succeeded] {
             let outcome = runner.start(.promote) {
                 JobToken.current.reasonToAbort(at: rig.time.now, asPrimary: true).map(JobOutcome.failed) ?? .succeeded
             }
