@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart f10b2ae00825a046
+# Rendered by scripts/render-charts from chart c1adab300ffa29f1
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.

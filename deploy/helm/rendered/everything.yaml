@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart f10b2ae00825a046
+# Rendered by scripts/render-charts from chart c1adab300ffa29f1
 ---
 # Source: patroni/templates/policies.yaml
 apiVersion: networking.k8s.io/v1
