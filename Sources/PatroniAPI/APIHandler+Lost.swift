@@ -12,7 +12,12 @@ extension APIHandler {
     func lostTransactionsPage(_ request: ServerRequest) async -> ServerResponse {
         let (id, wantsChanges) = (request.queryValue("stream"), request.valuelessQueryParameters.contains("changes"))
         if id != nil || wantsChanges, !authenticatesClients {
-            return .text(403, "row values are shown only if restapi.authentication or restapi.verify_client is set")
+            return .text(
+                403,
+                """
+                the rows of lost transactions can contain sensitive data, so they are shown only if \
+                restapi.authentication or restapi.verify_client is set
+                """)
         }
         if let id {
             guard let tail = await backend.divergedWALRecords().first(where: { $0.id == id }) else {

@@ -324,8 +324,8 @@ package final class MajorUpgrader {
         if discardsOldTables {
             log.warning(
                 """
-                deleting the table files of the old PostgreSQL version before taking a base backup of the upgraded \
-                primary
+                deleting the table files of the old PostgreSQL version to make room for a base backup of the \
+                upgraded primary
                 """)
             try await replica.discardOldTables()
         }
@@ -353,7 +353,11 @@ package final class MajorUpgrader {
             if let tail { lostWAL.retainIfUnwritten(tail) }
             if let tail, hasCommits { log.warning("\(tail.summary). HINT: Run \"patronictl lost\" for details.") }
         } else {
-            log.warning("could not determine whether the old data directory contains unreplicated commits")
+            log.warning(
+                """
+                could not determine whether the pre-upgrade data directory contains commits that the upgraded \
+                primary lacks
+                """)
         }
         attempt.hasUnreplicatedCommits = hasCommits
         return hasCommits

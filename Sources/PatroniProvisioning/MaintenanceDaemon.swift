@@ -92,7 +92,7 @@ struct MaintenanceDaemon {
     {
         if node.role == .witness {
             if try await witnessRenewal.performNextStep(using: keys) {
-                log.info("installed a certificate signed by a database node")
+                log.info("renewed the certificate of this witness (signed by a database node)")
             }
         } else {
             for name in try await witnessSigner.signRequests(keys, etcdStatus) {

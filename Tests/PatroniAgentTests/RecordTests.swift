@@ -139,10 +139,12 @@ final class HeardRecord: FlightRecording {
         let other = try FlightEntry(at: turn.observation.wallTime, member: "beta", event: .cycle(turn)).encodedLine()
         let found = replay(line + "\n" + other + "\n")
         #expect(found.exitStatus == 1)
-        #expect(found.verdict.contains("line 2: step 1 differs: the recorded rule is store-silent/wait"))
         #expect(
             found.verdict.contains(
-                "but this version applies store-silent/lease-ends (started operation: demoting self)"))
+                "line 2: this version decides differently at step 1 of the HA loop cycle. Recorded: store-silent/wait"))
+        #expect(
+            found.verdict.contains(
+                "This version: store-silent/lease-ends (started operation: demoting self)"))
         #expect(found.json["same"] == false)
     }
 

@@ -157,7 +157,8 @@ extension Preflight {
     static func latencyFinding(_ times: [Duration], settings: ClusterSettings) -> PreflightFinding {
         let sorted = times.sorted()
         guard let worst = sorted.last else {
-            return PreflightFinding("store's speed", .warning, "not measured, because the timeout expired")
+            return PreflightFinding(
+                "store's speed", .warning, "not measured, because the timeout for the DCS checks expired")
         }
         let median = sorted[sorted.count / 2]
         let detail =

@@ -85,7 +85,10 @@ actor ClusterPathGuard: DCSClient {
         guard let (clusterLocation, text) = await response.value(by: deadline, time: time) else {
             throw DCSError(
                 .unavailable,
-                "no cluster found in \(configuredLocation); still checking whether the cluster is stored elsewhere")
+                """
+                no cluster found in \(configuredLocation); to avoid creating a duplicate, still checking whether \
+                the cluster is stored elsewhere
+                """)
         }
         guard let text else { return }
         logClusterLocation(text, clusterLocation)

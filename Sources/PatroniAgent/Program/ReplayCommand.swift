@@ -94,8 +94,9 @@ struct FlightRecordReplay {
                     (
                         line,
                         """
-                        step \(found.step) differs: the recorded rule is \(found.recorded.summary(entry.member)), \
-                        but this version applies \(found.replayed.summary(entry.member))
+                        this version decides differently at step \(found.step) of the HA loop cycle. Recorded: \
+                        \(found.recorded.summary(entry.member)). This version: \
+                        \(found.replayed.summary(entry.member))
                         """
                     ))
             }

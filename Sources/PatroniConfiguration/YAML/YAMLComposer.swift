@@ -145,7 +145,7 @@ struct YAMLComposer {
         var result: [(String, JSON)] = []
         for source in sources.reversed() {
             guard let object = source.object else {
-                throw error(event, "expected a mapping or list of mappings for merging")
+                throw error(event, "the value of the merge key \"<<\" must be a mapping or a list of mappings")
             }
             result += object.pairs.map { ($0.key, $0.value) }
         }

@@ -235,7 +235,9 @@ final class ConsulServer: KeyServer {
             case .committed(let keys) = ConsulTransactionResult(
                 try await sendTransaction(operations, isUrgent: isUrgent, by: deadline).value)
         else {
-            throw DCSError(.unavailable, "consul: key \"\(write.conditionKey)\" is still locked by an expired session")
+            throw DCSError(
+                .unavailable,
+                "consul: could not write key \"\(write.conditionKey)\": it is still locked by an expired session")
         }
         return keys
     }
@@ -271,7 +273,10 @@ final class ConsulServer: KeyServer {
             }
             let next = try snapshot(in: response)
             if next.revision < known.revision {
-                _ = take(.ended(reason: "the Consul index has decreased", isCompacted: true))
+                _ = take(
+                    .ended(
+                        reason: "the Consul index has decreased, possibly because Consul was restored",
+                        isCompacted: true))
                 return
             }
             guard take(next.revision == known.revision ? .noChangesYet : .fullSnapshot(next)) else { return }

@@ -146,7 +146,8 @@ extension KubernetesDCS {
                 DCSError(
                     .unavailable,
                     """
-                    kubernetes: could not determine whether this member or another one acquired the "initialize" key
+                    kubernetes: could not determine whether this member or another one won the race to bootstrap \
+                    the cluster (the "initialize" key)
                     """))
         }
     }
@@ -217,7 +218,11 @@ extension KubernetesDCS {
             _ = try await gateway.call(call, by: deadline)
             isConfigurationServiceSetupDone = true
         } catch {
-            logger.warning("could not create Service \"\(names.configurationObjectName)\": \(error)")
+            logger.warning(
+                """
+                could not create Service "\(names.configurationObjectName)" to protect the Endpoints of the same \
+                name from deletion: \(error)
+                """)
         }
     }
 

@@ -73,7 +73,7 @@ extension SessionKeyBackend {
         Task {
             await time.sleep(until: time.now + Self.maximumWatchEventDelay * 5)
             guard number == watchStreamNumber, heard == receivedWatchMessageCount, !isClosed else { return }
-            logger.info("\(dcsType): the watch missed an event, restarting it")
+            logger.info("\(dcsType): restarting the watch on the cluster's keys because it did not report a change")
             restartWatch()
         }
     }

@@ -48,8 +48,8 @@ extension Forecast {
             leadersIfTheyHadMoreWAL.isEmpty
             ? ""
             : """
-             \(Self.joinedWithOr(leadersIfTheyHadMoreWAL)) would be promoted instead if it had received more \
-            WAL by then.
+             If \(Self.joinedWithOr(leadersIfTheyHadMoreWAL)) had the most WAL at the time of the event, it would \
+            become the leader instead.
             """
         return "\(Self.joinedWithOr(possibleNextLeaders)) would become the leader\(choice).\(ahead)"
     }

@@ -46,7 +46,11 @@ extension Reason {
             directory
             """
         case .cloningUpgradedLeader(let leader): "reinitializing from \"\(leader)\" after the major upgrade"
-        case .writingInitializeKey: "writing the local system identifier to the initialize key"
+        case .writingInitializeKey:
+            """
+            writing the local system identifier to the initialize key, so that no other member bootstraps a new \
+            cluster
+            """
         case .writingMissingDynamicConfiguration: "writing the dynamic configuration because it is missing from the DCS"
         case .recordingTimelineHistory: "recording the timeline history"
         default: nil
@@ -61,7 +65,10 @@ extension Reason {
             waiting for the lock to expire
             """
         case .releasedUnverifiedLock(let obstacle):
-            "releasing the leader lock, which this agent did not acquire in an election: \(me) \(obstacle)"
+            """
+            releasing the leader lock instead of promoting: the lock has this member's name, but this agent did \
+            not acquire it in an election, and \(me) \(obstacle)
+            """
         case .sameNamedAgentIsFailsafePrimary:
             """
             another agent named "\(me)" was recently running as the primary in failsafe mode; waiting for its leader \
@@ -69,12 +76,15 @@ extension Reason {
             """
         case .waitingForPrimaryInEmptyDCS(let left):
             """
-            the DCS has no configuration for this cluster; waiting \(left.wholeSeconds) s for a running primary to \
-            acquire the leader lock
+            the DCS has no configuration for this cluster; delaying the election for \(left.wholeSeconds) s in \
+            case a primary is still running
             """
         case .reclaimingLockAfterDCSRestore: "the DCS has lost recent changes; reclaiming the leader lock"
         case .rewritingKeysAfterDCSRestore:
-            "the DCS has lost recent changes; rewriting the keys that the leader maintains"
+            """
+            the DCS has lost recent changes; rewriting /sync and the other cluster keys so that a failover does \
+            not use outdated values
+            """
         case .releasedLockAfterDCSRestore:
             "the DCS has lost recent changes; releasing the leader lock to start an election"
         case .waitingForOldLeaseAfterDCSRestore(let leader, let left):
@@ -117,7 +127,8 @@ extension Reason {
                 + obstacles.sorted { $0.key < $1.key }.map { "; \($0.key) \($0.value)" }.joined()
         case .failoverRequestFulfilled:
             "the requested switchover or failover has produced a new leader; removing the request"
-        case .cycleStepLimitExceeded: "HA loop cycle exceeded its step limit; starting a new cycle"
+        case .cycleStepLimitExceeded:
+            "the HA loop cycle did not finish within the maximum number of steps; starting a new cycle"
         default: "\(self)"
         }
     }

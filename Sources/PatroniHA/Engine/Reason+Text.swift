@@ -138,8 +138,12 @@ extension Reason {
             not failing over: leader "\(leader)" is unreachable from this member, but "\(other)" can still reach it
             """
         case .disconnectingFromFormerLeader:
-            "stopping replication from the former leader, which has lost the leader lock"
-        case .sealed(let leader): "sealed failover: stopping replication from unreachable leader \"\(leader)\""
+            "stopping replication from the former leader so that it cannot commit transactions during the election"
+        case .sealed(let leader):
+            """
+            sealed failover: stopping replication from unreachable leader "\(leader)" so that a replica can take \
+            over safely
+            """
         case .tooFewSealedStandbys(let count, let needed):
             """
             sealed failover: waiting for more synchronous standbys to stop replicating from the unreachable leader \
@@ -225,7 +229,10 @@ extension Reason {
             \(RunningJobRules.replayStallTimeout.wholeSeconds) s, and another member can take over
             """
         case .restartingToDiscardPromotionRequest:
-            "restarting PostgreSQL to discard a promotion request that might still be pending"
+            """
+            restarting PostgreSQL to discard a promotion request that might still be pending, so that it cannot \
+            become a primary without the leader lock
+            """
         case .primarySuspendedTooLong:
             """
             restarting PostgreSQL as a replica: it has been suspended for longer than ttl, and a takeover by another \

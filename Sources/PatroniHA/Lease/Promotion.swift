@@ -210,7 +210,8 @@ package struct Promotion: Sendable, Hashable {
         switch outcome {
         case .written: step = .setSynchronousStandbyNames(synchronousInputs?.standbyNames)
         case .conflict where isOurs:
-            step = .finished(.postponed("the /sync key was changed by a delayed write from this member"))
+            step = .finished(
+                .postponed("an earlier write from this member reached the DCS late and changed the /sync key"))
         case .conflict:
             releaseLockAndFinish(with: .postponed("synchronous replication state was updated by somebody else"))
         case .unknown(let failure):

@@ -75,7 +75,11 @@ struct WALERestore {
             } catch { logger.warning("could not get the leader's current LSN: \(error)") }
         }
         if options.worksWithoutLeader.isOn {
-            logger.info("continuing without the leader's LSN because --no_leader is set")
+            logger.info(
+                """
+                restoring without checking how much WAL must be replayed: the leader's LSN is unknown, and \
+                --no_leader is set
+                """)
         }
         return options.worksWithoutLeader.isOn ? 0 : nil
     }

@@ -59,7 +59,11 @@ final class CitusCoordinator {
                 let coordinator = CitusTopology(group: citus.group, own, leader: me)
                 await nodes.reconcile(
                     (coordinator.map { [$0] } ?? []) + CitusTopology.runningWorkers(groups), observedAt: start)
-            } catch { log.warning("Citus: could not read the worker groups from the DCS: \(error)") }
+            } catch {
+                log.warning(
+                    "Citus: could not read the worker groups from the DCS, so pg_dist_node might be out of date: \(error)"
+                )
+            }
         }
     }
 

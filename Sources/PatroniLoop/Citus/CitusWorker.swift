@@ -52,7 +52,10 @@ final class CitusWorker {
             let coordinator = try? await citus.groupReader.readGroups(by: deadline)[CitusGroup.coordinator]
             guard let leader = coordinator?.leaderMember else {
                 log.warning(
-                    "Citus: could not send event \"\(kind.rawValue)\": no coordinator leader was found in the DCS")
+                    """
+                    Citus: could not send event "\(kind.rawValue)" to the coordinator: its leader was not found \
+                    in the DCS
+                    """)
                 return
             }
             if await !peers.send(notice, to: leader, by: deadline) {

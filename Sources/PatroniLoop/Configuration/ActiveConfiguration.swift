@@ -71,7 +71,11 @@ final class ActiveConfiguration {
         if let failedAt, time.now < failedAt + settings.loopWait { return }
         if let error = await host.saveDynamicConfiguration(copy, by: time.now + .seconds(1), time: time) {
             layered.recordDynamicCopyWriteFailure(at: time.now)
-            if failedAt == nil { log.warning("could not write \"\(copy.path)\", will retry: \(error)") }
+            if failedAt == nil {
+                log.warning(
+                    "could not save a local copy of the dynamic configuration in \"\(copy.path)\", will retry: \(error)"
+                )
+            }
         } else {
             layered.recordSavedDynamicCopy(copy)
             if failedAt != nil { log.info("wrote \"\(copy.path)\"") }

@@ -87,7 +87,9 @@ final class ConfigurationApplier {
             case .written: log.warning("\(reversal.summaryMessage)")
             // A concurrent write has confirmed, reverted or replaced the change. The next cycle reads the result.
             case .conflict: break
-            case .unknown(let failure): log.warning("could not revert an unconfirmed configuration change: \(failure)")
+            case .unknown(let failure):
+                log.warning(
+                    "could not roll back a configuration change that was not confirmed in time, will retry: \(failure)")
             }
             return .seconds(1)
         }

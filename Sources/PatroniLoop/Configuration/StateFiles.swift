@@ -60,7 +60,10 @@ final class StateFiles {
             isOtherMembersMarkerSaved = error == nil
             if let error {
                 log.warning(
-                    "could not record in the data directory that this cluster has more than one member: \(error)")
+                    """
+                    could not record in the data directory that this cluster has other members and therefore \
+                    requires fencing: \(error)
+                    """)
             }
         }
     }

@@ -93,7 +93,10 @@ final class ActionExecutor {
         case .disconnectUpstream:
             do throws(JobFailure) { try await replication.stopWALReceiver(by: now + .seconds(1)) } catch {
                 log.error(
-                    "could not stop the WAL receiver, so this member cannot vote in the leader election: \(error)")
+                    """
+                    could not stop replication from the former leader, so this member cannot take part in the \
+                    leader election yet: \(error)
+                    """)
             }
         case .recordTimelineHistory: await publisher.publishHistory()
         case .announceRole(let role): await callbacks.didChangeRole(to: role)

@@ -162,7 +162,8 @@ final class HeartbeatService {
         guard lease.allowsWrites, takeoverLists.recordRefusal(by: name, sentAt: sent) else { return }
         wakeUp.wake(.heartbeatStatusChanged)
         await suspendOrResumeAsPromisesRequire()
-        log.warning("member \"\(name)\" rejected a heartbeat: checking whether another member has taken over")
+        log.warning(
+            "member \"\(name)\" rejected a heartbeat from this leader: checking whether another member has taken over")
     }
 
     private func trackAndLogResponse(_ response: HeartbeatResponse?, from name: MemberName) {

@@ -113,7 +113,12 @@ final class TakeoverLists {
                     """
             )
         case .conflict: break
-        case .unknown(let failure): log.debug("could not write the /successors key: \(failure)")
+        case .unknown(let failure):
+            log.debug(
+                """
+                could not write the /successors key, which lists the replicas that can take over in a sealed \
+                failover: \(failure)
+                """)
         }
         return outcome
     }

@@ -48,7 +48,11 @@ final class Checkpointer {
                     try await postmaster.checkpoint(by: now + .seconds(600))
                     break
                 } catch {
-                    log.warning("checkpoint after promotion failed: \(error)")
+                    log.warning(
+                        """
+                        checkpoint after promotion failed, will retry (other members cannot run pg_rewind until \
+                        it succeeds): \(error)
+                        """)
                     await time.sleep(until: now + postgres.retryDelay(loopWait: settings.loopWait))
                 }
             }

@@ -53,7 +53,10 @@ final class DataDeletionCheck {
         guard let leader = state.leader?.name else { return "the cluster has no leader" }
         if leader == me { return "this member is the leader" }
         if state.sync.leader?.matches(me) == true {
-            return "the new leader \"\(leader)\" has not updated the /sync key yet"
+            return """
+                the /sync key still shows this member as the leader, so "\(leader)" might not have completed its \
+                takeover
+                """
         }
         guard let member = state.member(sourceName) else {
             return "source member \"\(sourceName)\" is no longer registered in the DCS"

@@ -201,7 +201,7 @@ final class Promoter {
     private func setInitialSynchronousStandbyNames(_ names: SynchronousNames?) async -> Promotion.Event {
         guard let names else {
             return await syncReplication.restoreConfiguredStandbyNames()
-                ? .standbyNamesSet : .standbyNamesNotSet("could not restore the configured value")
+                ? .standbyNamesSet : .standbyNamesNotSet("could not reset it to the value in postgresql.parameters")
         }
         do throws(JobFailure) { try await syncReplication.applyForPromotion(names) } catch {
             // Set the upstream so that a retry can succeed. If the standby was already running when the agent started,

@@ -151,6 +151,8 @@ extension DCSClient {
             let response = await takeOver(from: holder, writing: list, ifVersion: version, by: deadline)
             if response != .lostTo(nil) { return response }
         }
-        return .unknown(DCSError(.unavailable, "could not reclaim the leader lock from \"\(holder)\""))
+        return .unknown(
+            DCSError(
+                .unavailable, "could not reclaim the leader lock from \"\(holder)\" after the DCS lost recent changes"))
     }
 }

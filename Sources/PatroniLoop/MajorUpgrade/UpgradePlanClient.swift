@@ -84,6 +84,10 @@ final class UpgradePlanClient {
         guard let plan = cluster.current?.upgrade, plan.needsConversion else { return nil }
         let outcome = await dcs.writeUpgrade(plan.startingAttempt(by: me), over: plan, by: lease.dcsRequestDeadline())
         return outcome.isWritten
-            ? nil : "could not update the major upgrade plan: it has changed, or the DCS did not respond"
+            ? nil
+            : """
+            could not take over the unfinished major upgrade from the former leader: the upgrade plan has \
+            changed, or the DCS did not respond
+            """
     }
 }

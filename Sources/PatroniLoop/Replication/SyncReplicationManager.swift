@@ -117,7 +117,10 @@ final class SyncReplicationManager {
             return .unknown(
                 DCSError(
                     .unavailable,
-                    "postponed because an asynchronous replica could still take over in a sealed failover"
+                    """
+                    enabling synchronous replication is postponed because an asynchronous replica could still \
+                    take over in a sealed failover
+                    """
                 ))
         }
         let outcome = await dcs.writeSync(state, ifVersion: version, by: lease.dcsRequestDeadline())
@@ -305,7 +308,7 @@ extension SynchronousReplication.SyncWriteReason {
             return "Inconsistent state between synchronous_standby_names = \(list(new)) and /sync = \(list(old)) key "
                 + "detected, updating synchronous replication key..."
         case .invalidatingPendingWrite where old.standbys == new.standbys && old.quorum == new.quorum:
-            return "rewriting the /sync key: an earlier write with an unknown outcome might still reach the DCS"
+            return "rewriting the /sync key so that an earlier, unconfirmed write cannot take effect later"
         case .quorumTransition:
             return "Setting leader to \(me), quorum to \(new.quorum) of \(new.standbys.count) "
                 + "(\(new.standbys.map(\.text).joined(separator: ", ")))"

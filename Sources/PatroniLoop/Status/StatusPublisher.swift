@@ -198,13 +198,18 @@ final class StatusPublisher {
         // Save the member list in the lease file first. If the agent restarts, it must request consent from every
         // member that the `failsafe` key might list.
         guard await leaseFile.save() else {
-            return log.warning("postponing the update of the /failsafe key: could not write to the data directory")
+            return log.warning(
+                """
+                postponing the update of the /failsafe key: could not save a local copy of the member list in \
+                the data directory
+                """)
         }
         let outcome = await dcs.writeFailsafe(members, by: deadline)
         failsafe.finishKeyUpdate(members: members, outcome: outcome)
         switch outcome {
         case .written: board.publishSnapshot()
-        case .unknown(let failure): log.warning("could not write the /failsafe key: \(failure)")
+        case .unknown(let failure):
+            log.warning("could not write the /failsafe key, which lists the members for failsafe mode: \(failure)")
         case .conflict: break
         }
     }

@@ -38,7 +38,7 @@ struct DataDirectoryPreparer {
         let settings = instance.settings
         let locks = BlankLockFiles.socketLocks(in: socketDirectories ?? "", port: settings.port)
         for path in await BlankLockFiles(dataDirectory: settings.dataDirectory, time: time).remove(socketLocks: locks) {
-            log.warning("removed empty lock file \"\(path)\"")
+            log.warning("removed empty lock file \"\(path)\", which would have prevented PostgreSQL from starting")
         }
     }
 

@@ -55,7 +55,9 @@ extension RecoveryConfiguration {
         to desired: RecoverySettings, from running: RunningRecoverySettings, _ server: LocalServer, isFirstCheck: Bool
     ) -> RequiredRecoveryAction {
         guard running.hasStandbySignal else { return .restart(because: ["standby.signal is missing"]) }
-        var reload: [String] = isFirstCheck ? ["PostgreSQL was already running when the agent started"] : []
+        var reload: [String] =
+            isFirstCheck
+            ? ["PostgreSQL was already running when the agent started, so its settings might be out of date"] : []
         var restart: [String] = []
         for row in running.parameters where comparedSettings.contains(row.name.lowercased()) {
             guard !isConfiguredExternally(row, desired, server),

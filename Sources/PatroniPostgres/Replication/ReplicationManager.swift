@@ -49,7 +49,8 @@ struct ReplicationManager {
         } catch {
             // If the server rejects the connection, its settings cannot be verified and are rewritten instead.
             if LoginRefusal(error) != nil { return .needsReload }
-            log.warning("could not read the recovery settings: \(error)")
+            log.warning(
+                "could not read the recovery settings to check that this replica follows the correct server: \(error)")
             return .upToDate
         }
         let change = RecoveryConfiguration.requiredChange(

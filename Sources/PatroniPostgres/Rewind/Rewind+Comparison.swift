@@ -22,7 +22,7 @@ extension Rewind {
                     by: deadline)
             await connection.close()
             if case .unknown(let reason) = found {
-                logger.info("could not compare the local WAL with the leader's: \(reason)")
+                logger.info("could not compare the local WAL with the leader's to check for divergence: \(reason)")
             }
             return found
         } catch { return .unknown("\(error)") }

@@ -69,7 +69,11 @@ package struct Rewind: Sendable {
                     // The leader's history file might have been removed. That is tolerated if the local server has also
                     // reached the leader's timeline, because comparing timeline IDs is then sufficient.
                     guard case .server = error, identity.timeline <= local.timeline else { throw error }
-                    logger.warning("could not read the leader's history of timeline \(identity.timeline): \(error)")
+                    logger.warning(
+                        """
+                        could not read the leader's history of timeline \(identity.timeline), so the divergence \
+                        check continues without it: \(error)
+                        """)
                 }
             }
             await connection.close()

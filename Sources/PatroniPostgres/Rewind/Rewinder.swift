@@ -114,7 +114,11 @@ final class Rewinder {
             // cause a restart loop.
             record != lastErasedTornRecord
         else { return }
-        log.warning("restarting PostgreSQL to discard the incomplete WAL record at \(record.lsn)")
+        log.warning(
+            """
+            restarting PostgreSQL to discard the incomplete WAL record at \(record.lsn), which blocks \
+            replication from the leader
+            """)
         do throws(JobFailure) { try await controller.stop(.fast, by: time.now + .seconds(60)) } catch {
             return log.error("\(error)")
         }

@@ -152,7 +152,8 @@ struct TimelineHistoryArchiver: Sendable {
                     HistoryArchiveStatus.ready.path(timeline, in: files.archiveStatusDirectory))
             }
         } catch {
-            logger.warning("could not mark \(fileName(timeline)) as ready for archiving: \(error)")
+            logger.warning(
+                "could not mark timeline history file \(fileName(timeline)) as ready for archiving: \(error)")
             return .refused
         }
         await archiver.wake()

@@ -137,7 +137,7 @@ final class SlotManager {
                 round.slotsMissingWAL, withWALFrom: round.oldestWAL ?? .zero, on: leader, server, by: deadline,
                 time: time)
         } catch {
-            log.warning("could not query the leader's logical slots: \(error)")
+            log.warning("could not query the leader's logical slots to copy them to this replica: \(error)")
             return []
         }
     }
@@ -160,7 +160,13 @@ final class SlotManager {
                     """
                 )
             }
-        } catch { log.warning("could not compare the failover slots with those of \"\(leader.name)\": \(error)") }
+        } catch {
+            log.warning(
+                """
+                could not check for leftover failover slots that would block slot synchronization from \
+                "\(leader.name)": \(error)
+                """)
+        }
     }
 
     // MARK: copying
