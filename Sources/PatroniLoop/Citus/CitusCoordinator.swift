@@ -61,8 +61,10 @@ final class CitusCoordinator {
                     (coordinator.map { [$0] } ?? []) + CitusTopology.runningWorkers(groups), observedAt: start)
             } catch {
                 log.warning(
-                    "Citus: could not read the worker groups from the DCS, so pg_dist_node might be out of date: \(error)"
-                )
+                    """
+                    Citus: could not read the worker groups from the DCS, so pg_dist_node might be out of date: \
+                    \(error)
+                    """)
             }
         }
     }
