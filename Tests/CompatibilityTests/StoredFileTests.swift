@@ -74,8 +74,6 @@ import Testing
         let text = try Fixture("1e52079b/data.bin_dir").text()
         try directory.write(text, to: "data.bin_dir")
         let override = try #require(BinDirectoryOverride.read(forDataDirectory: FilePath(dataDirectory)))
-        // The comments are not part of the format.
-        func settings(_ text: String) -> [Substring] { text.split(separator: "\n").filter { !$0.hasPrefix("#") } }
         #expect(settings(override.fileContents) == settings(text))
     }
 
@@ -84,6 +82,9 @@ import Testing
         let rewritten = try directory.rewrite(
             text, as: "data.copying", read: { CloneMarker.read(FilePath(dataDirectory)) },
             write: { try $0?.write(FilePath(dataDirectory)) })
-        #expect(rewritten == text)
+        #expect(settings(rewritten) == settings(text))
     }
+
+    /// The lines of a file without its comments, which are not part of the format.
+    private func settings(_ text: String) -> [Substring] { text.split(separator: "\n").filter { !$0.hasPrefix("#") } }
 }
