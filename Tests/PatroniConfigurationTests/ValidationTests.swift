@@ -84,6 +84,12 @@ import Testing
         #expect(DynamicSettings.newWarnings(values, replacing: values) == [])
     }
 
+    @Test func `a warning about a similar name does not hide a finding`() throws {
+        let values = try tree("{standby_cluster: {primary_slot_name: x}, slots: {ghost: logical}}")
+        let warnings = DynamicSettings.newWarnings(values, replacing: [:])
+        #expect(warnings.contains("standby_cluster.host  is not defined."), "\(warnings)")
+    }
+
     @Test(arguments: [
         (
             "{slots: {a: {type: Logical, database: d, plugin: p}}}",

@@ -23,10 +23,10 @@ extension DynamicSettings {
             ((try? DynamicSettings(values))?.warnings ?? []) + IgnoredSettings.warnings(inDynamic: values)
             + slotWarnings(values)
             + unitWarnings(values)
+        let words = Set(found.flatMap { $0.split { !$0.isLetter && !$0.isNumber && $0 != "_" } })
         return found
             + ConfigurationValidation.issues(inDynamic: values).filter { problem in
-                let name = problem.path.split(separator: ".").last ?? ""
-                return !found.contains { $0.contains(name) }
+                !words.contains(problem.path.split(separator: ".").last ?? "")
             }.map(\.description)
     }
 

@@ -80,7 +80,8 @@ extension JSON {
         let text = path + (isScalar ? "" : pythonRepresentation)
         let isURL = path.hasSuffix(".url") || path.hasSuffix(".proxy")
         let isSecret = isURL || ["password", "auth", "consul.token", "'token'"].contains { text.contains($0) }
-        let shown = isSecret ? "" : Redaction.redactText(pythonText).truncatedForMessage.quotedForMessage + " "
+        let redacted = path.hasSuffix(".host") ? Redaction.redactURL(pythonText) : Redaction.redactText(pythonText)
+        let shown = isSecret ? "" : redacted.truncatedForMessage.quotedForMessage + " "
         return "invalid value \(shown)for setting \"\(path)\": \(expectation)"
     }
 }
