@@ -42,8 +42,16 @@ import Testing
         rounds.review(capture)
         if isRestart { rounds.server.postmasterPID = 2 } else { rounds.slots.enterMaintenanceMode() }
         let notice = rounds.review(capture)
-        #expect(notice.droppableSlots.isEmpty && notice.warnings.first?.hasSuffix("within 30 s") == true)
+        #expect(notice.droppableSlots.isEmpty && notice.warnings.first?.contains("within 30 s") == true)
         #expect(rounds.review(capture, after: 29) == .init())
+        #expect(rounds.review(capture).droppableSlots == ["capture"])
+    }
+
+    @Test func `the warning states that a new leader ends the grace period`() {
+        var rounds = Rounds()
+        let notice = rounds.review(capture)
+        #expect(notice.warnings.first?.hasSuffix("(sooner if another member becomes the leader)") == true)
+        rounds.server.isFollower = true
         #expect(rounds.review(capture).droppableSlots == ["capture"])
     }
 

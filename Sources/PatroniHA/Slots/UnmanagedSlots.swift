@@ -87,7 +87,8 @@ package struct UnmanagedSlots: Sendable, Hashable {
         case .noLongerManaged:
             "\(subject) is no longer needed by a member or listed in slots, and will be dropped when it is inactive"
         case .idle where server.isFollower: unlisted
-        case .idle: "\(unlisted) unless it is used within \(grace.wholeSeconds) s"
+        case .idle:
+            "\(unlisted) unless it is used within \(grace.wholeSeconds) s (sooner if another member becomes the leader)"
         case .kept where slot.isNeededByPostgres(on: server):
             "\(subject) was created by PostgreSQL for a subscription and retains WAL until the subscription drops it"
         case .kept: "\(unlisted) if it is unused after a restart or when maintenance mode ends"
