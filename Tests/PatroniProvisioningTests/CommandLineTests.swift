@@ -47,6 +47,29 @@ import Testing
                 "expected up to 63 letters"))
     }
 
+    @Test func `an error starts with the full name of the command`() throws {
+        let etcd = try #require(NodeCommandLine(["etcd", "snapshot"]))
+        #expect(etcd.errorPrefix(for: EtcdSnapshotCommand()) == "patroni etcd snapshot")
+        #expect(etcd.errorPrefix(for: EtcdCommand()) == "patroni etcd")
+        let leave = try #require(NodeCommandLine(["leave", "--yes"]))
+        #expect(leave.errorPrefix(for: LeaveCommand()) == "patroni leave")
+    }
+
+    @Test func `a forced leave of the only node needs no removal on another node`() throws {
+        let layout = NodeLayout(root: FilePath("\(FileManager.default.temporaryDirectory.path)/leave-\(UUID())"))
+        defer { try? FileTree.remove(layout.root) }
+        try FileTree.create(layout.configurationDirectory)
+        let node = NodeRecord(
+            scope: "shop", name: "pg1", address: "10.0.0.1", role: .joinedDatabaseNode, runsEtcd: true,
+            stage: .fullMember)
+        let departure = LeaveProcedure(host: Host(layout: layout), node: node)
+        #expect(departure.mightNeedRemovalOnAnotherNode)
+        try AtomicFile.write(layout.etcdEndpointsFile, "etcd3:\n  hosts:\n  - 10.0.0.1:2379\n  - 10.0.0.2:2379\n")
+        #expect(departure.mightNeedRemovalOnAnotherNode)
+        try AtomicFile.write(layout.etcdEndpointsFile, "etcd3:\n  hosts:\n  - 10.0.0.1:2379\n")
+        #expect(!departure.mightNeedRemovalOnAnotherNode)
+    }
+
     @Test func `a token's life is a time with a unit`() throws {
         #expect(try TokenCommand.parseLifetime("90m") == .seconds(5400))
         for text in ["", "5", "0s", "-1h", "31d", "9223372036854775807d"] {

@@ -1,6 +1,7 @@
 // How `patroni init` chooses the replication mode: from its options, from a prompt, or by default.
 
 import ArgumentParser
+import PatroniSupport
 import Synchronization
 import Testing
 
@@ -55,13 +56,17 @@ import Testing
     }
 
     @Test(arguments: [[], ["maybe"]] as [[String]]) func `the end of input aborts`(_ input: [String]) async {
-        let error = await complaint { _ = try await mode(on: Console(input).host()) }
+        let console = Console(input)
+        let error = await complaint { _ = try await mode(on: console.host()) }
         #expect(error.contains("nothing was changed"))
+        // The empty line ends the line of the unanswered prompt.
+        #expect(Array(console.printed.suffix(2)) == ["Replication mode [1/2]: ", ""])
     }
 
     @Test(arguments: [
         (["--synchronous"], InitialReplicationMode.synchronous), (["--asynchronous"], .asynchronous),
         (["--yes"], .asynchronous), (["--yes", "--synchronous"], .synchronous),
+        (["--sync"], .synchronous), (["--async"], .asynchronous),
     ])
     func `an option skips the prompt`(_ options: [String], _ expected: InitialReplicationMode) async throws {
         let console = Console([])
@@ -75,6 +80,26 @@ import Testing
         #expect(try await mode(on: host) == .asynchronous)
         try await host.confirm(unless: false)
         #expect(console.printed == ["Continue? [y/N] "])
+    }
+
+    @Test(arguments: [true, false])
+    func `a resumed init prints its mode and refuses the other one`(isSynchronous: Bool) async throws {
+        var plan = SetupPlan()
+        plan.settings.set(.bool(isSynchronous), at: ["bootstrap", "dcs", "synchronous_mode"])
+        let node = NodeRecord(
+            scope: "shop", name: "pg1", address: "10.0.0.1", role: .initialDatabaseNode, runsEtcd: true,
+            stage: .settingUp(plan))
+        let (first, other) = isSynchronous ? ("synchronous", "asynchronous") : ("asynchronous", "synchronous")
+        for arguments in [["shop"], ["shop", "--yes"], ["shop", "--\(first)"]] {
+            let console = Console([])
+            try InitCommand.parse(arguments).resumeWithSameReplicationMode(node, on: console.host())
+            #expect(console.printed == ["Resuming the setup of cluster \"shop\" with \(first) replication."])
+        }
+        let refusal = await complaint {
+            try InitCommand.parse(["shop", "--\(other)"]).resumeWithSameReplicationMode(node, on: Console([]).host())
+        }
+        #expect(refusal.hasPrefix("cannot use --\(other):"))
+        #expect(refusal.contains(isSynchronous ? "synchronous_mode=off" : "synchronous_mode=on"))
     }
 
     @Test func `the two modes cannot be combined`() {

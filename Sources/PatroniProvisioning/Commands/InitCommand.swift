@@ -33,7 +33,7 @@ struct InitCommand: NodeCommand {
     var acceptDataLoss = false
 
     @Flag(
-        name: .customLong("synchronous"),
+        name: [.customLong("synchronous"), .customLong("sync")],
         help: """
             Use synchronous replication. Commits wait for a standby if one is available. A failover takes seconds and \
             loses no acknowledged commit.
@@ -41,7 +41,7 @@ struct InitCommand: NodeCommand {
     var synchronous = false
 
     @Flag(
-        name: .customLong("asynchronous"),
+        name: [.customLong("asynchronous"), .customLong("async")],
         help: """
             Use asynchronous replication. Commits do not wait, but a failover takes longer and can lose the latest \
             commits. If no mode is specified, init prompts for one. With --yes or without a terminal, the default is \
@@ -109,6 +109,7 @@ struct InitCommand: NodeCommand {
                 try options.requireSameAsFirstRun(
                     recordedIn: existing,
                     isSameCommand: isSame && existing.unfinishedSetupPlan?.adoptsExistingServer ?? adopt == adopt)
+                try resumeWithSameReplicationMode(existing, on: host)
                 setup = SetupProcedure(host: host, node: existing)
             } else {
                 let (node, changes) = try await planSetup(on: host, externalDCS: dcs)
@@ -141,10 +142,11 @@ struct InitCommand: NodeCommand {
 
             To connect from this node and to show the cluster status:
 
+                cd /
                 runuser -u postgres -- psql -p \(port)
                 patronictl list
 
-            To connect from another host\(usesClusterCA ? ", with a copy of the CA certificate" : ""):
+            To connect from another host\(usesClusterCA ? ", with the CA certificate copied to the same path" : ""):
 
                 psql "host=\(address) port=\(port) user=\(user) dbname=postgres \(tls) target_session_attrs=read-write"
 
@@ -189,6 +191,26 @@ struct InitCommand: NodeCommand {
         if synchronous { return .synchronous }
         if asynchronous || yes || !host.isInteractive { return .asynchronous }
         return try await InitialReplicationMode.prompt(on: host)
+    }
+
+    /// Throws if an option contradicts the replication mode of the first run, because a repeated `init` cannot change
+    /// the mode. Otherwise prints the mode with which an unfinished setup resumes.
+    func resumeWithSameReplicationMode(_ node: NodeRecord, on host: Host) throws(NodeError) {
+        let settings = node.unfinishedSetupPlan?.settings ?? (try? LocalMember(host))?.settings
+        guard let isSynchronous = settings?["bootstrap"]?["dcs"]?["synchronous_mode"]?.bool else { return }
+        let first: InitialReplicationMode = isSynchronous ? .synchronous : .asynchronous
+        let other: InitialReplicationMode = isSynchronous ? .asynchronous : .synchronous
+        if isSynchronous ? asynchronous : synchronous {
+            throw NodeError(
+                """
+                cannot use --\(other.rawValue): the first run of "patroni init" used \(first.rawValue) replication
+                HINT: Run the command again without --\(other.rawValue). When it has finished, change the mode with \
+                "patronictl edit-config -s synchronous_mode=\(isSynchronous ? "off" : "on")".
+                """)
+        }
+        if node.unfinishedSetupPlan != nil {
+            host.printLine("Resuming the setup of cluster \"\(node.scope)\" with \(first.rawValue) replication.")
+        }
     }
 
     private func planSetup(on host: Host, externalDCS dcs: JSONObject?) async throws(NodeError) -> (
@@ -236,6 +258,8 @@ struct InitCommand: NodeCommand {
             .firstMemberConfiguration(scope: cluster, database, passwords, dcs: dcs, locale: locale ?? "C.UTF-8")
         adoption?.apply(to: &plan.settings)
         PostgresTLSPolicy(layout: host.layout).apply(to: &plan.settings, isAdopted: adopt)
+        try await preflight.check(node, &plan)
+        if let dcs { try await requireUnusedClusterName(inDCS: dcs, from: host) }
         let mode = try await replicationMode(on: host)
         plan.settings.set(.bool(mode == .synchronous), at: ["bootstrap", "dcs", "synchronous_mode"])
         var changes = ["use \(mode.rawValue) replication"]
@@ -247,8 +271,6 @@ struct InitCommand: NodeCommand {
                 delete the data directory
                 """)
         }
-        try await preflight.check(node, &plan)
-        if let dcs { try await requireUnusedClusterName(inDCS: dcs, from: host) }
         node.stage = .settingUp(plan)
         return (node, changes)
     }

@@ -40,7 +40,7 @@ struct LeaveCommand: NodeCommand {
                 Node "\(node.name)" will leave cluster "\(node.scope)". Its services will be stopped, and its \
                 certificates and local etcd data will be deleted.
                 """)
-            if force, !isRemoved, node.runsEtcd {
+            if force, !isRemoved, departure.mightNeedRemovalOnAnotherNode {
                 host.printLine(
                     "If other nodes remain, run \"patroni remove\" on one of them to remove this node from etcd.")
             }

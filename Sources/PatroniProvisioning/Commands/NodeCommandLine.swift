@@ -78,6 +78,14 @@ package struct NodeCommandLine: Sendable {
         }
     }
 
+    /// Returns the full name of the command, such as `patroni etcd restore`.
+    func errorPrefix(for command: any NodeCommand) -> String {
+        let prefix = "patroni \(subcommand.rawValue)"
+        guard subcommand == .etcd, !(command is EtcdCommand), let name = type(of: command).configuration.commandName
+        else { return prefix }
+        return "\(prefix) \(name)"
+    }
+
     private func execute() async -> Int32 {
         let type = subcommand.commandType
         let command: any NodeCommand
@@ -97,7 +105,7 @@ package struct NodeCommandLine: Sendable {
         // Subprocesses that run as postgres might not have access to the operator's working directory.
         _ = chdir("/")
         do throws(NodeError) { try await command.execute() } catch {
-            Output.printError("patroni \(subcommand.rawValue): \(error)")
+            Output.printError("\(errorPrefix(for: command)): \(error)")
             return 1
         }
         return 0

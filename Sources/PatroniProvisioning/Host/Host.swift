@@ -35,6 +35,8 @@ struct Host: Sendable {
     /// Prompts the operator. Returns the answer in lower case and without whitespace, or nil at the end of input.
     func prompt(_ text: String) async -> String? {
         let answer = await offPool { [readAnswer] () -> String? in readAnswer(text) }
+        // At the end of input, no newline has been typed after the prompt.
+        if answer == nil { printLine("") }
         return answer?.lowercased().filter { !$0.isWhitespace }
     }
 

@@ -20,6 +20,13 @@ struct LeaveProcedure {
             && !(node.role == .initialDatabaseNode && !hasAgent)
     }
 
+    /// Whether `leave --force` might leave this node in the etcd member list of other nodes. False if the node is the
+    /// only known etcd member.
+    var mightNeedRemovalOnAnotherNode: Bool {
+        mightBeListedByOtherEtcdMembers
+            && EtcdEndpointsFile(layout: layout).urls != [layout.etcdClientURL(at: node.address)]
+    }
+
     /// Throws if the remaining nodes could not continue without this one. Nothing is changed.
     func requireClusterCanContinue() async throws(NodeError) {
         guard node.stage != .leaving else { return }

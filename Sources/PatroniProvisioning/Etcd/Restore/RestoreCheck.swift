@@ -52,7 +52,7 @@ struct RestoreCheck: Sendable {
             restoring could cause data loss: no primary is running, and the agent on \(missing.joinedAsList("and")) is \
             not responding
             HINT: A node that lacks the latest commits might be promoted. Start patroni.service on every database \
-            node. If the unresponsive nodes are witnesses or are permanently lost, use --force.
+            node. If an unresponsive node is a witness, or if you cannot wait for it and accept the risk, use --force.
             """
     }
 }
