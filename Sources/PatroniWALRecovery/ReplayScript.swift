@@ -7,6 +7,9 @@ import PatroniSupport
 package protocol LostTransactionRenderer: Sendable {
     mutating func begin(_ divergedWAL: DivergedWAL) -> String
     mutating func render(_ event: LostTransactionStreamEvent) -> String
+    /// Returns the text that replaces the transactions of the current diverged WAL if they have already been rendered
+    /// for `member`.
+    func duplicateNote(listedFor member: MemberName) -> String
     /// Returns the text that ends the output for the current diverged WAL. An incomplete transaction is rolled back or
     /// marked as not replayable.
     mutating func endDivergedWAL() -> String
@@ -116,6 +119,10 @@ package struct ReplayScript: LostTransactionRenderer {
             + (transaction.isDecodedExactly ? "ROLLBACK;\n" : "")
     }
 
+    package func duplicateNote(listedFor member: MemberName) -> String {
+        Self.comment("these transactions are already listed above for \(member), so they are not repeated")
+    }
+
     package mutating func endDivergedWAL() -> String { rollBackIncompleteTransaction() + "\n" }
 
     package func finish(gaps: [String]) -> String {
@@ -133,6 +140,8 @@ package struct LostTransactionJSONRenderer: LostTransactionRenderer {
     private var (divergedWALCount, transactionCount, statementCount) = (0, 0, 0)
 
     package init() {}
+
+    package func duplicateNote(listedFor member: MemberName) -> String { "" }
 
     package mutating func begin(_ divergedWAL: DivergedWAL) -> String {
         (sessionSetupStatements, problems, transactionCount) = ([], [], 0)

@@ -237,6 +237,12 @@ struct Run {
         #expect(terminal.output.hasPrefix("patronictl version "))
     }
 
+    @Test func `a failed read names the DCS, and has a hint if the DCS is down`() {
+        let denied = ControlSession.readFailureMessage(DCSError(.denied, "no permission"))
+        #expect(denied == "could not read the cluster state from the DCS: no permission")
+        #expect(ControlSession.readFailureMessage(DCSError(.unreachable, "refused")).contains("refused. HINT: Check"))
+    }
+
     @Test func `without a store's section one line says which there are`() async {
         let terminal = ScriptedTerminal([])
         let code = await ControlProgram.run(

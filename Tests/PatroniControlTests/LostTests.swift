@@ -48,6 +48,15 @@ import Testing
         #expect(report.text(.tsv) { _ in 0 }.hasPrefix("Member\tWhen\tTL\tFrom\tTo\tTransactions\tRows\t"))
     }
 
+    @Test func `transactions that two members had are marked as duplicates`() {
+        var report = LostTransactionReport(history: [row(1, 0x500_0148)])
+        report.add(.divergedWAL([tail("pg1", 1, 0x500_0148, loss), tail("pg3", 1, 0x500_0148, loss)]))
+        let text = report.text(.pretty) { _ in 0 }
+        #expect(text.contains("The transactions of pg3 on timeline 1 are also counted for pg1."))
+        #expect(!text.contains("The transactions of pg1"))
+        #expect(ReplayScript().duplicateNote(listedFor: "pg1").hasPrefix("-- these transactions are already listed"))
+    }
+
     @Test func `a failover that is not in the history yet is a gap`() {
         func gaps(_ role: MemberRole?, timeline: UInt32, _ history: [TimelineHistory.Row] = []) -> Int {
             var leader = Member(name: "pg2")

@@ -41,11 +41,11 @@ import Testing
         ])
         #expect(
             report.text(zone: { _ in 0 }) == """
-                beta replaced alpha as the leader (2026-11-21, 20 ms)
+                beta replaced alpha as the leader (2026-11-21, took 20 ms)
                   12:00:07.000  a line of beta (3.0 ms)
                                 rule a/b: Why.
 
-                12:00:08.020  gamma is now following beta instead of alpha: a line of gamma
+                12:00:08.020  gamma is now following beta instead of alpha
 
                 could not query member "alpha": connection refused
                 member "delta" does not record its state changes: it runs Patroni or an older version of patroni-swift
@@ -105,5 +105,19 @@ import Testing
         #expect(text.hasPrefix("beta is the leader again"))
         #expect(text.contains("\n\nbeta replaced alpha as the leader"))
         #expect(report.json["last_change"] == restart)
+    }
+
+    @Test func `an earlier rejoin without loss is dated, and is omitted while there is no leader`() {
+        let lost: JSON = [
+            "at": .string((noon + .seconds(9)).iso8601()), "transactions": 0, "text": "nothing was lost",
+        ]
+        let body: JSON = [
+            "recent": [], "last_leader_change": story("alpha", .leading, .following("beta"), 7), "lost": lost,
+        ]
+        let answers = [WhyReport.Response(member: "alpha", kind: .jsonBody(body))]
+        #expect(report(answers).text(zone: { _ in 0 }).hasSuffix("\n12:00:09.000  nothing was lost\n"))
+        let outage = report(answers, leader: nil).text(zone: { _ in 0 })
+        #expect(outage.contains("Last leader change before the current outage:\nalpha was demoted"))
+        #expect(!outage.contains("nothing was lost"))
     }
 }

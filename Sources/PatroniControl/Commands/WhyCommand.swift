@@ -139,14 +139,18 @@ struct WhyReport: Sendable {
         } else {
             let change = lastLeaderChangeReport
             let event = leader.map { "how \($0) became the leader" } ?? "a leader change"
-            parts.append(change?.text(zone: zone) ?? "No reachable member has a record of \(event).\n")
+            let heading = leader == nil && !isDCSUnreachable ? "Last leader change before the current outage:\n" : ""
+            let steps = change.map { heading + $0.text(zone: zone) }
+            parts.append(steps ?? "No reachable member has a record of \(event).\n")
             let others = responses.compactMap { answer -> String? in
                 guard answer.member != change?.member, let story = answer.lastTransition else { return nil }
-                let last = story.lines.last.map { ": \($0.text)" } ?? ""
+                // The last step of a completed transition only repeats its title.
+                let step = story.stateAfter == nil ? story.lines.last : nil
+                let last = step.map { ": \($0.text)" } ?? ""
                 return "\(story.ended.timeOfDay(zone(story.ended)))  \(story.title)\(last)\n"
             }
             if !others.isEmpty { parts.append(others.joined()) }
-            let lost = lostTransactionMessages(since: change)
+            let lost = lostTransactionMessages(since: change, zone: zone)
             if !lost.isEmpty { parts.append(lost.joined()) }
         }
         if let sealedFailoverNote { parts.append(sealedFailoverNote) }
@@ -157,12 +161,15 @@ struct WhyReport: Sendable {
 
     /// Returns descriptions of the transactions that were lost in the leader change, as reported by the former leaders
     /// that have rejoined the cluster.
-    private func lostTransactionMessages(since change: TransitionReport?) -> [String] {
-        responses.compactMap { answer in
+    private func lostTransactionMessages(since change: TransitionReport?, zone: (WallTime) -> Int) -> [String] {
+        responses.compactMap { answer -> String? in
             guard let lost = answer.responseBody?["lost"], let text = lost["text"]?.string, let change,
                 let at = lost["at"]?.wallTime, at >= change.began
             else { return nil }
-            return "\(text)\(lost["transactions"] == 0 ? "" : " (see patronictl lost)")\n"
+            let isEmpty = lost["transactions"] == 0
+            // Without a leader, "nothing was lost" would be mistaken for a statement about the current outage.
+            if isEmpty, leader == nil { return nil }
+            return "\(at.timeOfDay(zone(at)))  \(text)\(isEmpty ? "" : " (see patronictl lost)")\n"
         }
     }
 

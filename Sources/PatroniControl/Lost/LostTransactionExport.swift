@@ -39,7 +39,8 @@ struct LostTransactionExport {
         write(renderer.begin(tail))
         // Skip this WAL range if its transactions were already exported from another member, so that they are not
         // replayed twice. This happens if a replica also received the WAL that the failover lost.
-        if exportedWAL.contains(where: { $0.isWhole && $0.tail.contains(tail) }) {
+        if let exported = exportedWAL.first(where: { $0.isWhole && $0.tail.contains(tail) }) {
+            write(renderer.duplicateNote(listedFor: exported.tail.member))
             return write(renderer.endDivergedWAL())
         }
         var state = WALExportState(memberWithOverlappingWAL: exportedWAL.first { $0.tail.overlaps(tail) }?.tail.member)
@@ -154,7 +155,7 @@ extension DivergedWAL {
             && forkLSN < other.endLSN ?? other.forkLSN && other.forkLSN < endLSN ?? forkLSN
     }
 
-    fileprivate func contains(_ other: DivergedWAL) -> Bool {
+    func contains(_ other: DivergedWAL) -> Bool {
         overlaps(other) && timelines.first == other.timelines.first && forkLSN <= other.forkLSN
             && other.endLSN ?? other.forkLSN <= endLSN ?? forkLSN
     }

@@ -93,11 +93,28 @@ struct LostTransactionReport {
 
     private var notes: [String] {
         let problems = divergedWAL.flatMap { tail in tail.problems.map { "\(tail.member), \(tail.forkLSN): \($0)" } }
-        guard divergedWAL.isEmpty, incompletenessReasons.isEmpty else { return problems + incompletenessReasons }
+        guard divergedWAL.isEmpty, incompletenessReasons.isEmpty else {
+            return duplicateNotes + problems + incompletenessReasons
+        }
         return [
             history.isEmpty
                 ? "Nothing was lost: the leader has never changed." : "No member has a record of lost transactions."
         ]
+    }
+
+    /// One note for each row whose transactions are also counted in another member's row.
+    private var duplicateNotes: [String] {
+        let tails = divergedWAL.filter { $0.lossSummary?.isEmpty == false }
+        return tails.indices.compactMap { index -> String? in
+            let tail = tails[index]
+            // Of two identical WAL ranges, only the later one gets a note.
+            let other = tails.indices.first { tails[$0].contains(tail) && ($0 < index || !tail.contains(tails[$0])) }
+            guard let other else { return nil }
+            return """
+                The transactions of \(tail.member) on timeline \(tail.commonTimeline) are also counted for \
+                \(tails[other].member). They were lost only once.
+                """
+        }
     }
 
     /// The reasons why more transactions might have been lost than this report shows.

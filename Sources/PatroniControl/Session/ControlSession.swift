@@ -83,8 +83,15 @@ final class ControlSession: Sendable {
             let cluster = try await dcs.readCluster(by: deadline())
             return ClusterView(scope: scope, cluster: cluster, groupSelection: group.map { .group($0) } ?? .notCitus)
         } catch {
-            throw .failed(error.explanation)
+            throw .failed(Self.readFailureMessage(error))
         }
+    }
+
+    /// Returns the error message for a failed read of the cluster, with a hint if the DCS is down.
+    static func readFailureMessage(_ error: DCSError) -> String {
+        let message = "could not read the cluster state from the DCS: \(error.explanation)"
+        guard error.kind == .unreachable || error.kind == .unavailable else { return message }
+        return message + ". HINT: Check that the DCS is running and reachable from this host."
     }
 
     /// Reads the same cluster or group again.
@@ -98,7 +105,7 @@ final class ControlSession: Sendable {
             let coordinator = workers.removeValue(forKey: CitusGroup.coordinator) ?? Cluster()
             return ClusterView(scope: scope, cluster: coordinator, groupSelection: .allGroups(workers: workers))
         } catch {
-            throw .failed(error.explanation)
+            throw .failed(Self.readFailureMessage(error))
         }
     }
 

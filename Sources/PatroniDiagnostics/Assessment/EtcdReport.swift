@@ -64,13 +64,29 @@ extension Assessment {
     func addingEtcdStatus(_ plain: Headline) -> Headline {
         var (headline, problems) = (plain, [String]())
         let reports = etcdReports
-        for trouble in reports.flatMap(\.problems) where !problems.contains(trouble) { problems.append(trouble) }
-        // If writes are failing, the status of a healthy etcd would only distract from the cause.
-        if problems.isEmpty, headline.level == .bad { return headline }
+        var seen: Set<String> = []
+        for trouble in reports.flatMap(\.problems) where seen.insert(Self.removingParenthesis(trouble)).inserted {
+            problems.append(trouble)
+        }
+        // If writes are failing, etcd's summary would only distract from the cause.
+        if headline.level == .bad {
+            // Repairing etcd does not make a member eligible for promotion.
+            let prefix = headline.advice == Self.noPromotableMemberAdvice ? "Separate problem: " : ""
+            headline.details += problems.map { prefix + $0 }
+            return headline
+        }
         if headline.level == .good, !problems.isEmpty {
             (headline.level, headline.advice) = (.warning, problems.removeFirst())
         }
         headline.details += problems + reports.map(\.summary).filter { !$0.isEmpty }.prefix(1)
         return headline
+    }
+
+    /// Returns the message without its details in parentheses, which differ between nodes that report the same problem.
+    private static func removingParenthesis(_ message: String) -> String {
+        guard let open = message.firstIndex(of: "("), let close = message.lastIndex(of: ")"), open < close else {
+            return message
+        }
+        return String(message[..<open]) + String(message[close...])
     }
 }

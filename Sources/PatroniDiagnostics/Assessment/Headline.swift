@@ -246,9 +246,8 @@ extension Assessment {
         }
         if settings.isPaused {
             return Headline(
-                .bad, message,
-                maintenanceModeAdvice
-            )
+                .bad, message, maintenanceModeAdvice,
+                details: unavailableSynchronousStandbyDetails + addingFullVolumes(to: []))
         }
         let against = promotionObstacles
         if !against.isEmpty, against.allSatisfy({ $0.word == "no_data" }), against.count >= members.count {
@@ -267,18 +266,27 @@ extension Assessment {
                 }
         }
         if able.isEmpty {
-            let items = against.isEmpty ? members.map(ineligibilityReason) : against.map(describePromotionObstacle)
-            return Headline(.bad, message, "No member can be promoted. Fix one of these problems:", details: items)
+            let standbys = unavailableSynchronousStandbys
+            func isListedAsStandby(_ name: MemberName) -> Bool { standbys.contains { $0.matches(name) } }
+            let items: [String] =
+                against.isEmpty
+                ? members.filter { !isListedAsStandby($0.name) }.map(ineligibilityReason)
+                : against.filter { !isListedAsStandby($0.name) }.map(describePromotionObstacle)
+            return Headline(
+                .bad, message, Self.noPromotableMemberAdvice,
+                details: unavailableSynchronousStandbyDetails + addingFullVolumes(to: items))
         }
         let failures = promotionFailureMessages
-        if !failures.isEmpty { return Headline(.bad, message, Self.failedPromotionAdvice, details: failures) }
+        if !failures.isEmpty {
+            return Headline(.bad, message, Self.failedPromotionAdvice, details: addingFullVolumes(to: failures))
+        }
         return Headline(
             .bad, message,
             """
             Wait for the election. \(able.map(\.name.text).joinedAsList("or")) will be promoted, usually within \
             \(settings.loopWait.roundedDescription).
             """,
-            details: against.map(describePromotionObstacle))
+            details: addingFullVolumes(to: against.map(describePromotionObstacle)))
     }
 
     /// Describes why a member cannot be promoted. If PostgreSQL fails to start, returns PostgreSQL's error instead of

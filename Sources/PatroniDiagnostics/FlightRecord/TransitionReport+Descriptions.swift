@@ -42,7 +42,26 @@ extension FlightEntry {
 extension CycleRecord {
     /// Returns lines for the changes that the cycle observed, its queries and actions, and its outcome.
     package func reportLines(after previous: CycleRecord?) -> [TransitionReport.Line] {
-        observedChangeLines(after: previous) + steps.compactMap(reportLine)
+        observedChangeLines(after: previous) + steps.flatMap(stepLines)
+    }
+
+    private func stepLines(_ step: Step) -> [TransitionReport.Line] {
+        guard let line = reportLine(for: step) else { return [] }
+        switch step.verdict.decision {
+        case .act(.takeOverInSealedFailover, let reason):
+            return [TransitionReport.Line(at: line.at, text: reason.logLine(for: observation.me)), line]
+        case .endCycle(.sealed, _):
+            // If this cycle sealed the replica, the line for that action already reports it.
+            let hasSealed = actions.contains { if case .sealAgainstLeader = $0 { true } else { false } }
+            return hasSealed ? [] : [line]
+        default: return [line]
+        }
+    }
+
+    /// Appends the reason for starting a job to `text`, unless the reason only repeats the job's name.
+    static func appendingReason(_ reason: String, to text: String) -> String {
+        if text.hasSuffix(": \(reason)") { return text }
+        return reason.contains("(") ? "\(text); \(reason)" : "\(text) (\(reason))"
     }
 
     private func reportLine(for step: Step) -> TransitionReport.Line? {
@@ -60,10 +79,7 @@ extension CycleRecord {
             guard let learned = step.result else { return nil }
             if case .leaderLockOutcome(.renewLeaderLock, .held, _) = learned { return nil }
             var text = describe(learned) ?? action.text
-            switch action {
-            case .startJob, .takeOverInSealedFailover: text += " (\(reason.logLine(for: observation.me)))"
-            default: break
-            }
+            if case .startJob = action { text = Self.appendingReason(reason.logLine(for: observation.me), to: text) }
             // Omit the duration of a job that has only just started. A later line reports it when the job ends.
             let took: Duration? = if case .startJob = action { nil } else { step.took }
             return TransitionReport.Line(

@@ -47,7 +47,8 @@ extension TransitionReport {
     /// Returns the report as text. `zone` returns the local time offset in seconds east of UTC.
     package func text(zone: (WallTime) -> Int) -> String {
         let day = began.iso8601(offset: zone(began)).prefix(10)
-        let took = stateAfter == nil ? "since \(began.timeOfDay(zone(began)))" : "\((ended - began).preciseDescription)"
+        let took =
+            stateAfter == nil ? "since \(began.timeOfDay(zone(began)))" : "took \((ended - began).preciseDescription)"
         return "\(title) (\(day), \(took))\n" + lines.map { $0.text(zone: zone) }.joined()
     }
 }

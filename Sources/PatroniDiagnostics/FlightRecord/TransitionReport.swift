@@ -127,6 +127,10 @@ extension FlightLog {
             lines += entry.reportLines(after: previous)
             previous = entry.cycle ?? previous
         }
+        // In a completed transition, the start and the end of a job already show that the job was running in between.
+        if after != nil { lines.removeAll { $0.rule == "job-in-progress/wait" } }
+        // A job records its steps when it ends, after the HA cycles that ran at the same time.
+        lines = lines.enumerated().sorted { ($0.element.at, $0.offset) < ($1.element.at, $1.offset) }.map(\.element)
         let ends = run.map(\.at)
         return TransitionReport(
             member: run.last?.member ?? "", stateBefore: before, stateAfter: after, began: lines.first?.at ?? ends[0],

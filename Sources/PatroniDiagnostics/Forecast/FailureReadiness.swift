@@ -160,8 +160,19 @@ package struct FailureReadiness: Sendable, Hashable {
                 advice: "Add a replica, or turn off synchronous_mode_strict.")
         }
         let obstacles = forecast.ineligibleMembers.map(\.text).joined(separator: "; ")
+        let text = "no replica could be promoted" + (obstacles.isEmpty ? "" : ": \(obstacles)")
+        if live.cluster.sync.standbys.isEmpty,
+            forecast.ineligibleMembers.contains(where: { $0.obstacle == .notSynchronous })
+        {
+            return Problem(
+                text: text,
+                advice: """
+                    It is normal to have no synchronous standby for a few seconds after a leader change. If this \
+                    lasts longer, check that a replica is streaming and is not tagged nosync.
+                    """)
+        }
         return Problem(
-            text: "no replica could be promoted" + (obstacles.isEmpty ? "" : ": \(obstacles)"),
+            text: text,
             advice: obstacles.isEmpty
                 ? "Add a replica." : "Fix the cause, or add a replica that is eligible for promotion.")
     }
@@ -214,7 +225,7 @@ extension FailureReadiness {
 
     private var worstCaseText: String {
         guard let most = findings.compactMap(\.forecast.maximumDowntime).max(), most > .zero else { return "" }
-        return " Worst-case write downtime: \((Duration.zero...most).formatted)."
+        return " Write downtime after a failure: \((Duration.zero...most).formatted)."
     }
 
     package var json: JSONObject {

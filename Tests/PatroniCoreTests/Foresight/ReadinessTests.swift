@@ -37,6 +37,12 @@ import Testing
         #expect(verdict(LiveCluster.healthy.with { $0.cluster.leader = nil }) == .notReady)
     }
 
+    @Test func `a missing synchronous standby is reported as possibly temporary`() {
+        let readiness = FailureReadiness(.synchronous(.on, []), FailureBudget())
+        #expect(readiness.verdict == .notReady)
+        #expect(readiness.lines.contains { $0.contains("for a few seconds after a leader change") })
+    }
+
     @Test func `a slot that is unusable on a member is no`() throws {
         let page: JSON = [
             "state": "running", "role": "replica", "xlog": ["received_location": 1, "replayed_location": 1],

@@ -47,7 +47,7 @@ import Testing
         #expect(story.didBecomeLeader)
         #expect(
             story.text(zone: { _ in 0 }) == """
-                beta replaced alpha as the leader (2026-11-21, 1.01 s)
+                beta replaced alpha as the leader (2026-11-21, took 1.01 s)
                   12:00:08.000  no member holds the leader lock (previous leader: alpha, last seen 3.00 s \
                 ago, ttl 30 s)
                   12:00:08.000  asked the other members for their status; alpha: no answer; gamma: LSN 0/5A on \
@@ -58,9 +58,6 @@ import Testing
                   12:00:08.004  started operation: promote (promoted self to leader by acquiring session lock)
                                 rule leader-race/won: If this member has acquired the leader lock, the agent promotes \
                 PostgreSQL.
-                  12:00:08.006  promote in progress
-                                rule job-in-progress/wait: If a job is running, the agent takes no other action until \
-                the job has finished.
                   12:00:08.110  promote: done (110 ms)
                   12:00:09.000  this member holds the leader lock
                   12:00:09.000  PostgreSQL is running as a primary at LSN 0/64 on timeline 1
@@ -146,5 +143,21 @@ import Testing
             #expect(sentence?.contains("(HA-") == false, "\(name)")
         }
         #expect(Rules.explanation(of: "no/such-rule") == nil)
+    }
+
+    @Test func `steps are listed in time order`() throws {
+        var log = FlightLog()
+        _ = log.record(.of(.standby), role: .replica)
+        log.record(FlightEntry(at: .noon + .seconds(2), member: "beta", event: .transactionsLost("later")))
+        log.record(FlightEntry(at: .noon + .seconds(1), member: "beta", event: .transactionsLost("earlier")))
+        _ = log.record(.of(later(.standby.ledBy("gamma"), 3)), role: .replica)
+        let lines = try #require(log.transitions.last).lines.map(\.text)
+        #expect(Array(lines.prefix(2)) == ["earlier", "later"])
+    }
+
+    @Test func `the reason for an operation is neither repeated nor nested`() {
+        #expect(CycleRecord.appendingReason("rewind", to: "started: rewind") == "started: rewind")
+        #expect(CycleRecord.appendingReason("diverged", to: "started: rewind") == "started: rewind (diverged)")
+        #expect(CycleRecord.appendingReason("lag (1 MB)", to: "started: rewind") == "started: rewind; lag (1 MB)")
     }
 }

@@ -1,0 +1,39 @@
+// Causes of a leaderless cluster that the members' election reports do not show: a synchronous standby that is down,
+// and a full volume.
+
+import PatroniClusterModel
+import PatroniSupport
+
+extension Assessment {
+    static let noPromotableMemberAdvice = "No member can be promoted. Fix one of these problems:"
+
+    /// The standbys in `/sync` that have no member key or whose agent is not responding.
+    var unavailableSynchronousStandbys: [MemberName] {
+        guard settings.isSynchronous else { return [] }
+        return facts.cluster.sync.standbys.filter { standby in
+            guard let member = members.first(where: { $0.name.matches(standby) }) else { return standby.text != "*" }
+            return member.isUnreachable
+        }
+    }
+
+    /// One line with advice for each unavailable synchronous standby.
+    var unavailableSynchronousStandbyDetails: [String] {
+        unavailableSynchronousStandbys.map { name -> String in
+            let hasKey = facts.cluster.members.contains { $0.name.matches(name) }
+            let state = hasKey ? "is not responding" : "is missing from the DCS"
+            // With a quorum above zero, no single standby is guaranteed to have every commit.
+            let advice =
+                facts.cluster.sync.quorum > 0
+                ? "Start patroni on \(name), because it might have commits that the other members lack."
+                : "Start patroni on \(name) to restore the cluster without data loss."
+            return "The synchronous standby \(name) \(state). \(advice)"
+        }
+    }
+
+    /// Returns `details`, preceded by one line with advice for each full volume.
+    func addingFullVolumes(to details: [String]) -> [String] {
+        let problems = members.compactMap { fullVolumeProblem(of: $0.name) }
+        let messages = problems.map(\.message)
+        return problems.map { "\($0.message) \($0.advice)" } + details.filter { !messages.contains($0) }
+    }
+}
