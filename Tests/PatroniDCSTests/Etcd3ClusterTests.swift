@@ -43,6 +43,21 @@ import Testing
         await b.close()
     }
 
+    @Test func aClusterThatStartedWithoutOneOfItsServersIsUsable() async throws {
+        let bench = try await StoreBench(.etcd3, ownServers: 3)
+        let servers = try #require(bench.etcd)
+        for number in servers.servers.indices { try await servers.killAndWait(number) }
+        for number in 0..<2 {
+            let data = servers.servers[number].directory + "/data"
+            try #require(rename(data, data + ".old") == 0)
+            try servers.start(number)
+        }
+        for number in 0..<2 { try await servers.waitUntilHealthy(number) }
+        let a = try await bench.store("a")
+        #expect(await a.acquireLeader(by: bench.soon()).outcome == .held)
+        await a.close()
+    }
+
     @Test func withoutAMajorityNothingIsHeldAndNothingIsLost() async throws {
         let bench = try await StoreBench(.etcd3, ownServers: 3)
         let servers = try #require(bench.etcd)

@@ -76,6 +76,13 @@ final class EtcdServers: @unchecked Sendable {
         StoreProcess(root: root, directory: servers[number].directory).end(signal)
     }
 
+    /// Kills a server, and returns when its ports are free. A request to it fails only after its sockets are closed.
+    func killAndWait(_ number: Int) async throws {
+        end(number, SIGKILL)
+        let (http, request) = (try HTTPTransport(), HTTPRequest(.get, servers[number].url + "/version"))
+        while (try? await http.send(request, by: SystemClock().now + .seconds(30))) != nil {}
+    }
+
     func waitUntilHealthy(_ number: Int) async throws {
         let http = try HTTPTransport(tls: settings.tls)
         let end = SystemClock().now + .seconds(100)

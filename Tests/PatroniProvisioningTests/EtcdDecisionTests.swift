@@ -76,6 +76,9 @@ import Testing
             condition("wwd").summary == "etcd 3.4.23: 2 of 3 voting members responding, leader pg1, 0 B of 2.0 GB used."
         )
         #expect(condition("wwd").problems.first?.hasPrefix("etcd on pg3 is not responding") == true)
+        #expect(condition("cdd").problems.first?.hasPrefix("etcd on pg1 has lost quorum") == true)
+        #expect(!condition("cdd").problems.contains { $0.contains("patroni remove") })
+        #expect(condition("cww").problems.first?.contains("Check its network connection") == true)
         #expect(condition("wl").problems.first?.hasPrefix("pg2 has not finished joining") == true)
         #expect(condition("ww").problems.first?.contains("--witness") == true)
     }

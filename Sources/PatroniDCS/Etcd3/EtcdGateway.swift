@@ -249,9 +249,10 @@ actor EtcdGateway: EtcdClient {
         }
         let json = response.json
         // Use the cluster version, which is that of the oldest server. It is "not_decided" shortly after startup.
-        if let text = json?["etcdcluster"]?.string ?? json?["etcdserver"]?.string,
-            let prefix = Self.prefix(forVersion: text)
-        {
+        // A new or restored cluster reports 3.0.0 until all of its servers have been reachable, although they serve
+        // only the prefixes of their own version.
+        let clusterVersion = json?["etcdcluster"]?.string.flatMap { $0 == "3.0.0" ? nil : $0 }
+        if let text = clusterVersion ?? json?["etcdserver"]?.string, let prefix = Self.prefix(forVersion: text) {
             return prefix
         }
         throw .notApplied(

@@ -95,8 +95,12 @@ struct EtcdHealth: Sendable {
     /// Messages that each describe a problem and how to fix it.
     var problems: [String] {
         var messages: [String] = []
+        let hasLostQuorum = clusterStatus.voters.count { $0.status != nil } <= clusterStatus.voters.count / 2
         for member in clusterStatus.members {
-            let remove = "If the node is permanently lost, run \"patroni remove \(member.displayName)\"."
+            let remove =
+                hasLostQuorum
+                ? "If the node is permanently lost, see runbooks/etcd-quorum.md in the manual."
+                : "If the node is permanently lost, run \"patroni remove \(member.displayName)\"."
             if member.isLearner {
                 messages.append(
                     "\(member.displayName) has not finished joining etcd. Run \"patroni join\" on it again. \(remove)")
@@ -105,6 +109,8 @@ struct EtcdHealth: Sendable {
                     """
                     etcd on \(member.displayName) is not responding. Check patroni-etcd.service on that node. \(remove)
                     """)
+            } else if !member.isHealthy, hasLostQuorum {
+                messages.append("etcd on \(member.displayName) has lost quorum: too few etcd members are responding.")
             } else if !member.isHealthy {
                 messages.append(
                     "etcd on \(member.displayName) has no leader. Check its network connection to the other nodes.")
