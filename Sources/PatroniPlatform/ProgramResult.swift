@@ -8,6 +8,14 @@ package struct ProgramResult: Sendable, Hashable {
         case exited(Int32)
         case signalled(Int32)
 
+        /// The exit code, or the negated number of the signal.
+        package var status: Int32 {
+            switch self {
+            case .exited(let code): code
+            case .signalled(let signal): -signal
+            }
+        }
+
         package var description: String {
             switch self {
             case .exited(let code): "exit code \(code)"
