@@ -85,7 +85,7 @@ extension FlightEntry {
         object["format"] = .int(Self.formatVersion)
         if isLastCurrent { object["last_is_current"] = true }
         let text = object.text().dropLast()
-        return text + Self.checksumPrefix + Self.checksum(text) + "\"}"
+        return "\(text)\(Self.checksumPrefix)\(Self.checksum(text))\"}"
     }
 
     /// Parses a line. The checksum detects any single changed byte.
