@@ -343,7 +343,8 @@ package struct Rewind: Sendable {
             let result = try await binaries.run(
                 .rewind, arguments, environment: environment, english: true, by: deadline)
             logger.info(
-                "pg_rewind exit code=\(result.termination.status)\n stdout=\(result.output)\n stderr=\(result.errorOutput)")
+                "pg_rewind exit code=\(result.termination.status)\n stdout=\(result.output)\n stderr=\(result.errorOutput)"
+            )
             guard !result.isSuccess, !restore.isEmpty, !arguments.contains("--restore-target-wal"),
                 let segment = MissingWAL.segment(inOutput: result.errorOutput + result.output),
                 fetched.insert(segment).inserted, try await fetchSegment(segment, restoreCommand: restore, by: deadline)
