@@ -12,6 +12,9 @@ import Testing
         ("batman alpha dies", "batman", .event(.hostFailure("alpha"))),
         ("alpha is cut off", nil, .event(.networkPartition("alpha"))), ("store is gone", nil, .event(.dcsOutage)),
         ("batman store is gone", "batman", .event(.dcsOutage)),
+        ("DCS is unreachable", nil, .event(.dcsOutage)), ("batman DCS is unreachable", "batman", .event(.dcsOutage)),
+        ("alpha is isolated", nil, .event(.networkPartition("alpha"))),
+        ("batman alpha is isolated", "batman", .event(.networkPartition("alpha"))),
         ("switchover to beta", nil, .event(.switchover(to: "beta"))), ("switchover", nil, .event(.switchover(to: nil))),
         ("batman apply new.yml", "batman", .applyConfigurationFile("new.yml")),
     ]
@@ -24,7 +27,7 @@ import Testing
         #expect(WhatIfArguments([text]) == words, "in quotes")
     }
 
-    @Test(arguments: ["", "alpha", "dies", "a b c dies", "alpha is gone", "switchover to"])
+    @Test(arguments: ["", "alpha", "dies", "a b c dies", "alpha is gone", "is isolated", "switchover to"])
     func `anything else is refused`(_ text: String) {
         #expect(WhatIfArguments(text.split(separator: " ").map(String.init)) == nil)
     }

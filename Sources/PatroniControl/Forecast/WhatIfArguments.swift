@@ -15,8 +15,8 @@ struct WhatIfArguments: Equatable {
 
     static let usage = """
         NODE dies             the member's node fails
-        NODE is cut off       a network partition isolates the member
-        store is gone         the DCS is unreachable for all members
+        NODE is isolated      a network partition isolates the member
+        DCS is unreachable    no member can reach the DCS
         switchover to NODE    a planned switchover to the member
         apply FILE            a configuration change, as with edit-config --apply
         """
@@ -34,6 +34,10 @@ struct WhatIfArguments: Equatable {
         guard let last = words.last else { return nil }
         func before(_ count: Int) -> [String] { Array(words.dropLast(count)) }
         if words.suffix(3) == ["store", "is", "gone"] { return (3, .event(.dcsOutage)) }
+        if words.suffix(3) == ["DCS", "is", "unreachable"] { return (3, .event(.dcsOutage)) }
+        if words.suffix(2) == ["is", "isolated"], let name = before(2).last {
+            return (3, .event(.networkPartition(MemberName(name))))
+        }
         if last == "dies", let name = before(1).last { return (2, .event(.hostFailure(MemberName(name)))) }
         if words.suffix(3) == ["is", "cut", "off"], let name = before(3).last {
             return (4, .event(.networkPartition(MemberName(name))))
