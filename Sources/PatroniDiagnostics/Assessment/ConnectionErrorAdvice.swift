@@ -50,6 +50,9 @@ enum ConnectionErrorAdvice {
             return "Correct the superuser password in the member's patroni.yml, and reload patroni."
         }
         return
-            "Check that the agent's superuser role and database exist and allow connections, and check their settings."
+            """
+            Check that the agent's superuser role and database exist and allow connections. Also check the settings of \
+            that role and database.
+            """
     }
 }

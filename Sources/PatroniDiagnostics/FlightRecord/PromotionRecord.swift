@@ -71,8 +71,13 @@ package struct PromotionRecord: Sendable, Hashable, Codable {
         case .standbyNamesNotSet(let why): "could not set synchronous_standby_names: \(why)"
         case .timelineIDReserved(let claim):
             claim.skippedTimelines.isEmpty
-                ? nil : "reserved timeline \(claim.newTimeline), skipping IDs that earlier attempts might have used"
-        case .timelineIDNotReserved(let why): "promotion postponed because no timeline ID could be reserved: \(why)"
+                ? nil
+                : """
+                reserved timeline \(claim.newTimeline), skipping IDs that earlier promotion attempts might have \
+                used
+                """
+        case .timelineIDNotReserved(let why):
+            "promotion postponed because the next timeline ID could not be reserved in the DCS: \(why)"
         case .promoted: "PostgreSQL is accepting writes"
         case .promotionFailed(let why, _): "could not promote PostgreSQL: \(why)"
         case .serverNotStopped(let why): "could not stop PostgreSQL after the failed promotion: \(why)"

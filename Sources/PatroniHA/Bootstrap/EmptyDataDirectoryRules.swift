@@ -86,8 +86,8 @@ enum EmptyDataDirectoryRules {
             Rule(
                 "claim-answered",
                 """
-                If this member has created the initialize key, the agent bootstraps the cluster. If another member \
-                created the key first or the DCS did not respond, the agent waits (HA-046).
+                If this member has created the initialize key, the agent bootstraps the cluster. The agent waits if \
+                another member created the key first, or if the DCS did not respond (HA-046).
                 """
             ) { situation in
                 switch situation.facts.initializeKeyCreation {
@@ -139,7 +139,7 @@ enum EmptyDataDirectoryRules {
                 "clone",
                 """
                 If the data directory is empty and the cluster has a leader, the agent takes a base backup from a \
-                replica tagged clonefrom, or otherwise from the leader (HA-064).
+                replica tagged clonefrom. If no such replica is available, the source is the leader (HA-064).
                 """
             ) { situation in
                 guard let leader = situation.cluster?.leaderMember, leader.name != situation.me,

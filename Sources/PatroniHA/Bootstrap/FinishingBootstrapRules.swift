@@ -11,8 +11,8 @@ enum FinishingBootstrapRules {
             Rule(
                 "failed",
                 """
-                If the bootstrap failed, the agent removes the initialize key so that another member can try, and \
-                exits so that an operator can investigate (HA-055).
+                If the bootstrap failed, the agent removes the initialize key and exits. Another member can then try, \
+                and an operator can investigate the failure (HA-055).
                 """
             ) { situation in
                 guard case .failed(let why) = situation.ruleState.bootstrap else { return nil }
@@ -108,8 +108,8 @@ enum FinishingBootstrapRules {
             Rule(
                 "announce",
                 """
-                After bootstrapping the cluster and acquiring the leader lock, the agent sets this member's role to \
-                primary, or to standby leader in a standby cluster.
+                After the bootstrap, the agent sets the role of the new leader to primary. In a standby cluster, it \
+                sets the role to standby leader.
                 """
             ) { situation in
                 let role: MemberRole = situation.isStandbyCluster ? .standbyLeader : .primary

@@ -66,8 +66,8 @@ enum LeaderRace {
         Rule(
             "undecided-primary",
             """
-            If a primary's leader lock has expired and the DCS does not respond to the request for a new lock, the \
-            agent demotes the primary. Another member might have won the election (HA-041).
+            The agent demotes a primary whose leader lock has expired if the DCS does not respond to the request for a \
+            new lock. Another member might have won the election (HA-041).
             """
         ) { situation in
             guard case .unknown? = situation.facts.lockAcquisition, situation.isPrimary, !situation.isPaused,
@@ -90,8 +90,8 @@ enum LeaderRace {
         Rule(
             "lost-as-primary",
             """
-            If another member acquired the leader lock first and this member is a primary, the agent demotes it to \
-            prevent split-brain (HA-104).
+            If another member acquired the leader lock first and this member is a primary, the agent demotes this \
+            member to prevent split-brain (HA-104).
             """
         ) { situation in
             guard case .lostTo? = situation.facts.lockAcquisition, situation.isPrimary, !situation.isPaused else {
@@ -121,9 +121,9 @@ enum LeaderRace {
         Rule(
             "leave-the-former-leader",
             """
-            With quorum commit, the agent stops replication from the former leader before the election. Otherwise a \
-            former leader that was only frozen could resume and commit transactions that the new leader would not have \
-            (HA-102).
+            With quorum commit, the agent stops replication from the former leader before the election. The former \
+            leader might only be frozen. If it resumed with its replicas still connected, it could commit transactions \
+            that the new leader lacks (HA-102).
             """
         ) { situation in
             guard QuorumVoterDisconnection.mustDisconnectFromFormerLeader(situation) else { return nil }
@@ -183,7 +183,7 @@ enum LeaderRace {
         Rule(
             "paused-replaced-primary",
             """
-            If a primary was replaced in a sealed failover and the cluster is in maintenance mode, the primary stays \
+            In maintenance mode, a suspended primary that was replaced in a sealed failover (fast failover) stays \
             suspended and does not acquire the leader lock.
             """
         ) { situation in
@@ -206,8 +206,8 @@ enum LeaderRace {
         Rule(
             "not-synchronous-primary",
             """
-            If synchronous replication is enabled and /sync does not list this primary, the agent demotes it, \
-            because another member has been the primary since (HA-093).
+            If synchronous replication is enabled and /sync does not list this primary, the agent demotes the primary, \
+            because another member has been promoted in the meantime (HA-093).
             """
         ) { situation in
             guard situation.isPrimary, !situation.isPaused, situation.isMissingFromSyncKey else { return nil }
@@ -216,8 +216,8 @@ enum LeaderRace {
         Rule(
             "primary-without-watchdog",
             """
-            If a watchdog is required but unusable on a primary without the leader lock, the agent demotes the \
-            primary (HA-091).
+            The agent demotes a primary that does not hold the leader lock if a watchdog is required but unusable \
+            (HA-091).
             """
         ) {
             situation in
@@ -228,7 +228,7 @@ enum LeaderRace {
             "running-primary",
             """
             If the cluster has no leader and this member is already a primary, it tries to acquire the leader lock. \
-            Promoting another member could lose its latest writes (HA-087).
+            Promoting another member could lose this primary's latest writes (HA-087).
             """
         ) { situation in
             situation.isPrimary ? .act(.acquireLeaderLock, because: .healthiestInLeaderRace) : nil
@@ -250,7 +250,8 @@ enum LeaderRace {
             "log-still-grows",
             """
             If primary_race_backoff is set and this replica might still be receiving WAL, the agent delays the \
-            election by up to that time, because the primary might reacquire the leader lock (HA-084).
+            election for up to primary_race_backoff seconds. The primary might still be running and reacquire the \
+            leader lock (HA-084).
             """
         ) { situation in
             let window = situation.settings.primaryRaceBackoff

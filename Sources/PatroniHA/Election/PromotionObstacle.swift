@@ -79,11 +79,11 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
         case .olderTimeline(let timeline): "is on outdated timeline \(timeline)"
         case .unknownTimeline: "is on an unknown timeline"
         case .conflictingTimeline(let timeline):
-            "has diverged from the cluster's timeline, although both timelines have ID \(timeline)"
+            "is on a different timeline than the cluster, although both timelines have ID \(timeline)"
         case .notSynchronous: "is not a synchronous standby"
         case .tooFewVotes(let votes, let needed):
             """
-            might lack acknowledged commits (quorum standbys known not to be ahead of it: \(votes), required: \
+            might lack acknowledged commits (quorum standbys confirmed to be at or behind its LSN: \(votes), required: \
             \(needed))
             """
         case .lowerPriority(let other, let theirs, let ours):
@@ -108,7 +108,7 @@ package enum PromotionObstacle: Sendable, Hashable, Codable, CustomStringConvert
         case .lockOutcomeUnknown: "requested the leader lock, but the DCS has not confirmed the result"
         case .lostRace: "lost the race for the leader lock to another member"
         case .busyWithJob(let task): "is busy: \(task)"
-        case .notQueried: "has not been queried"
+        case .notQueried: "has an unknown status (this agent has not queried it)"
         case .other(let text): text
         }
     }

@@ -9,8 +9,8 @@ enum RaceComparison {
         Rule(
             "older-timeline",
             """
-            If this member's timeline is older than or different from the cluster's, the member is not promoted. Its \
-            promotion could create a second timeline with an ID that is already in use (HA-097).
+            This member is not promoted if its timeline is older than the cluster's timeline or has diverged from it. \
+            Its promotion could create a second timeline with an ID that is already in use (HA-097).
             """
         ) { situation in
             guard let (own, recorded) = LeaderRace.timelineMismatch(situation),
@@ -50,8 +50,8 @@ enum RaceComparison {
         Rule(
             "primary-alive",
             """
-            If another member is still running as a primary without the leader lock, this member is not promoted, to \
-            prevent split-brain (HA-098).
+            This member is not promoted while another member is running as a primary, even one without the leader \
+            lock. This prevents split-brain (HA-098).
             """
         ) {
             situation in
@@ -61,9 +61,9 @@ enum RaceComparison {
         Rule(
             "peer-is-ahead",
             """
-            If a reachable, eligible member has more WAL, this member lets it win the election. If both members are \
-            still receiving WAL after loop_wait seconds, an LSN difference of up to maximum_lag_on_failover is ignored \
-            (HA-099).
+            This member leaves the election to any reachable member that has more WAL and is eligible for promotion. \
+            If both members are still receiving WAL after loop_wait seconds, an LSN difference of up to \
+            maximum_lag_on_failover is ignored (HA-099).
             """
         ) { situation in
             competingPeers(situation).first {
@@ -74,8 +74,8 @@ enum RaceComparison {
         Rule(
             "peer-has-priority",
             """
-            If another member has the same LSN and a higher failover_priority, this member lets it win the election. \
-            The priority of the former leader is ignored (HA-100, HA-405).
+            If another member has the same LSN and a higher failover_priority, this member lets that member win the \
+            election. The priority of the former leader is ignored (HA-100, HA-405).
             """
         ) { situation in
             let ours = situation.observation.tags.failoverPriority
@@ -97,8 +97,8 @@ enum RaceComparison {
         Rule(
             "too-few-votes",
             """
-            With quorum commit, this member is not promoted until enough quorum standbys report an LSN that is not \
-            ahead of its own. Otherwise this member might lack acknowledged commits (HA-102).
+            With quorum commit, this member is not promoted until enough quorum standbys are confirmed to be at or \
+            behind its LSN. This check ensures that the member has every acknowledged commit (HA-102).
             """
         ) { situation in
             waitDecisionIfTooFewVotes(situation)

@@ -8,9 +8,9 @@ enum RaceUnderFailsafe {
         Rule(
             "not-in-failsafe-map",
             """
-            If failsafe mode is enabled and /failsafe does not list this member, it is not promoted, even by a manual \
-            failover. A primary in failsafe mode contacts only the listed members, so it might still be running \
-            (HA-092).
+            If failsafe mode is enabled and /failsafe does not list this member, the member is not promoted, even by a \
+            manual failover. A primary in failsafe mode contacts only the listed members, so it could be running \
+            without this member having heard from it (HA-092).
             """
         ) { situation in
             situation.promotionEligibility.isMissingFromFailsafeKey(situation.me)
@@ -19,8 +19,9 @@ enum RaceUnderFailsafe {
         Rule(
             "promised-to-this-name",
             """
-            If another member reports that a primary with this member's name is running in failsafe mode, this node \
-            might be a clone of that primary's node. The agent waits, unless it has held the leader lock itself.
+            This member does not take over if another member reports a failsafe-mode primary with the same name as \
+            this member. This node might be a clone of that primary. The rule does not apply if this agent has held \
+            the leader lock.
             """
         ) { situation in
             guard situation.ruleState.hasHeldLease != true,
@@ -32,9 +33,9 @@ enum RaceUnderFailsafe {
         Rule(
             "may-have-promised",
             """
-            If failsafe_mode is on and another member might be a primary, an agent that has just started waits up to \
-            ttl before it takes over. Before the restart, the agent might have allowed that primary to keep running in \
-            failsafe mode.
+            With failsafe_mode on, a newly started agent waits up to ttl before it takes over if another member might \
+            be a primary. Before its restart, the agent might have accepted a failsafe request, which allows that \
+            primary to keep running.
             """
         ) { situation in
             guard situation.settings.isFailsafeModeEnabled, let started = situation.observation.failsafe.startedAt,

@@ -9,8 +9,8 @@ enum RequestedFailoverRace {
         Rule(
             "candidate-needs-votes",
             """
-            With quorum commit, the candidate of a switchover waits until enough quorum standbys report an LSN that is \
-            not ahead of its own. This ensures that the candidate has every acknowledged commit. A manual failover \
+            With quorum commit, the candidate of a switchover waits until enough quorum standbys are confirmed to be \
+            at or behind its LSN. This ensures that the candidate has every acknowledged commit. A manual failover \
             skips this check (HA-102, HA-196).
             """
         ) { situation in
@@ -47,8 +47,9 @@ enum RequestedFailoverRace {
         Rule(
             "yield-to-the-candidate",
             """
-            If another member is the requested candidate and can be promoted, this member waits up to ttl for it to \
-            acquire the leader lock. Otherwise a normal election takes place (HA-116, HA-117).
+            If another member is the requested candidate, this member waits up to ttl for the candidate to acquire the \
+            leader lock. If the candidate cannot be promoted or the wait times out, a normal election takes place \
+            (HA-116, HA-117).
             """
         ) { situation in
             guard isRequestDue(situation), let candidate = situation.failoverRequest?.candidate,

@@ -16,8 +16,8 @@ enum UnsupervisedPromotionRules {
     static let table = RuleTable(
         "inherited-promotion",
         """
-        PostgreSQL has a pending promotion request, or the agent has just started and the previous agent process \
-        held the leader lock.
+        PostgreSQL might have a pending promotion request. A newly started agent assumes this if the previous agent \
+        process held the leader lock.
         """,
         when: { $0.ruleState.mayHavePromotionRequestFromPreviousAgent == true || hasUnsupervisedPromotionRequest($0) },
         [
@@ -25,8 +25,8 @@ enum UnsupervisedPromotionRules {
                 "stop",
                 """
                 If a replica might have a pending promotion request, for example from a previous agent process, the \
-                agent restarts PostgreSQL to discard the request. Otherwise the replica could become a primary without \
-                the leader lock.
+                agent restarts PostgreSQL to discard the request. A leftover request could make the replica a primary \
+                without the leader lock.
                 """
             ) {
                 situation in

@@ -120,8 +120,8 @@ extension Reason {
             "\(notHealthiest): this member is not a synchronous standby"
         case .tooFewVotes(let votes, let quorum):
             """
-            \(notHealthiest): this member might lack acknowledged commits (quorum standbys known not to be ahead of \
-            it: \(votes), required: \(quorum))
+            \(notHealthiest): this member might lack acknowledged commits (quorum standbys confirmed to be at or \
+            behind its LSN: \(votes), required: \(quorum))
             """
         case .yieldingToCandidate(let peer):
             "\(notHealthiest): \"\(peer)\" is the switchover or failover candidate"
@@ -230,13 +230,13 @@ extension Reason {
             """
         case .restartingToDiscardPromotionRequest:
             """
-            restarting PostgreSQL to discard a promotion request that might still be pending, so that it cannot \
+            restarting PostgreSQL to discard a promotion request that might still be pending: this server must not \
             become a primary without the leader lock
             """
         case .primarySuspendedTooLong:
             """
-            restarting PostgreSQL as a replica: it has been suspended for longer than ttl, and a takeover by another \
-            member cannot be ruled out
+            restarting PostgreSQL as a replica: it has been suspended for longer than ttl, and another member might \
+            have taken over
             """
         case .stoppedAfterLockLostDuringStart: "stopped PostgreSQL while starting up because leader key was lost"
         case .stillStarting(let left): "PostgreSQL is still starting up, \(left.wholeSeconds) seconds until timeout"

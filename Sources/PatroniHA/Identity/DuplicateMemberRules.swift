@@ -12,8 +12,8 @@ enum DuplicateMemberRules {
             Rule(
                 "exit",
                 """
-                If the original agent with this member name is still running, the duplicate agent stops PostgreSQL \
-                and exits.
+                If two running agents use the same member name, the duplicate agent stops its PostgreSQL server and \
+                exits. The original agent keeps running.
                 """
             ) {
                 situation in
@@ -41,8 +41,8 @@ enum DuplicateMemberRules {
             Rule(
                 "start-read-only",
                 """
-                If PostgreSQL is stopped and another agent acquired the leader lock under this member's name, for \
-                example before a reboot, the agent starts PostgreSQL read-only. The member can then take part in the \
+                The agent starts a stopped PostgreSQL server read-only if the leader lock has this member's name but \
+                was acquired by another agent process, for example before a reboot. The member can take part in the \
                 election when the lock expires.
                 """
             ) {

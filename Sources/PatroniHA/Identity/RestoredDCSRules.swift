@@ -16,8 +16,8 @@ enum RestoredDCSRules {
             Rule(
                 "reclaim",
                 """
-                If the DCS has lost the leader lock that this member held, the agent reclaims the lock. No other \
-                member can have been promoted while the lock was valid.
+                If this member held the leader lock and the lock was lost with the recent DCS changes, the agent \
+                reclaims the lock. No other member can have been promoted while the lock was valid.
                 """
             ) { situation in
                 guard !situation.holdsLeaderLock, situation.facts.lockAcquisition == nil,
@@ -46,7 +46,7 @@ enum RestoredDCSRules {
                 "read-again",
                 """
                 After reclaiming the leader lock or rewriting the keys of a restored DCS, the agent reads the DCS \
-                again so that it does not promote on outdated information.
+                again. A promotion must not be based on outdated information.
                 """
             ) {
                 situation in
@@ -106,8 +106,8 @@ enum RestoredDCSRules {
         ruleAfterRollback(
             "former-timeline",
             """
-            If the DCS was restored and this member is on an older timeline than the one recorded before the \
-            restore, the member is not promoted.
+            After a DCS restore, this member is not promoted if its timeline is older than the cluster's timeline was \
+            before the restore.
             """
         ) {
             now, rollback in
@@ -119,8 +119,9 @@ enum RestoredDCSRules {
         ruleAfterRollback(
             "ahead-after-restore",
             """
-            If the DCS was restored and another member is a primary, or is eligible and has more WAL, this member is \
-            not promoted. This applies even if /sync does not list the other member.
+            After a DCS restore, this member is not promoted if another member is a primary. It is also not promoted \
+            if a member that is eligible for promotion has more WAL. Both checks include members that /sync does not \
+            list.
             """
         ) {
             now, _ in
@@ -134,9 +135,8 @@ enum RestoredDCSRules {
         ruleAfterRollback(
             "unconfirmed-after-restore",
             """
-            If the DCS was restored and synchronous replication is enabled, this member is not promoted until enough \
-            members from the last known /sync key report an LSN that is not ahead of its own. Otherwise this member \
-            might lack acknowledged commits.
+            After a DCS restore with synchronous replication, this member might lack acknowledged commits. It is not \
+            promoted until enough members from the last known /sync key are confirmed to be at or behind its LSN.
             """
         ) { now, rollback in
             guard now.settings.isSynchronous, let cluster = now.cluster else { return nil }

@@ -23,8 +23,8 @@ enum SystemIdentifierCheck {
             Rule(
                 "foreign-paused",
                 """
-                In maintenance mode, if PostgreSQL is stopped and its system identifier does not match the cluster's, \
-                the agent only logs the mismatch.
+                In maintenance mode, if PostgreSQL is stopped and the local system identifier does not match the \
+                cluster's, the agent only logs the mismatch.
                 """
             ) { situation in
                 guard let (own, cluster) = mismatch(situation), situation.isPaused, situation.server == .stopped else {

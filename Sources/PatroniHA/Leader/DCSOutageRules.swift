@@ -48,8 +48,8 @@ enum DCSOutageRules {
             Rule(
                 "free-the-hands",
                 """
-                If the DCS is unreachable and the leader lock is about to expire, the agent cancels the running job \
-                so that the job cannot delay the demotion.
+                If the DCS is unreachable and the leader lock is about to expire, the agent cancels the running \
+                background job, which could delay the demotion.
                 """
             ) { situation in
                 guard risksSplitBrain(situation), situation.job != nil else { return nil }
@@ -69,8 +69,9 @@ enum DCSOutageRules {
             Rule(
                 "demoted",
                 """
-                If the DCS is unreachable and PostgreSQL is stopped, the agent starts it read-only. This applies only \
-                if PostgreSQL was stopped by a demotion or was already down when the agent started (HA-140).
+                If the DCS is unreachable and PostgreSQL is stopped, the agent starts PostgreSQL read-only. This \
+                applies only if PostgreSQL was stopped by a demotion or was already down when the agent started \
+                (HA-140).
                 """
             ) { situation in
                 guard situation.server == .stopped,

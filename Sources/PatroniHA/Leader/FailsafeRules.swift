@@ -28,8 +28,8 @@ enum FailsafeRules {
     static let table = RuleTable(
         "failsafe",
         """
-        Failsafe mode is enabled, this member is or is about to become the primary, and the DCS has not confirmed \
-        its leader lock.
+        Failsafe mode is enabled, and the DCS has not confirmed this member's leader lock. The member is the primary \
+        or is about to become the primary.
         """,
         when: applies,
         [

@@ -6,16 +6,16 @@ enum IsolatedLeaderRules {
     static let table = RuleTable(
         "unheard-leader",
         """
-        This member has renewed the leader lock, but a replica can take over in a sealed failover before the lock \
-        expires.
+        This member has renewed the leader lock, but a replica is allowed to take over before the lock expires (sealed \
+        failover).
         """,
         when: { $0.holdsLeaderLock && $0.facts.lockRenewal == .held && $0.job == nil && !$0.isPaused },
         [
             Rule(
                 "replaced",
                 """
-                If the /sync or /successors key shows that another member has taken over in a sealed failover, the \
-                agent demotes the primary and releases the leader lock.
+                If the /sync or /successors key shows that another member has taken over in a sealed failover (fast \
+                failover), the agent demotes the primary and releases the leader lock.
                 """
             ) { situation in
                 memberThatReplacedThisLeader(situation).map {
@@ -25,9 +25,9 @@ enum IsolatedLeaderRules {
             Rule(
                 "give-way",
                 """
-                If no member can reach the primary, the agent demotes it and releases the leader lock as soon as \
-                enough synchronous standbys for a sealed failover have reported it as unreachable. The isolated \
-                primary cannot complete any commits.
+                The agent demotes a primary that no member can reach, and releases the leader lock. It first waits \
+                until the synchronous standbys needed for a takeover have reported the primary as unreachable. The \
+                isolated primary cannot complete any commits.
                 """
             ) { situation in
                 guard situation.settings.isSynchronous, isIsolated(situation), let cluster = situation.cluster,
@@ -44,9 +44,9 @@ enum IsolatedLeaderRules {
             Rule(
                 "give-way-without-sync",
                 """
-                With asynchronous replication, if all other members report the primary as unreachable and an \
-                eligible replica is within maximum_lag_on_failover, the agent demotes the primary and releases the \
-                leader lock.
+                With asynchronous replication, the agent demotes the primary and releases the leader lock if all other \
+                members report the primary as unreachable. This requires a replica that is eligible for promotion and \
+                within maximum_lag_on_failover.
                 """
             ) { situation in
                 guard situation.settings.takeoverListKey == .successors, situation.isPrimary, isIsolated(situation),

@@ -73,7 +73,7 @@ enum LeaderLockRenewal {
             Rule(
                 "cancel-job",
                 """
-                If the leader lock could not be renewed, the agent cancels the running job so that the job cannot \
+                If the leader lock could not be renewed, the agent cancels the running background job, which could \
                 delay the demotion.
                 """
             ) { situation in
@@ -139,7 +139,7 @@ enum LeaderLockRenewal {
                 "do-not-promote",
                 """
                 If the leader lock could not be renewed and PostgreSQL is not a primary, the agent does not promote \
-                it (HA-044).
+                PostgreSQL (HA-044).
                 """
             ) { situation in
                 guard hasRenewalFailed(situation), situation.job?.isDemotion != true else { return nil }

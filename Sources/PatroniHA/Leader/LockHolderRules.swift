@@ -40,8 +40,8 @@ enum LockHolderRules {
             Rule(
                 "paused-standby",
                 """
-                If a replica holds the leader lock in maintenance mode and is not the requested candidate, the agent \
-                releases the lock instead of promoting the replica (HA-124).
+                If a replica holds the leader lock in maintenance mode and is not the candidate of a switchover or \
+                manual failover, the agent releases the lock instead of promoting the replica (HA-124).
                 """
             ) { situation in
                 guard situation.isPaused, situation.failoverRequest?.candidate != situation.me else { return nil }
@@ -52,8 +52,8 @@ enum LockHolderRules {
             Rule(
                 "not-allowed",
                 """
-                If a replica holds the leader lock but has since been tagged nofailover, the agent releases the lock \
-                instead of promoting the replica.
+                If a replica holds the leader lock but was tagged nofailover after the election, the agent releases \
+                the lock instead of promoting the replica.
                 """
             ) {
                 situation in
@@ -106,8 +106,8 @@ enum LockHolderRules {
             Rule(
                 "older-timeline",
                 """
-                If a replica holds the leader lock but is on an outdated timeline, the agent releases the lock, \
-                unless the replica is the requested candidate (HA-097).
+                If a replica holds the leader lock but is on an outdated timeline, the agent releases the lock. This \
+                does not apply to the candidate of a switchover or manual failover (HA-097).
                 """
             ) {
                 situation in

@@ -11,8 +11,8 @@ enum MissingDCSKeyRules {
             Rule(
                 "initialize",
                 """
-                If the initialize key is missing or wrong, the leader writes its system identifier to the key, so \
-                that no member can bootstrap a second cluster with the same name (HA-023).
+                If the initialize key is missing or wrong, the leader writes its system identifier to the key. This \
+                prevents other members from bootstrapping a second cluster with the same name (HA-023).
                 """
             ) { situation in
                 guard let own = situation.systemIdentifier, situation.cluster?.initialize != .done(own),
@@ -24,7 +24,7 @@ enum MissingDCSKeyRules {
             Rule(
                 "configuration",
                 """
-                If the dynamic configuration is missing from the DCS, the leader writes it again. Otherwise each \
+                If the dynamic configuration is missing from the DCS, the leader writes it again. Without it, each \
                 member would fall back to its own defaults (HA-023, CFG-287).
                 """
             ) {

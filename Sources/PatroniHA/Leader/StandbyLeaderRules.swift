@@ -12,8 +12,8 @@ enum StandbyLeaderRules {
             Rule(
                 "paused-primary",
                 """
-                If the leader of a standby cluster is running as a primary in maintenance mode, the agent does not \
-                demote it (HA-171).
+                In maintenance mode, the agent does not demote the leader of a standby cluster, even if that leader is \
+                running as a primary (HA-171).
                 """
             ) {
                 situation in
@@ -22,8 +22,8 @@ enum StandbyLeaderRules {
             Rule(
                 "real-primary",
                 """
-                If the cluster has become a standby cluster and the leader is still a primary, the agent shuts down \
-                PostgreSQL cleanly, so that the other site receives all WAL, and restarts it as the standby leader \
+                If the cluster has become a standby cluster and the leader is still a primary, the agent restarts \
+                PostgreSQL as the standby leader. The shutdown is clean, so that the other site receives all WAL \
                 (HA-228, HA-350).
                 """
             ) { situation in
@@ -35,8 +35,8 @@ enum StandbyLeaderRules {
             Rule(
                 "become",
                 """
-                If this member holds the leader lock of a standby cluster, the agent sets its role to standby \
-                leader. The other members replicate from it (HA-231, HA-349, HA-372).
+                If this member holds the leader lock of a standby cluster, the agent sets the member's role to standby \
+                leader. The other members replicate from the standby leader (HA-231, HA-349, HA-372).
                 """
             ) {
                 situation in
@@ -97,8 +97,8 @@ enum StandbyLeaderRules {
                 Rule(
                     "no-action",
                     """
-                    If the standby leader is not streaming, for example because it is restoring WAL from the archive \
-                    or the remote primary is down, the agent waits (HA-131).
+                    If the standby leader is not streaming, the agent waits. For example, the standby leader might be \
+                    restoring WAL from the archive, or the remote primary might be down (HA-131).
                     """
                 ) {
                     situation in .endCycle(steadyStateReason(situation))

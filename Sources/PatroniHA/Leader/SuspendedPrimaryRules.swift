@@ -15,8 +15,8 @@ enum SuspendedPrimaryRules {
             Rule(
                 "too-long",
                 """
-                If a suspended primary cannot be resumed within ttl, the agent restarts it as a replica so that it \
-                can serve reads. This also applies in maintenance mode.
+                If a primary that was suspended to prevent split-brain cannot be resumed within ttl, the agent \
+                restarts PostgreSQL as a replica to serve reads. This also applies in maintenance mode.
                 """
             ) { situation in
                 guard

@@ -46,8 +46,8 @@ enum SwitchingOver {
             Rule(
                 "other-leader",
                 """
-                If a switchover or failover request specifies a different member as the current leader, the leader \
-                discards the request as out of date (HA-108).
+                If a switchover or failover request names a leader other than the current one, the agent discards the \
+                request as out of date (HA-108).
                 """
             ) { situation in
                 guard let request = dueRequest(situation), let leader = request.leader, leader != situation.me else {
@@ -92,7 +92,7 @@ enum SwitchingOver {
                 "hand-over",
                 """
                 If a switchover or manual failover is due and a candidate can be promoted, the agent shuts down \
-                PostgreSQL. It releases the leader lock once the candidate has received all WAL (HA-113).
+                PostgreSQL. The agent releases the leader lock once the candidate has received all WAL (HA-113).
                 """
             ) {
                 situation in

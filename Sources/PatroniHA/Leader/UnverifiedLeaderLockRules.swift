@@ -33,8 +33,8 @@ enum UnverifiedLeaderLockRules {
             Rule(
                 "ask",
                 """
-                If the leader lock has this member's name but this agent did not acquire it, the agent queries the \
-                other members to check whether one of them has been the leader since.
+                If the leader lock has this member's name but this agent did not acquire the lock, the agent queries \
+                the other members. Another member might have been the leader in the meantime.
                 """
             ) { situation in
                 situation.facts.peers == nil && !situation.otherMembers.isEmpty ? .fetch(.statusOfPeers) : nil
@@ -91,8 +91,8 @@ enum UnrecordedPeerTimelineCheck {
     static let rule = Rule(
         "unrecorded-timeline",
         """
-        If another member is on a newer timeline than the DCS has recorded, the /sync key is out of date. This member \
-        is then not promoted if the other member is a primary or has more WAL.
+        This member is not promoted if another member is on a newer timeline than the DCS has recorded, provided that \
+        the other member is a primary or has more WAL. The newer timeline shows that the /sync key is out of date.
         """
     ) { situation in
         guard situation.settings.isSynchronous, !situation.isStandbyCluster, let cluster = situation.cluster,

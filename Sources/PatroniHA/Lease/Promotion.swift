@@ -191,7 +191,7 @@ package struct Promotion: Sendable, Hashable {
         case (.setSynchronousStandbyNames, .standbyNamesNotSet): step = .reserveTimelineID
         case (.reserveTimelineID, .timelineIDReserved(let claim)): step = .promote(claim)
         case (.reserveTimelineID, .timelineIDNotReserved(let why)):
-            postponePromotion(because: "the agent could not reserve a new timeline ID: \(why)")
+            postponePromotion(because: "the agent could not reserve the next timeline ID in the DCS: \(why)")
         case (.promote, .promoted): step = .finished(.succeeded)
         case (.promote, .promotionFailed(let why, let wasTold)):
             finalOutcome = .failed(why)

@@ -16,8 +16,8 @@ enum RunningJobRules {
             Rule(
                 "start-called-off",
                 """
-                If the leader's start or promotion was cancelled because it timed out, the agent stops PostgreSQL \
-                and releases the leader lock so that another member can take over.
+                If starting or promoting PostgreSQL on the leader has timed out, the agent stops PostgreSQL and \
+                releases the leader lock so that another member can take over.
                 """
             ) {
                 situation in
@@ -35,8 +35,9 @@ enum RunningJobRules {
             Rule(
                 "primary-start-timeout",
                 """
-                If the primary has not started within primary_start_timeout (or the timeout of a restart request) \
-                and a replica can take over, the agent cancels the start to allow a failover (HA-150, HA-151).
+                If the primary has not started in time and a replica can take over, the agent cancels the start to \
+                allow a failover. The time limit is primary_start_timeout, or the timeout of the restart request \
+                (HA-150, HA-151).
                 """
             ) { situation in
                 guard situation.holdsLeaderLock, !situation.isPaused, let limit = startTimeout(situation),
@@ -63,8 +64,8 @@ enum RunningJobRules {
             Rule(
                 "lost-the-key",
                 """
-                If this member has lost the leader lock while it is a primary or is about to become one, the agent \
-                cancels the running job to prevent split-brain (HA-162).
+                If a primary has lost the leader lock, the agent cancels the running background job to prevent \
+                split-brain. The same applies to a member that is about to become the primary (HA-162).
                 """
             ) {
                 situation in
@@ -81,8 +82,8 @@ enum RunningJobRules {
             Rule(
                 "old-database",
                 """
-                If the cluster has been upgraded to a new major version, the agent cancels a job that is still \
-                working on the old data directory, which must be reinitialized.
+                If the cluster has been upgraded to a new major version, the agent cancels any background job that is \
+                still working on the old data directory. The member must be reinitialized.
                 """
             ) { situation in
                 switch situation.job {

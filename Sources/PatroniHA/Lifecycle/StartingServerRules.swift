@@ -43,7 +43,7 @@ enum StartingServerRules {
                 "primary-without-key",
                 """
                 If PostgreSQL is starting as a primary while another member holds the leader lock, the agent stops \
-                it to prevent split-brain (HA-149).
+                PostgreSQL to prevent split-brain (HA-149).
                 """
             ) {
                 situation in

@@ -11,8 +11,8 @@ enum StoppedServerRules {
             Rule(
                 "paused-leader",
                 """
-                In maintenance mode, if PostgreSQL is stopped on the leader, the agent releases the leader lock, \
-                unless the cluster is being converted to a standby cluster (HA-032, HA-174).
+                In maintenance mode, the agent releases the leader lock if PostgreSQL is stopped on the leader. The \
+                agent keeps the lock if the cluster is being converted to a standby cluster (HA-032, HA-174).
                 """
             ) { situation in
                 guard situation.isPaused, situation.holdsLeaderLock, !situation.hasPerformed(.releaseLeaderLock),
@@ -52,8 +52,8 @@ enum StoppedServerRules {
             Rule(
                 "fail-over-at-once",
                 """
-                If PostgreSQL has crashed on the leader, primary_start_timeout is 0 and a replica can take over, the \
-                agent releases the leader lock instead of restarting PostgreSQL (HA-075, HA-387).
+                If primary_start_timeout is 0 and PostgreSQL has crashed on the leader, the agent releases the leader \
+                lock instead of restarting PostgreSQL. This requires a replica that can take over (HA-075, HA-387).
                 """
             ) { situation in
                 guard wasLeadingPrimary(situation) || hasCrashedAsStandbyLeader(situation),
@@ -146,9 +146,8 @@ enum StoppedServerRules {
             Rule(
                 "start-as-secondary",
                 """
-                If PostgreSQL is stopped and the cluster has no leader, the agent starts PostgreSQL as a replica, \
-                which receives any remaining WAL from the last leader. The member then takes part in the election \
-                (HA-081).
+                If PostgreSQL is stopped and the cluster has no leader, the agent starts PostgreSQL as a replica. The \
+                replica receives any remaining WAL from the last leader and then takes part in the election (HA-081).
                 """
             ) { situation in
                 let target = UpstreamTimelineCheck.upstreamAtStartup(

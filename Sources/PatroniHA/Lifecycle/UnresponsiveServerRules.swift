@@ -12,9 +12,9 @@ enum UnresponsiveServerRules {
             Rule(
                 "give-way",
                 """
-                If the primary stays unresponsive and a replica can take over, the agent runs a final check and then \
-                kills PostgreSQL, so that it cannot resume after the failover. The timeout is half of ttl, or \
-                typically 5 s if sealed failover is available.
+                If the primary stays unresponsive and a replica can take over, the agent kills PostgreSQL after a \
+                final check. The old primary then cannot resume after the failover. The timeout is half of ttl, or \
+                typically 5 s if sealed failover (fast failover) is available.
                 """
             ) { situation in
                 guard situation.holdsLeaderLock, !situation.isPaused, situation.ruleState.role == .primary,
@@ -26,8 +26,8 @@ enum UnresponsiveServerRules {
             Rule(
                 "primary-without-key",
                 """
-                If an unresponsive primary does not hold the leader lock, the agent stops it to prevent split-brain, \
-                because it might still accept writes (HA-133).
+                If an unresponsive primary does not hold the leader lock, the agent stops PostgreSQL to prevent \
+                split-brain. An unresponsive primary might still accept writes (HA-133).
                 """
             ) {
                 situation in

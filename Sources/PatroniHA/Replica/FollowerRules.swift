@@ -22,7 +22,7 @@ enum FollowerRules {
             Rule(
                 "second-primary",
                 """
-                If this member is a primary while another member holds the leader lock, the agent demotes it \
+                If this member is a primary while another member holds the leader lock, the agent demotes this member \
                 immediately to prevent split-brain (HA-133).
                 """
             ) { situation in
@@ -36,8 +36,8 @@ enum FollowerRules {
             Rule(
                 "step-down",
                 """
-                If this member was the standby leader and another member holds the leader lock, the agent changes \
-                the role to replica, so that callbacks and health checks reflect the change.
+                If this member was the standby leader and another member holds the leader lock, the agent changes this \
+                member's role to replica, so that callbacks and health checks reflect the change.
                 """
             ) {
                 situation in
@@ -123,9 +123,9 @@ enum FollowerRules {
             Rule(
                 "clone-without-log",
                 """
-                If the leader has removed WAL that this replica needs, and the replica is not restoring that WAL from \
-                the archive, the agent reinitializes the replica. This requires \
-                remove_data_directory_on_rewind_failure or remove_data_directory_on_diverged_timelines.
+                The agent reinitializes a replica that needs WAL that the leader has removed, unless the replica is \
+                restoring that WAL from the archive. This requires remove_data_directory_on_rewind_failure or \
+                remove_data_directory_on_diverged_timelines.
                 """
             ) { situation in
                 guard case .walRemoved(let why) = situation.observation.streamingObstacle, !situation.isPaused,

@@ -112,8 +112,8 @@ enum RejoinLeaderRules {
     private static let cloneAfterFailedRewind = Rule(
         "clone-after-failed-rewind",
         """
-        If pg_rewind failed and remove_data_directory_on_rewind_failure or \
-        remove_data_directory_on_diverged_timelines is enabled, the agent reinitializes this member (HA-245).
+        If pg_rewind failed, the agent reinitializes this member. This requires \
+        remove_data_directory_on_rewind_failure or remove_data_directory_on_diverged_timelines (HA-245).
         """
     ) {
         situation in
@@ -127,8 +127,8 @@ enum RejoinLeaderRules {
     private static let cloneIfDiverged = Rule(
         "clone-diverged",
         """
-        If this member has diverged, pg_rewind cannot be used and remove_data_directory_on_diverged_timelines is \
-        enabled, the agent reinitializes the member (HA-247).
+        If this member has diverged and pg_rewind cannot be used, the agent reinitializes the member. This requires \
+        remove_data_directory_on_diverged_timelines (HA-247).
         """
     ) {
         situation in

@@ -29,7 +29,8 @@ enum UpstreamTimelineCheck {
             "compare-first",
             """
             If this replica's timeline might conflict with the leader's, the agent compares the timelines before it \
-            changes the upstream server. Streaming a different timeline with the same ID would overwrite local WAL.
+            changes the upstream server. Two different timelines can have the same ID, and streaming the leader's \
+            would then overwrite local WAL.
             """
         ) { situation in
             guard isNeeded(situation), let leader = situation.leader,

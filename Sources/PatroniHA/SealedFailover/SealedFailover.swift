@@ -20,8 +20,9 @@ enum SealedFailover {
     static let table = RuleTable(
         "sealed-failover",
         """
-        Another member holds the leader lock but is unreachable, and a sealed failover (a fast failover that does \
-        not wait for the lock to expire) is possible. To seal is to stop receiving WAL from that leader.
+        Another member holds the leader lock but is unreachable, and a sealed failover is possible. In a sealed \
+        failover, replicas stop receiving WAL from the leader (they seal), and one of them takes over without waiting \
+        for the lock to expire.
         """,
         when: applies, takeoverOutcomeRules + sealingRules + eligibilityRules + asynchronousRules + synchronousRules)
 
@@ -80,7 +81,7 @@ enum SealedFailover {
         Rule(
             "lost",
             """
-            If the takeover fails because the /sync or /successors key has changed, this member remains a replica. \
+            This member remains a replica if its takeover fails because the /sync or /successors key has changed. \
             Either the leader is still running or another replica took over first.
             """
         ) { situation in
@@ -89,8 +90,8 @@ enum SealedFailover {
         Rule(
             "half-taken",
             """
-            If /sync already shows this member as the leader but the leader lock does not, the agent completes the \
-            takeover. Some DCS types cannot update both keys atomically.
+            If /sync already shows this member as the leader but the leader lock still shows the old leader, the agent \
+            completes the takeover. Some DCS types cannot update /sync and the lock atomically.
             """
         ) {
             situation in
@@ -111,9 +112,9 @@ enum SealedFailover {
         Rule(
             "leader-shows-itself",
             """
-            If the leader is unreachable but has updated the /sync or /successors key since its last heartbeat, this \
-            member does not start a sealed failover. The leader might still be running, and steps down by itself if \
-            necessary.
+            This member does not start a sealed failover (fast failover) if the unreachable leader has updated the \
+            /sync or /successors key since its last heartbeat. The leader might still be running, and steps down by \
+            itself if necessary.
             """
         ) {
             situation in
@@ -140,8 +141,8 @@ enum SealedFailover {
         Rule(
             "ask-who-hears-it",
             """
-            Before a sealed failover, the agent checks whether any other member can still reach the leader, to avoid \
-            an unnecessary failover.
+            Before a sealed failover (fast failover), the agent checks whether any other member can still reach the \
+            leader. This avoids an unnecessary failover.
             """
         ) { situation in
             let unconfirmed = membersPossiblyReachingLeader(situation)
@@ -155,8 +156,8 @@ enum SealedFailover {
         Rule(
             "heard-by-another",
             """
-            If another member can still reach the leader, this member does not start a sealed failover, because only \
-            its own connection to the leader has failed.
+            If another member can still reach the leader, this member does not start a sealed failover (fast \
+            failover). Only the connection between this member and the leader has failed.
             """
         ) { situation in
             guard !situation.isSealed, let leader = situation.leader,
@@ -167,8 +168,8 @@ enum SealedFailover {
         Rule(
             "not-synchronous",
             """
-            If the leader is unreachable and this member is not a synchronous standby, it takes no part in the \
-            sealed failover, because it might lack acknowledged commits.
+            A member that is not a synchronous standby takes no part in a sealed failover (fast failover), because it \
+            might lack acknowledged commits.
             """
         ) { situation in
             guard let leader = situation.leader, situation.takeoverList?.hasStandby(situation.me) == false else {
@@ -179,8 +180,8 @@ enum SealedFailover {
         Rule(
             "seal",
             """
-            If no member can reach the leader, the agent stops receiving WAL from the leader (seals), so that this \
-            replica cannot confirm any further commits.
+            If no member can reach the leader, this replica stops receiving WAL from the leader, so that it cannot \
+            confirm any further commits. This step is called sealing.
             """
         ) { situation in
             guard !situation.isSealed, let leader = situation.leader,
@@ -197,7 +198,7 @@ enum SealedFailover {
     private static let eligibilityRules: [Rule] = [
         Rule(
             "maintenance",
-            "If maintenance mode was enabled during a sealed failover, this member does not take over."
+            "If maintenance mode was enabled during a sealed failover (fast failover), this member does not take over."
         ) { situation in
             guard situation.isPaused, let leader = situation.leader else { return nil }
             return .endCycle(.leaderUnreachable(leader), again: .seconds(1))
@@ -216,20 +217,20 @@ enum SealedFailover {
         },
         Rule(
             "not-allowed",
-            "If this member is tagged nofailover, it is not promoted in a sealed failover (HA-089)."
+            "If this member is tagged nofailover, it is not promoted in a sealed (fast) failover (HA-089)."
         ) { situation in
             situation.isEligibleForPromotion ? nil : .endCycle(.taggedNoFailover, again: .seconds(1))
         },
         Rule(
             "without-watchdog",
-            "If a watchdog is required but unusable, this member is not promoted in a sealed failover (HA-091)."
+            "If a watchdog is required but unusable, this member is not promoted in a sealed (fast) failover (HA-091)."
         ) { situation in
             situation.watchdogProblem.map { .endCycle(.watchdogUnusable($0), again: .seconds(1)) }
         },
         Rule(
             "backing-off",
             """
-            If this member's last promotion has just failed, it does not take over, so that another member can \
+            If this member's last promotion has just failed, the member leaves the takeover to another member \
             (HA-085).
             """
         ) {
@@ -243,8 +244,8 @@ enum SealedFailover {
         Rule(
             "older-timeline",
             """
-            If this member's timeline is older than or different from the cluster's, the member is not promoted in a \
-            sealed failover (HA-097).
+            This member is not promoted in a sealed (fast) failover if its timeline is older than the cluster's \
+            timeline or has diverged from it (HA-097).
             """
         ) { situation in
             guard let (own, recorded) = LeaderRace.timelineMismatch(situation) else { return nil }
@@ -257,8 +258,8 @@ enum SealedFailover {
         Rule(
             "too-far-behind",
             """
-            With asynchronous replication, if this member's replication lag exceeds maximum_lag_on_failover, it is \
-            not promoted in a sealed failover.
+            With asynchronous replication, this member is not promoted in a sealed failover (fast failover) if its \
+            replication lag exceeds maximum_lag_on_failover.
             """
         ) {
             situation in
@@ -271,8 +272,9 @@ enum SealedFailover {
         Rule(
             "compare-with-the-others",
             """
-            With asynchronous replication, the agent queries the other members before a sealed failover. It does not \
-            take over if one of them is a primary, has more WAL, or has the same LSN and a higher failover priority.
+            With asynchronous replication, the agent queries the other members before a sealed failover (fast \
+            failover). This member does not take over if another member is a primary or has more WAL. At the same LSN, \
+            the higher failover priority wins.
             """
         ) {
             situation in
@@ -282,8 +284,8 @@ enum SealedFailover {
         Rule(
             "succeed",
             """
-            With asynchronous replication, if no reachable replica has more WAL, this member takes over by replacing \
-            the unreachable leader in the /successors key.
+            With asynchronous replication, this member takes over if no reachable replica has more WAL. The agent \
+            records the takeover by writing this member as the leader to the /successors key in the DCS.
             """
         ) { situation in
             situation.takeoverList?.key == .successors
@@ -306,8 +308,9 @@ enum SealedFailover {
         Rule(
             "take-over",
             """
-            If enough synchronous standbys have stopped receiving WAL and this member is the most advanced of them, \
-            it has every acknowledged commit. It takes over by replacing the unreachable leader in the /sync key.
+            This member takes over if enough synchronous standbys have stopped receiving WAL and it has the most WAL \
+            among them. It then has every acknowledged commit. The agent records the takeover by writing this member \
+            as the leader to the /sync key.
             """
         ) { situation in
             guard let sync = situation.cluster?.sync else { return nil }

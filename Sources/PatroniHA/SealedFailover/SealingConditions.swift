@@ -36,7 +36,8 @@ package enum SealedFailoverObstacle: Sendable, Hashable, CustomStringConvertible
         case .noSynchronousStandby: "there is currently no synchronous standby"
         case .noStandbyInSuccessorsKey:
             "no replica that is eligible for promotion is responding to the leader's heartbeats"
-        case .leaderWithoutFencer: "the fencer is not running on the leader"
+        case .leaderWithoutFencer:
+            "the fencer (the process that kills the primary if its agent fails) is not running on the leader"
         case .heartbeatsFailing(let names):
             """
             the leader could not deliver heartbeats to \(names.map(\.text).joined(separator: ", ")) (see the \

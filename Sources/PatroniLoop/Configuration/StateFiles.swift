@@ -61,8 +61,8 @@ final class StateFiles {
             if let error {
                 log.warning(
                     """
-                    could not record in the data directory that this cluster has other members and therefore \
-                    requires fencing: \(error)
+                    could not record in the data directory that this cluster has more than one member (which makes \
+                    split-brain protection mandatory): \(error)
                     """)
             }
         }

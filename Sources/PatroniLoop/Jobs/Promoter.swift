@@ -234,7 +234,7 @@ final class Promoter {
                 }
             }
         }
-        return .timelineIDNotReserved("other members repeatedly reserved timeline IDs at the same time")
+        return .timelineIDNotReserved("all 3 attempts conflicted with another member's reservation")
     }
 
     private func promoteServer(_ claim: TimelineIDReservation, isolation: isolated any Actor = #isolation) async

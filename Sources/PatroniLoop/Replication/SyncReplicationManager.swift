@@ -118,8 +118,8 @@ final class SyncReplicationManager {
                 DCSError(
                     .unavailable,
                     """
-                    enabling synchronous replication is postponed because an asynchronous replica could still \
-                    take over in a sealed failover
+                    not enabling synchronous replication yet: an asynchronous replica is still allowed to take over in \
+                    a sealed failover (fast failover)
                     """
                 ))
         }

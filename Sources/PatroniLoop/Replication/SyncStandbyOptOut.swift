@@ -54,15 +54,15 @@ final class SyncStandbyOptOut {
             else {
                 return log.warning(
                     """
-                    the DCS is not responding, stopping PostgreSQL although this member might still be a \
-                    synchronous standby
+                    could not confirm that this member is no longer a synchronous standby: the DCS is not responding. \
+                    Stopping PostgreSQL anyway
                     """
                 )
             }
             if !isSynchronousStandby(in: state) { return }
             await time.sleep(until: now + .milliseconds(500))
         }
-        log.warning("the leader has not chosen another synchronous standby, stopping PostgreSQL anyway")
+        log.warning("the leader has not chosen another synchronous standby in time. Stopping PostgreSQL anyway")
     }
 
     /// Makes this member eligible as a synchronous standby again.
