@@ -32,7 +32,9 @@ struct CertificateSubject: Sendable {
 
     private init(unit: String, usage: String, names: [String]) {
         distinguishedName = "/O=patroni/OU=\(unit)"
+        // OpenSSL 3 adds the authority key identifier by default, but 1.1.1 does not. Strict verifiers require it.
         extensions = """
+            authorityKeyIdentifier = keyid
             basicConstraints = critical, CA:false
             keyUsage = critical, digitalSignature
             extendedKeyUsage = \(usage)

@@ -53,9 +53,7 @@ struct NodeCertificates: Sendable {
     /// Installs a certificate that another node has signed, together with its key. The new certificate must be valid
     /// for at least as long as the current certificates.
     func install(_ identity: String) async throws(NodeError) {
-        try await host.tools.run(
-            ["openssl", "verify"] + Self.opensslVerifyOptions(name: node.name, address: node.address, layout),
-            input: identity)
+        try await Self.verify(identity, name: node.name, address: node.address, on: host)
         guard let new = CertificateValidity(pem: identity), new.start <= (try authority.validity().start),
             new.end >= latestExpiry ?? new.end
         else {
@@ -68,13 +66,16 @@ struct NodeCertificates: Sendable {
         for (path, user) in files { try OwnedFile.write(path, identity, for: .group(of: user)) }
     }
 
-    /// Returns OpenSSL options that accept only the cluster's certificate for this name and address, regardless of the
-    /// clock.
-    static func opensslVerifyOptions(name: String, address: String, _ layout: NodeLayout) -> [String] {
-        [
-            "-CAfile", layout.caCertificate.string, "-no-CApath", "-no-CAstore", "-no_check_time", "-purpose",
-            "sslclient",
-            "-verify_hostname", name, "-verify_ip", address,
-        ]
+    /// Throws unless the cluster's CA issued the first certificate in `pem` for this name and address. The clock is
+    /// ignored.
+    static func verify(_ pem: String, name: String, address: String, on host: Host) async throws(NodeError) {
+        // -trusted excludes the system's CAs in every OpenSSL version. -CAfile would require -no-CAstore, which 1.1.1
+        // lacks.
+        try await host.tools.run(
+            [
+                "openssl", "verify", "-trusted", host.layout.caCertificate.string, "-no_check_time", "-purpose",
+                "sslclient", "-verify_hostname", name, "-verify_ip", address,
+            ],
+            input: pem)
     }
 }

@@ -8,11 +8,19 @@ struct SigningRequest: Sendable {
 
     /// Generates a key and a request. The request has a placeholder subject, because the CA sets the subject.
     init(_ tools: ToolRunner) async throws(NodeError) {
-        let key = try await tools.run([
-            "openssl", "genpkey", "-algorithm", "EC", "-pkeyopt", "ec_paramgen_curve:P-256",
-        ])
-        requestPEM = try await tools.run(
-            ["openssl", "req", "-config", "/dev/null", "-new", "-subj", "/O=patroni", "-key", "/dev/stdin"], input: key)
+        // OpenSSL 1.1.1 requires a distinguished_name section even if -subj is given.
+        let output = try await tools.run(
+            [
+                "openssl", "req", "-config", "/dev/stdin", "-new", "-subj", "/O=patroni", "-newkey", "ec", "-pkeyopt",
+                "ec_paramgen_curve:P-256", "-nodes", "-keyout", "-",
+            ],
+            input: "[req]\ndistinguished_name = subject\n[subject]\n")
+        let lines = output.split(separator: "\n").map { String($0) + "\n" }
+        guard let start = lines.firstIndex(of: "-----BEGIN CERTIFICATE REQUEST-----\n"),
+            lines[..<start].last == "-----END PRIVATE KEY-----\n"
+        else { throw NodeError("openssl did not print a private key followed by a certificate request") }
+        let key = lines[..<start].joined()
+        requestPEM = lines[start...].joined()
         publicKey = try await tools.run(["openssl", "pkey", "-pubout"], input: key)
         self.privateKeyPEM = key
     }

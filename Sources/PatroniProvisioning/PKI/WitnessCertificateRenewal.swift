@@ -103,15 +103,16 @@ struct WitnessCertificateSigner {
     {
         let subject = try CertificateSubject(name: member.name, address: member.address)
         return try await host.withScratchDirectory { [host] scratch throws(NodeError) in
+            // `cms` checks only the signature. The signer's certificate is verified separately, because `cms` has no
+            // option that excludes the system's CAs in both OpenSSL 1.1.1 and 3.
+            let file = scratch.appending("signer")
             let request = try await host.tools.run(
-                [
-                    "openssl", "cms", "-verify", "-binary", "-inform", "PEM", "-signer",
-                    scratch.appending("signer").string,
-                ]
-                    + NodeCertificates.opensslVerifyOptions(name: member.name, address: member.address, host.layout),
+                ["openssl", "cms", "-verify", "-noverify", "-binary", "-inform", "PEM", "-signer", file.string],
                 input: signed)
+            let signer = try OwnedFile.read(file)
+            try await NodeCertificates.verify(signer, name: member.name, address: member.address, on: host)
             try await host.tools.run(["openssl", "req", "-config", "/dev/null", "-noout", "-verify"], input: request)
-            return (subject, request, CertificateValidity(pem: try OwnedFile.read(scratch.appending("signer")))?.end)
+            return (subject, request, CertificateValidity(pem: signer)?.end)
         }
     }
 }
