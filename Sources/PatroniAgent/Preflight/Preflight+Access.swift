@@ -48,7 +48,10 @@ extension Preflight {
                 "Debian cluster", .warning,
                 "the data directory is registered as Debian cluster \(cluster.version)/\(cluster.name), so "
                     + "purging the package postgresql-\(cluster.version) would delete the data",
-                remedy: "Run \"patroni unregister\" as root.")
+                remedy: FileReading.areSameFile(cluster.configurationDirectory, postgresSettings.configDirectory)
+                    ? "Do not purge that package. The Debian cluster has to stay registered, because this member "
+                        + "uses its configuration directory."
+                    : "Run \"patroni unregister\" as root.")
         }
         if await offPool({ EtcdMembership.read(EtcdMembership.path(scope: localConfiguration.scope)) })?.isRemoved
             == true
