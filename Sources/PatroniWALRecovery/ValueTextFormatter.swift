@@ -35,7 +35,11 @@ struct ValueTextFormatter {
             var cursor = ByteCursor(bytes)
             let count = Int(cursor.next(UInt32.self))
             guard !cursor.hasOverrun, count <= min(cursor.remaining * 8, Self.lengthLimit) else { return nil }
-            return (0..<count).map { 0x30 + (bytes[4 + $0 / 8] >> UInt8(7 - $0 % 8) & 1) }
+            return (0..<count).map { (index: Int) -> UInt8 in
+                let byte: UInt8 = bytes[4 + index / 8]
+                let shift = UInt8(7 - index % 8)
+                return 0x30 + (byte >> shift & 1)
+            }
         default: return ScalarTextFormatter.text(bytes, type: type.definition.oid).map { Array($0.utf8) }
         }
     }
