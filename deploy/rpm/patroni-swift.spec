@@ -23,9 +23,10 @@ Recommends: etcd
 Recommends: openssl
 
 %description
-An agent on each PostgreSQL node elects a leader through a distributed
-configuration store, manages replication and fails over. It replaces
-Patroni 4.1, with the same configuration, REST API and commands.
+An agent runs on each database node. The agents elect a leader through a
+distributed configuration store, manage replication, and promote a replica if
+the primary fails. This is a drop-in replacement for Patroni 4.1, with the same
+configuration, REST API and commands.
 
 %prep
 
@@ -76,7 +77,7 @@ fi
 [ ! -d /run/systemd/system ] || systemctl daemon-reload || :
 for directory in /etc/patroni /etc/patroni-etcd /var/lib/patroni; do
     [ -z "$(ls -A $directory 2> /dev/null)" ] ||
-        echo "patroni-swift: $directory was not deleted. It can contain passwords, keys or data."
+        echo "patroni-swift: directory \"$directory\" was not deleted, because it might contain passwords, keys or data."
 done
 
 %files
