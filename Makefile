@@ -13,10 +13,10 @@ ROW = IntegrationTests/(BadInput|BadObjects|BesideRealPatroni|ChangingOver|InKub
 CLUSTERS = '--filter $(ROW)' '--filter IntegrationTests --skip $(ROW)'
 STATIC = -c release --static-swift-stdlib --scratch-path .build-release -Xlinker -s
 
-.PHONY: help charts image build build-tests release package dist test-dist test-package test-machines test test-lab unit only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
+.PHONY: help charts image build build-tests release package dist dist-arm64 test-dist test-package test-machines test test-lab unit only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
 
 help: ## list these verbs
-	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-22s%s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-22s%s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 install-dependencies: ## install what is missing from Debian's packages (root or sudo)
 	@scripts/install-dependencies
@@ -28,7 +28,7 @@ build: ## debug build of patroni and patronictl
 # Our own modules are compiled anew: after a change of a stored property an incremental optimised build was seen to link
 # objects that disagreed about the layout, and health checks answered nonsense. Without its plan SwiftPM makes the folders
 # again.
-release: export PATRONI_BUILD = $(shell git rev-list --count HEAD).$(shell git rev-parse --short HEAD)
+release dist-arm64: export PATRONI_BUILD = $(shell git rev-list --count HEAD).$(shell git rev-parse --short HEAD)
 release: ## the static, stripped program in dist/, under both its names
 	rm -rf .build-release/*/release/Patroni*.build .build-release/*/release/Modules/Patroni* .build-release/release.yaml
 	$(SWIFT) build $(STATIC) --product patroni
@@ -44,6 +44,14 @@ dist: ## the portable binary, .deb, .rpm, .tar.gz, SBOM and checksums in dist/ (
 	@scripts/install-sysroot .build-sysroot
 	@scripts/install-dependencies --dist
 	$(MAKE) release
+	scripts/link-portable
+	scripts/dist
+
+dist-arm64: export CROSS_ARM64 = 1
+dist-arm64: ## experimental: the same for arm64, cross-compiled on x86-64, in dist/arm64/ (needs root and qemu-user-static)
+	@scripts/install-sysroot .build-arm64/sysroot
+	@scripts/install-dependencies --dist
+	scripts/cross-build
 	scripts/link-portable
 	scripts/dist
 
@@ -165,4 +173,4 @@ docs: build-tests ## rewrite what is written from the code: settings, rules, con
 	scripts/conformance-table
 
 clean: ## remove what was built
-	rm -rf .build .build-lint .build-sysroot .build-release .build-coverage dist
+	rm -rf .build .build-lint .build-sysroot .build-release .build-arm64 .build-coverage dist
