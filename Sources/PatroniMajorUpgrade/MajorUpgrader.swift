@@ -355,8 +355,8 @@ package final class MajorUpgrader {
         } else {
             log.warning(
                 """
-                could not determine whether the pre-upgrade data directory contains commits that the upgraded \
-                primary lacks
+                could not determine whether this member's old data directory contains commits that are missing on the \
+                upgraded primary
                 """)
         }
         attempt.hasUnreplicatedCommits = hasCommits

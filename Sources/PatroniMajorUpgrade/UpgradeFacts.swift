@@ -176,9 +176,9 @@ struct UpgradeFacts: Sendable {
         if isArchiving {
             texts.append(
                 """
-                backups taken before the upgrade cannot be used to recover to a point in time after it. HINT: Take a \
-                full backup immediately after the upgrade. With pgBackRest, first run "stanza-upgrade". WAL archiving \
-                fails until you do.
+                backups taken before the upgrade cannot be used to recover to a point in time after the upgrade. HINT: \
+                Take a full backup immediately after the upgrade. With pgBackRest, WAL archiving fails until you run \
+                "stanza-upgrade", so run that command before the backup.
                 """
             )
         }

@@ -47,8 +47,8 @@ struct UpgradeRehearsal: Sendable {
         report.addFinding(
             .ok,
             """
-            rehearsal succeeded: pg_upgrade upgraded a schema-only copy, the agent can connect to it, and the data \
-            directories can be swapped
+            rehearsal succeeded: pg_upgrade upgraded a schema-only copy, the agent can connect to that copy, and the \
+            old data directory can be replaced with the new one
             """
         )
     }
@@ -139,8 +139,8 @@ struct UpgradeRehearsal: Sendable {
             } catch {
                 throw JobFailure(
                     """
-                    could not log in to the PostgreSQL \(server.version) test server as the agent, or could not load \
-                    archive_library on it: \(error)
+                    the agent could not log in to the PostgreSQL \(server.version) test server, or could not load \
+                    archive_library on that server: \(error)
                     """
                 )
             }

@@ -77,8 +77,8 @@ struct MaintenanceDaemon {
             } else if certificates.earliestExpiry <= host.time.wallTime {
                 throw NodeError(
                     """
-                    the certificate of this witness is missing or has expired. HINT: If the system clock is correct, \
-                    remove the witness from the cluster and join it again.
+                    the certificate of this witness (etcd-only node) is missing or has expired. HINT: If the system \
+                    clock is correct, remove the witness from the cluster and join it again.
                     """)
             }
         }
@@ -92,7 +92,11 @@ struct MaintenanceDaemon {
     {
         if node.role == .witness {
             if try await witnessRenewal.performNextStep(using: keys) {
-                log.info("renewed the certificate of this witness (signed by a database node)")
+                log.info(
+                    """
+                    renewed the certificate of this witness (etcd-only node); a database node signed the new \
+                    certificate
+                    """)
             }
         } else {
             for name in try await witnessSigner.signRequests(keys, etcdStatus) {

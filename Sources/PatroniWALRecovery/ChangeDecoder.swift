@@ -113,7 +113,11 @@ package struct ChangeDecoder {
         transaction.database = database?.name ?? ""
         transaction.reasonsNotToExecute = reasonsNotToReplay(summary)
         if isPartial {
-            transaction.reasonsNotToExecute.append("the transaction might have begun before the start of the saved WAL")
+            transaction.reasonsNotToExecute.append(
+                """
+                the transaction might have begun before the start of the saved WAL, so some of its changes might be \
+                missing
+                """)
         }
         if wasPreparedBeforeFork {
             transaction.reasonsNotToExecute.append(
@@ -153,7 +157,10 @@ package struct ChangeDecoder {
         }
         if let xid = skippedTransactions.skippedXID(blocking: summary, recorder.relationMap) {
             reasons.append(
-                "the transaction might depend on transaction \(xid), which cannot be reapplied exactly as SQL")
+                """
+                the transaction might depend on transaction \(xid), which cannot be reproduced exactly with SQL \
+                statements
+                """)
         }
         return reasons + (firstDecodingProblem.map { [$0] } ?? [])
     }

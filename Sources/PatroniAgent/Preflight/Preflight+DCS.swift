@@ -158,7 +158,7 @@ extension Preflight {
         let sorted = times.sorted()
         guard let worst = sorted.last else {
             return PreflightFinding(
-                "store's speed", .warning, "not measured, because the timeout for the DCS checks expired")
+                "store's speed", .warning, "not measured, because the DCS checks timed out")
         }
         let median = sorted[sorted.count / 2]
         let detail =

@@ -30,8 +30,8 @@ extension Preflight {
             return PreflightFinding(
                 name, .failure,
                 """
-                this member cannot become leader, because "fencer.mode" is "required" and the fencer is \
-                unavailable: \(fencerObstacle)
+                this member cannot become leader, because "fencer.mode" is "required" and the fencer (the process that \
+                kills the primary if its agent fails) is unavailable: \(fencerObstacle)
                 """,
                 remedy: """
                     Make the PostgreSQL processes visible to this user (check the hidepid mount option of /proc), \
@@ -54,7 +54,7 @@ extension Preflight {
         }
         if isFenced { return .ok(name, "\(summary) (watchdog not in use: \(problem.finding))") }
         return PreflightFinding(
-            name, .warning, "\(summary). If the agent hangs, nothing stops the primary, which can cause split-brain",
+            name, .warning, "\(summary). If the agent hangs, nothing stops the primary, and split-brain is possible",
             remedy: fencerObstacle == nil ? "Set \"fencer.mode\" to \"automatic\"." : nil)
     }
 }

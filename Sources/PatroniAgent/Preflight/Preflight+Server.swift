@@ -55,7 +55,10 @@ extension Preflight {
             return [
                 PreflightFinding(
                     "data directory", .failure,
-                    "\"\(path)\" is not safe to delete, so this member could never be reinitialized",
+                    """
+                    "\(path)" cannot be used as the data directory: reinitializing a member deletes its data \
+                    directory, and this path is not safe to delete
+                    """,
                     remedy: """
                         Set "postgresql.data_dir" to a dedicated directory. The path must not be a system \
                         directory or contain "..".
@@ -113,8 +116,8 @@ extension Preflight {
         return PreflightFinding(
             "data directory", .warning, "\"\(path)\" has mode \(mode), but PostgreSQL requires 0700 or 0750",
             remedy: """
-                The agent corrects the mode at startup. On Kubernetes, set "fsGroupChangePolicy: OnRootMismatch" \
-                so that fsGroup does not change it again.
+                The agent corrects the mode at startup. On Kubernetes, set "fsGroupChangePolicy: OnRootMismatch" to \
+                prevent Kubernetes from changing the mode again.
                 """
         )
     }

@@ -86,8 +86,8 @@ actor ClusterPathGuard: DCSClient {
             throw DCSError(
                 .unavailable,
                 """
-                no cluster found in \(configuredLocation); to avoid creating a duplicate, still checking whether \
-                the cluster is stored elsewhere
+                no cluster found in \(configuredLocation); still checking whether the cluster is stored elsewhere, to \
+                avoid creating a duplicate cluster
                 """)
         }
         guard let text else { return }

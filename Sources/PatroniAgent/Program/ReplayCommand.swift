@@ -103,7 +103,8 @@ struct FlightRecordReplay {
         case .shutdown(let record):
             decisionCount += record.steps.count
             if let step = record.firstStepDifferingOnReplay() {
-                decisionMismatches.append((line, "this version decides differently at step \(step) of stepping down"))
+                decisionMismatches.append(
+                    (line, "this version decides differently at step \(step) of the shutdown or demotion"))
             }
         case .promotion(let record):
             decisionCount += record.steps.count

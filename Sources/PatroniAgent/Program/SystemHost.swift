@@ -73,7 +73,7 @@ struct SystemHost: AgentHost {
     {
         await write(
             Self.otherMembersMarkerFile(directory),
-            "This file records that the cluster has had other members, which might return and be promoted.\n",
+            "This file records that the cluster has had other members. Those members might return and be promoted.\n",
             by: deadline, time: time)
     }
 

@@ -87,8 +87,9 @@ extension SettingExplanation {
                 if !hasOthers {
                     self = .refused(
                         """
-                        The value "\(Redaction.redactText(text))" was not written to postgresql.conf, because it \
-                        is invalid or does not currently apply to this server. See the agent's log for the reason.
+                        The value "\(Redaction.redactText(text))" was not written to postgresql.conf. Either the value \
+                        is invalid, or the parameter does not currently apply to this server. See the agent's log for \
+                        the reason.
                         """
                     )
                 }

@@ -78,8 +78,9 @@ extension DCSSettings {
         if kind != "embedded", let other = others.first(where: { tree[$0] != nil && $0 < kind }) {
             throw ConfigurationError(
                 """
-                conflicting DCS sections "\(other)" and "\(kind)": Patroni would use "\(other)", and members that \
-                use different DCS types can cause split-brain. HINT: Remove the unused section.
+                conflicting DCS sections "\(other)" and "\(kind)": Patroni would use "\(other)", but patroni-swift \
+                would use "\(kind)". Members that use different DCS types can cause split-brain. HINT: Remove the \
+                unused section.
                 """
             )
         }

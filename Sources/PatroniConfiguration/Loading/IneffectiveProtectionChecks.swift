@@ -44,8 +44,8 @@ enum IneffectiveProtectionChecks {
                 return nil
             }
             return """
-                unrecognized setting "\(stranger.path)": ignoring it could leave the REST API unprotected. HINT: \
-                Did you mean "restapi.\(meant)"?
+                unrecognized setting "\(stranger.path)": if this is a misspelled security setting, ignoring it could \
+                leave the REST API unprotected. HINT: Did you mean "restapi.\(meant)"?
                 """
         }
     }

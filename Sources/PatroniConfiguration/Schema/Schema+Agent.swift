@@ -124,21 +124,26 @@ extension Schema {
         Setting(
             "flight_record.enabled", .boolean, default: true, .agentRestart, env: "FLIGHT_RECORD_ENABLED",
             help: """
-                Enables the flight record, a file of the agent's decisions that "patroni replay" and "patronictl \
-                why" use.
+                Enables the flight record, a file in which the agent records its decisions. The commands "patroni \
+                replay" and "patronictl why" use this record.
                 """
         ),
         Setting(
             "flight_record.path", .text, .agentRestart, env: "FLIGHT_RECORD_PATH",
             help: """
-                Path of the flight record. Defaults to patroni.flight.jsonl in log.dir. If log.dir is not set, the \
-                default is the path of the data directory with the suffix .flight.jsonl.
+                Path of the flight record (the file of the agent's decisions). Defaults to patroni.flight.jsonl in \
+                log.dir. If log.dir is not set, the default is the path of the data directory with the suffix \
+                .flight.jsonl.
                 """
         ),
         Setting(
             "flight_record.size", .integer(65_536...Int64.max, unit: "B"), default: 10_000_000, .agentRestart,
             env: "FLIGHT_RECORD_SIZE",
-            help: "Size in bytes at which the flight record is rotated. One rotated file is kept."
+            help:
+                """
+                Size in bytes at which the flight record (the file of the agent's decisions) is rotated. One rotated \
+                file is kept.
+                """
         ),
     ]
 
@@ -174,8 +179,8 @@ extension Schema {
             "restapi.verify_client", .choice(["none", "optional", "required"]), default: "none",
             env: "RESTAPI_VERIFY_CLIENT",
             help: """
-                Client certificate check: `none` disables it, `optional` requires a certificate for protected \
-                requests, such as those that make changes, and `required` requires one for all requests.
+                Controls when REST API clients must present a certificate. `none`: never. `optional`: for protected \
+                requests, such as those that make changes. `required`: for all requests.
                 """
         ),
         Setting(

@@ -47,8 +47,8 @@ extension Schema {
             Setting(
                 "consul.checks", .list, .agentRestart, env: "CONSUL_CHECKS",
                 help: """
-                    Consul health checks for the member's session. If one fails, Consul invalidates the session, \
-                    which releases the leader lock if the member holds it.
+                    Consul health checks for the member's session. If a check fails, Consul invalidates the session. \
+                    On the leader, this releases the leader lock.
                     """
             ),
             Setting(
@@ -193,8 +193,9 @@ extension Schema {
         dynamicSetting(
             "maximum_lag_on_syncnode", .integer(-1...Int64.max, unit: "B"), -1,
             """
-            Maximum replication lag of a synchronous standby, in bytes. The lag is measured against the most advanced \
-            candidate replica, or against the primary if there is only one candidate. 0 or -1 means no limit.
+            Maximum replication lag of a synchronous standby, in bytes. 0 or -1 means no limit. The lag is measured \
+            against the most advanced replica that can be a synchronous standby. If there is only one such replica, \
+            the lag is measured against the primary.
             """
         ),
         dynamicSetting(
@@ -203,8 +204,8 @@ extension Schema {
         dynamicSetting(
             "check_timeline", .boolean, false,
             """
-            Excludes members on an older or unknown timeline from both failover and switchover. Even if this is \
-            off, a member on an older timeline is never promoted automatically.
+            Excludes members on an older or unknown timeline from both failover and switchover. Automatic failover \
+            never promotes a member on an older timeline, regardless of this setting.
             """
         ),
         dynamicSecondsSetting(
@@ -237,25 +238,26 @@ extension Schema {
         dynamicSetting(
             "sealed_failover", .choice(["off", "on", "always", "false", "true", "no", "yes", "0", "1"]), true,
             """
-            Enables sealed failover (fast failover, which does not wait for the leader lock to expire). `on` enables \
-            it only for synchronous replication. `always` also enables it for asynchronous replication.
+            Enables sealed failover (fast failover, which does not wait for the leader lock to expire). With `on`, \
+            sealed failover is used only with synchronous replication. With `always`, it is also used with \
+            asynchronous replication.
             """
         ),
         dynamicSetting(
             "sealed_failover_silence", .integer(2...Int64(Int32.max), unit: "s"), nil,
             """
-            Time in seconds for which the primary must be unreachable before a sealed failover starts. Defaults to \
-            2 with synchronous replication and 5 with asynchronous replication.
+            Time in seconds for which the primary must be unreachable before a sealed failover (fast failover) starts. \
+            Defaults to 2 with synchronous replication and 5 with asynchronous replication.
             """
         ),
         dynamicSetting(
             "failsafe_mode", .boolean, false,
-            "Keeps the primary running during a DCS outage, as long as it can reach all other members."),
+            "Keeps the primary running during a DCS outage, as long as the primary can reach all other members."),
         dynamicSecondsSetting(
             "primary_race_backoff", nonNegativeSecondsRange, 0,
             """
-            Time in seconds for which a replica delays the leader election if it is still receiving WAL from the \
-            former primary. 0 disables the delay.
+            Time in seconds for which a replica waits before it joins the leader election, if the replica is still \
+            receiving WAL from the former primary. 0 disables the delay.
             """
         ),
         dynamicSetting("pause", .boolean, false, "Enables maintenance mode, which disables automatic failover."),

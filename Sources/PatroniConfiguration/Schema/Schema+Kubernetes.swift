@@ -18,8 +18,8 @@ extension Schema {
         kubernetesSetting(
             "namespace",
             help: """
-                Kubernetes namespace. Defaults to the namespace of the pod, then to that of the kubeconfig \
-                context, and then to "default".
+                Kubernetes namespace. If not set, the first available of these is used: the namespace of the pod, the \
+                namespace of the kubeconfig context, or "default".
                 """
         ),
         kubernetesSetting(
@@ -57,8 +57,8 @@ extension Schema {
         kubernetesSetting(
             "migrate_lock_from", .choice(["configmaps", "endpoints"]),
             help: """
-                Previous type of leader lock object. During a migration to `leader_object: lease`, the leader \
-                holds both locks.
+                Type of Kubernetes object that held the leader lock before a migration to `leader_object: lease`. \
+                During the migration, the leader holds the lock in both the old object and the Lease.
                 """
         ),
         kubernetesSetting("pod_ip", help: "IP address of this pod. Defaults to the address in the Pod object."),

@@ -152,16 +152,17 @@ extension Schema {
         Setting(
             "postgresql.lost_wal.size", .integer(0...Int64.max, unit: "B"), default: 1_073_741_824, in: .localOrDynamic,
             help: """
-                Maximum size in bytes of the diverged WAL that is saved for "patronictl lost". 0 disables saving.
+                Maximum size in bytes of the saved diverged WAL, which contains the transactions lost in a failover \
+                (see "patronictl lost"). If set to 0, diverged WAL is not saved.
                 """),
         Setting(
             "postgresql.lost_wal.days", .integer(1...36500), default: 30, in: .localOrDynamic,
-            help: "Number of days for which diverged WAL is kept."),
+            help: "Number of days for which diverged WAL (the transactions lost in a failover) is kept."),
         Setting(
             "postgresql.lost_wal.directory", .text, in: .localOrDynamic,
             help: """
-                Directory in which diverged WAL is saved. Defaults to the path of the data directory with the \
-                suffix .lost.
+                Directory in which diverged WAL (the transactions lost in a failover) is saved. Defaults to the path \
+                of the data directory with the suffix .lost.
                 """
         ),
     ]

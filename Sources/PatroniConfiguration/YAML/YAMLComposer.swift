@@ -85,7 +85,13 @@ struct YAMLComposer {
         case "bool": value = YAMLScalar.bool(text.lowercased()).map(JSON.bool)
         case "int": value = YAMLScalar.integer(text)
         case "float": value = YAMLScalar.float(text) ?? Double(text).map(JSON.double)
-        default: throw error(event, "could not determine a constructor for the tag '\(tag)'")
+        default:
+            throw error(
+                event,
+                """
+                could not determine a constructor for the tag '\(tag)'. HINT: YAML treats a value that starts with \
+                "!" as a tag. Put the value in quotes.
+                """)
         }
         guard let value else { throw error(event, "\"\(text)\" is not a valid value for the tag !!\(desired)") }
         return value
@@ -95,7 +101,12 @@ struct YAMLComposer {
 
     private func requireTag(_ kinds: [String], _ event: YAMLEvent) throws(YAMLError) {
         guard let tag = event.tag, !kinds.contains(where: { tag == Self.standardTagPrefix + $0 }) else { return }
-        throw error(event, "could not determine a constructor for the tag '\(tag)'")
+        throw error(
+            event,
+            """
+            could not determine a constructor for the tag '\(tag)'. HINT: YAML treats a value that starts with \
+            "!" as a tag. Put the value in quotes.
+            """)
     }
 
     private func parseSequence(_ start: YAMLEvent, depth: Int) throws(YAMLError) -> Node {

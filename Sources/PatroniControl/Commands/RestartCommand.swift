@@ -31,7 +31,7 @@ struct RestartCommand: ControlCommand {
     var pending = false
     @Option(
         name: .customLong("timeout"),
-        help: "If the restart takes longer than this, return an error and fail over if necessary")
+        help: "Restart timeout. When it expires, return an error and, if necessary, fail over")
     var timeout: String?
     @OptionGroup var force: ForceOption
 

@@ -154,7 +154,10 @@ extension ControlSession {
                         ? "Nothing to roll back" : "Rolled back: \(undoing.revertedChanges.names)")
                 if !undoing.supersededChanges.isEmpty {
                     terminal.printLine(
-                        "Not rolled back because they were changed again later: \(undoing.supersededChanges.names)")
+                        """
+                        Not rolled back because a later edit changed these settings again: \
+                        \(undoing.supersededChanges.names)
+                        """)
                 }
             }
             return

@@ -112,7 +112,7 @@ struct LostTransactionReport {
             guard let other else { return nil }
             return """
                 The transactions of \(tail.member) on timeline \(tail.commonTimeline) are also counted for \
-                \(tails[other].member). They were lost only once.
+                \(tails[other].member). These are the same transactions, so do not add the two counts.
                 """
         }
     }
@@ -126,7 +126,11 @@ struct LostTransactionReport {
         }.map { tail -> String in
             let wal = "The WAL of \(tail.member) after LSN \(tail.forkLSN)"
             guard let reason = tail.problems.first else {
-                return "\(wal) might not have been read completely: an older version of patroni-swift read it."
+                return
+                    """
+                    \(wal) might not have been read completely: an older version of patroni-swift read it and did not \
+                    check for missing WAL.
+                    """
             }
             return "\(wal) was not read completely: \(reason)."
         }

@@ -260,7 +260,7 @@ struct TopScreen {
         "w  explain the last leader change, or why there is no leader (up/down to scroll)",
         "q  quit",
         "",
-        "Every change requires confirmation. The lease bar shows the time until the leader lock expires."
+        "Every change requires confirmation. The bar labeled \"lease\" shows the time until the leader lock expires."
             + " The leader renews the lock every loop_wait seconds.",
     ]
 }

@@ -110,7 +110,8 @@ struct MajorUpgradePrecheck {
                 .notice,
                 """
                 \(name) has replication clients that are not cluster members: \(others.joined(separator: ", ")). HINT: \
-                If one of them is a standby cluster, re-create it from a new base backup after the upgrade.
+                If one of these clients is a standby cluster, re-create that cluster from a new base backup after the \
+                upgrade.
                 """
             )
         }

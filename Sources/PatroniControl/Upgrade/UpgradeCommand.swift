@@ -12,7 +12,7 @@ struct UpgradeCommand: ControlCommand {
         discussion: """
             The upgrade starts only after a successful rehearsal (dry run) on all members. Progress is stored in the \
             DCS, so the upgrade continues if this command or an agent is interrupted. If the upgrade fails before the \
-            switch to the new version (the commit point), the old version is restarted.
+            switch to the new version, the old version is restarted.
             """)
 
     @ParentCommand var patronictl: Patronictl

@@ -79,7 +79,7 @@ extension KubernetesDCS {
         if now.isDisconnected { return restartWatch(resource) }
         guard now.isOpen else { return }
         if hadNews, stream.isOpen, stream.lastActivity != nil {
-            logger.info("kubernetes: restarting the watch on \(resource.rawValue) because it did not report a change")
+            logger.info("kubernetes: restarting the watch on \(resource.rawValue) because the watch missed a change")
             restartWatch(resource)
         } else {
             watches[resource]?.lastActivity = time.now

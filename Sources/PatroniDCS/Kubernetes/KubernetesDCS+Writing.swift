@@ -220,8 +220,8 @@ extension KubernetesDCS {
         } catch {
             logger.warning(
                 """
-                could not create Service "\(names.configurationObjectName)" to protect the Endpoints of the same \
-                name from deletion: \(error)
+                could not create Service "\(names.configurationObjectName)" (without this Service, Kubernetes might \
+                delete the Endpoints object of the same name): \(error)
                 """)
         }
     }

@@ -208,8 +208,8 @@ actor KubernetesGateway: DCSGateway {
         guard servers.suspendBypass(at: time.now) else { return }
         logger.warning(
             """
-            disabling "bypass_api_service": the API server certificates do not include the Service name: \
-            \(reason)
+            disabling "bypass_api_service": the API server certificates are not valid for the name of the "kubernetes" \
+            Service: \(reason)
             """
         )
     }

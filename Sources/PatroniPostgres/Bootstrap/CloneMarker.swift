@@ -13,7 +13,7 @@ struct CloneMarker: Sendable, Hashable {
     var directories: [ExternalDirectory] = []
 
     private static let header = """
-        # Patroni is cloning a replica into the data directory of the same name.
+        # Patroni is cloning a replica into the data directory (the path of this file without ".copying").
         # This file is removed when the clone is complete.
 
         """

@@ -68,7 +68,7 @@ package struct ExternalDirectory: Sendable, Hashable {
             return
                 """
                 not removing the files in tablespace directory "\(path)": it contains files of several PostgreSQL \
-                versions, and the version of this data directory is unknown
+                versions, and the agent could not determine which version belongs to this member
                 """
         }
         for name in own { try FileTree.remove(path.appending(name)) }

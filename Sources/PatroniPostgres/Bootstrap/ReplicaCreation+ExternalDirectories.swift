@@ -42,9 +42,9 @@ extension ReplicaCreation {
             return nonEmpty.map { directory in
                 let alternative = ", or relocate the tablespace with the basebackup option \"tablespace-mapping\""
                 return """
-                    directory "\(directory.path)" is not empty and will not be cleared, because its files are not \
-                    from an earlier base backup. HINT: Empty the directory\
-                    \(directory.kind == .tablespace ? alternative : "").
+                    directory "\(directory.path)" is not empty and will not be cleared: the agent deletes only files \
+                    that it copied there in an earlier base backup. HINT: Empty the \
+                    directory\(directory.kind == .tablespace ? alternative : "").
                     """
             }
         }

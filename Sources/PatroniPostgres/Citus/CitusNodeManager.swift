@@ -101,8 +101,8 @@ actor CitusNodeManager: CitusNodeTable {
                 if error.indicatesDemotion {
                     log.info(
                         """
-                        Citus: could not update pg_dist_node because this server is being demoted, so the next primary \
-                        will update it: \(error)
+                        Citus: could not update pg_dist_node because this server is being demoted (the next primary \
+                        will make the update): \(error)
                         """
                     )
                 } else {

@@ -47,7 +47,7 @@ final class FencerGuard: Sendable {
         /// the fencer is not running or cannot see the postmaster.
         var unavailabilityReason: String? {
             if let startError { return "could not start the fencer: \(startError)" }
-            if fencer?.hasExited == true { return "the fencer process has exited" }
+            if fencer?.hasExited == true { return "the fencer process has exited (the fencer prevents split-brain)" }
             if let postmasterLookupError { return "the fencer cannot find the postmaster: \(postmasterLookupError)" }
             guard isServerUnfenceable, let postmaster else { return nil }
             return
@@ -167,7 +167,9 @@ final class FencerGuard: Sendable {
     }
 
     private func start(_ state: inout State) {
-        if state.fencer != nil { log.error("the fencer process exited unexpectedly, restarting it") }
+        if state.fencer != nil {
+            log.error("the fencer process exited unexpectedly, restarting it (the fencer prevents split-brain)")
+        }
         do throws(PatroniPlatform.Errno) {
             let (fencer, earlier) = try Fencer.start(
                 guarding: FileReading.resolvingLinksInExistingPart(of: directory), server: state.postmaster)

@@ -80,8 +80,8 @@ final class ConfigurationManager {
             if LoginRefusal(error) != nil { return await writeWithoutComparison(desired, server) }
             log.warning(
                 """
-                could not compare the new parameters with those of the running server, so they take effect at the \
-                next PostgreSQL start: \(error)
+                could not compare the new parameters with those of the running server, so the new parameters take \
+                effect at the next PostgreSQL start: \(error)
                 """
             )
         }

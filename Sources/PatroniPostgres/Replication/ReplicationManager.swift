@@ -140,7 +140,8 @@ struct ReplicationManager {
         writer.prefer(host: host)
         log.warning(
             """
-            switching replication to host "\(host)": the hosts before it in standby_cluster.host are not responding
+            switching replication to host "\(host)": the hosts that are listed earlier in standby_cluster.host are not \
+            responding
             """)
         changes.yield()
         return true

@@ -71,8 +71,8 @@ package struct Rewind: Sendable {
                     guard case .server = error, identity.timeline <= local.timeline else { throw error }
                     logger.warning(
                         """
-                        could not read the leader's history of timeline \(identity.timeline), so the divergence \
-                        check continues without it: \(error)
+                        could not read the leader's history of timeline \(identity.timeline), so the check for a \
+                        diverged timeline continues without that history: \(error)
                         """)
                 }
             }
@@ -315,7 +315,10 @@ package struct Rewind: Sendable {
             guard rows.first?[0] == "t" else { return .postponed("leader has not run a checkpoint yet") }
         } catch { return .postponed("could not query the leader: \(error)") }
         return .failed(
-            "pg_rewind cannot rewind this server: it has diverged from the leader, but both have the same timeline ID",
+            """
+            pg_rewind cannot rewind this server: it has diverged from the leader, but both servers have the same \
+            timeline ID
+            """,
             isFinal: true)
     }
 

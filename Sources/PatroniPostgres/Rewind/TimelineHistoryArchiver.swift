@@ -126,9 +126,9 @@ struct TimelineHistoryArchiver: Sendable {
             case .refused:
                 logger.warning(
                     """
-                    could not archive timeline history file \(fileName(timeline)); without it, recovery from the \
-                    archive stops before timeline \(timeline). HINT: If the file is not in the archive, copy it there \
-                    from "\(files.walDirectory)".
+                    could not archive timeline history file \(fileName(timeline)); without this file, recovery from \
+                    the archive stops before timeline \(timeline). HINT: If the file is not in the archive, copy it \
+                    there from "\(files.walDirectory)".
                     """
                 )
                 if !isLast { return false }

@@ -148,8 +148,8 @@ final class PromotionManager {
         } catch {
             throw JobFailure(
                 """
-                could not write placeholder history files to skip timeline IDs that earlier promotion attempts might \
-                have used: \(error)
+                could not write placeholder history files (these files make PostgreSQL skip timeline IDs that earlier \
+                promotion attempts might have used): \(error)
                 """)
         }
         log.info(

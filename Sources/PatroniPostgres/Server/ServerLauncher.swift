@@ -195,11 +195,17 @@ struct ServerLauncher {
             if !removed.isEmpty {
                 log.info(
                     """
-                    removed the placeholder history files for timelines \(removed), which were left by an incomplete \
-                    promotion
+                    removed the placeholder history files for timelines \(removed): an incomplete promotion had left \
+                    these files in pg_wal
                     """)
             }
-        } catch { log.warning("could not remove placeholder history files left by an incomplete promotion: \(error)") }
+        } catch {
+            log.warning(
+                """
+                could not remove the placeholder timeline history files that an incomplete promotion left in pg_wal: \
+                \(error)
+                """)
+        }
     }
 
     private func backUpConfigurationFiles(_ parameters: Parameters, _ server: LocalServer) async {

@@ -155,8 +155,8 @@ final class SlotManager {
             for slot in dropped {
                 log.warning(
                     """
-                    dropped failover slot "\(slot)" so that it can be synchronized from "\(leader.name)": the slot was \
-                    left over from when this server was the primary
+                    dropped failover slot "\(slot)" because it was left over from when this server was the primary and \
+                    would block slot synchronization from "\(leader.name)"
                     """
                 )
             }

@@ -48,9 +48,9 @@ struct EtcdRestoreCommand: NodeCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore", abstract: "Replace this node's etcd data with a snapshot.",
         discussion: """
-            Run this command with the same file on every node, including witnesses, and keep the agents running. The \
-            snapshot takes effect when a majority of the nodes has been restored. The previous data is kept. If the \
-            command is interrupted, run it again.
+            Run this command with the same file on every node, including witnesses (nodes that run only etcd), and \
+            keep the agents running. The snapshot takes effect when a majority of the nodes has been restored. The \
+            previous data is kept. If the command is interrupted, run it again.
             """)
 
     @Argument(
@@ -65,7 +65,11 @@ struct EtcdRestoreCommand: NodeCommand {
 
     @Option(
         name: .customLong("attempt"),
-        help: "Restore attempt number. To restore the same file again, specify the same new number on every node.")
+        help:
+            """
+            Restore attempt number. To restore the same file again, choose a new number and use that number on every \
+            node.
+            """)
     var attempt = 1
 
     @Flag(

@@ -235,7 +235,10 @@ struct InitCommand: NodeCommand {
             try plan.existingServer?.requireNoDebianEnvironmentVariables()
             if !acceptDataLoss, try await found.hasUnloggedRelations(host.toolsAsPostgresUser) {
                 throw NodeError(
-                    "cannot adopt the server: its unlogged tables and sequences would be reset now and on failover\n"
+                    """
+                    cannot adopt the server: its unlogged tables and sequences would be reset during the adoption and \
+                    at every failover\n
+                    """
                         + "HINT: Convert them with ALTER ... SET LOGGED, or add --accept-data-loss.")
             }
             plan.supersededConfigurationFiles = found.supersededConfigurationFiles

@@ -90,7 +90,8 @@ struct JoinCommand: NodeCommand {
             scope: bundle.scope, name: try options.memberName(), address: address,
             role: witness ? .witness : .joinedDatabaseNode, runsEtcd: !bundle.etcdMembers.isEmpty, stage: .fullMember)
         if witness, !new.runsEtcd {
-            throw NodeError("cannot add a witness: cluster \"\(new.scope)\" uses an external DCS")
+            throw NodeError(
+                "cannot add a witness (a node that runs only etcd): cluster \"\(new.scope)\" uses an external DCS")
         }
         let etcdStatus = EtcdClusterStatus(members: bundle.etcdMembers)
         if let obstacle = etcdStatus.blocker(toAdding: new.name, at: address, hasData: false) {

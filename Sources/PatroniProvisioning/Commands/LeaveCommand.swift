@@ -60,7 +60,7 @@ struct RemoveCommand: NodeCommand {
 
     @Flag(
         name: .customLong("force"),
-        help: "Recover from loss of etcd quorum by making this node the only etcd member and the leader.")
+        help: "Recover from loss of etcd quorum by making this node the only etcd member and the cluster's leader.")
     var force = false
 
     @Flag(
@@ -83,8 +83,8 @@ struct RemoveCommand: NodeCommand {
             guard node.runsEtcd else {
                 return host.printLine(
                     """
-                    Nothing to do: the cluster uses an external DCS, in which the key of a failed member expires \
-                    automatically.
+                    Nothing to do: the cluster uses an external DCS. A failed member disappears automatically when its \
+                    DCS key expires.
                     """)
             }
             if machines.contains(node.name) || machines.contains(node.address) {

@@ -40,7 +40,11 @@ struct TokenCommand: NodeCommand {
         try await Host.withExclusiveAccess { host throws(NodeError) in
             let node = try NodeRecord.require(host.layout)
             guard node.role != .witness else {
-                throw NodeError("cannot manage join tokens on a witness\nHINT: Run this command on a database node.")
+                throw NodeError(
+                    """
+                    cannot manage join tokens on a witness (a node that runs only etcd)\nHINT: Run this command on a \
+                    database node.
+                    """)
             }
             guard node.stage == .fullMember else {
                 throw NodeError(

@@ -138,8 +138,8 @@ struct EtcdClusterStatus: Sendable, Equatable {
     static func voterCountWarning(voters: Int) -> String? {
         voters == 2
             ? """
-            etcd has only 2 voting members and loses quorum if either fails, so automatic failover is not \
-            possible. Add a third node, or a witness with "patroni join --witness".
+            etcd has only 2 voting members and loses quorum if either fails, so automatic failover is not possible. \
+            Add a third node. To add a node that runs only etcd, use "patroni join --witness".
             """ : nil
     }
 }

@@ -70,7 +70,10 @@ struct AdoptedSettings: Sendable {
                 changes.append("raise \(name) (currently \(value)) to the value required for replication")
             } else if !name.hasPrefix("ssl") || old["ssl"] == "on" {
                 throw NodeError(
-                    "cannot adopt the server: parameter \"\(name)\" cannot be carried over\n"
+                    """
+                    cannot adopt the server: parameter "\(name)" cannot be carried over to the cluster's \
+                    configuration\n
+                    """
                         + "HINT: Remove it from the server's configuration, reload PostgreSQL, and set it again after "
                         + "the adoption.")
             }
@@ -84,7 +87,10 @@ struct AdoptedSettings: Sendable {
         if value.isEmpty { return [] }
         guard isSynchronousMode else {
             throw NodeError(
-                "cannot adopt the server: synchronous_standby_names is set, and commits would become asynchronous\n"
+                """
+                cannot adopt the server: synchronous_standby_names is set, but the new cluster would use asynchronous \
+                replication\n
+                """
                     + "HINT: Use --synchronous to let the cluster choose synchronous standbys among its members, or "
                     + "clear the parameter first.")
         }

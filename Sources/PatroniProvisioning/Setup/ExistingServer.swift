@@ -73,7 +73,10 @@ struct ExistingServer: Sendable, Equatable {
     func stopAndDisable(_ host: Host) async throws(NodeError) {
         if let debianStartConf {
             let text =
-                "# Disabled at boot because patroni uses this port. \"auto\" would enable it again.\nmanual\n"
+                """
+                # Disabled at boot because patroni uses this port. To enable it again, change "manual" to \
+                "auto".\nmanual\n
+                """
             try OwnedFile.write(debianStartConf, text, for: .all)
             try await host.tools.run(["systemctl", "daemon-reload"])
             if let systemdUnit { try await host.services.stop(systemdUnit) }

@@ -58,7 +58,10 @@ struct InitialDatabase: Sendable {
                 try await DebianClusterRegistry.renameWithAdoptedSuffix(file, host.toolsAsPostgresUser)
             } else {
                 host.printLine(
-                    "WARNING: \"\(file)\" was kept and still applies, because it changed during the adoption")
+                    """
+                    WARNING: "\(file)" was modified while "patroni init --adopt" was running, so the file was kept and \
+                    its settings still apply
+                    """)
             }
         }
         let files = ["postgresql.conf", "postgresql.auto.conf", "pg_hba.conf", "pg_ident.conf"]

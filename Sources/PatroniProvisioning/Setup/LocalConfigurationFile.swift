@@ -53,7 +53,10 @@ enum LocalConfigurationFile {
         "restapi": "REST API, used for health checks, the dashboard and patronictl.",
         "restapi.certfile": "Certificate and private key of this node. patroni-care renews them automatically.",
         "restapi.authentication":
-            "Credentials for requests that make changes, GET /setting and GET /lost. Must be the same on all members.",
+            """
+        Credentials for GET /setting, GET /lost and all requests that make changes. Must be the same on all \
+        members.
+        """,
         "ctl": "TLS settings that the agent and patronictl use to connect to the REST API of other members.",
         "etcd3": "Connection to etcd, the distributed configuration store (DCS).",
         "bootstrap": "Used only once, when the cluster is created.",

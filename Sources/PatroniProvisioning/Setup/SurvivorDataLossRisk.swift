@@ -47,11 +47,14 @@ enum SurvivorDataLossRisk: Sendable, Equatable {
         case .wasSynchronousStandby, .mightHaveLostSynchronousStatus:
             "\(name) was a synchronous standby when etcd lost quorum. \(partition)"
         case .wasAsynchronousReplica:
-            "Commits did not have to wait for \(name). All commits that \(name) has not received will be lost."
+            """
+            Commits did not have to wait for \(name) to confirm them. All commits that \(name) has not received will \
+            be lost.
+            """
         case .hadNoQuorumSinceEtcdStart:
             """
-            etcd on \(name) is down or has not had quorum since it started, so the data on \(name) might be stale. All \
-            commits that the other nodes made in the meantime will be lost.
+            etcd on \(name) is down or has not had quorum since it started, so the PostgreSQL data on \(name) might be \
+            stale. All commits that the other nodes made in the meantime will be lost.
             """
         }
     }

@@ -41,9 +41,9 @@ struct RestoreCheck: Sendable {
             return """
                 restoring could cause data loss: no primary is running, and the snapshot does not list \
                 \(unknown.joinedAsList("and")) among the cluster members
-                HINT: A node that lacks the latest commits might be promoted. Use a more recent snapshot. Otherwise, \
-                stop patroni.service on all nodes, restore with --force, and start patroni.service on the most recent \
-                primary first.
+                HINT: A node that lacks the latest commits might be promoted. Use a more recent snapshot. If there is \
+                none, stop patroni.service on all nodes, restore with --force, and start patroni.service on the most \
+                recent primary first.
                 """
         }
         let missing = unreachableAddresses.filter { !snapshot.witnessAddresses.contains($0) }
@@ -52,7 +52,8 @@ struct RestoreCheck: Sendable {
             restoring could cause data loss: no primary is running, and the agent on \(missing.joinedAsList("and")) is \
             not responding
             HINT: A node that lacks the latest commits might be promoted. Start patroni.service on every database \
-            node. If an unresponsive node is a witness, or if you cannot wait for it and accept the risk, use --force.
+            node. Use --force only if the unresponsive nodes are witnesses (which run only etcd), or if you accept the \
+            risk of data loss.
             """
     }
 }
