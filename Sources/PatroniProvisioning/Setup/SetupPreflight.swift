@@ -18,6 +18,16 @@ struct SetupPreflight: Sendable {
         if node.runsEtcd {
             // patroni-etcd.service requires this path and this user.
             try Self.requireBinaries(["/usr/bin/etcd", "etcdctl"], from: .etcd)
+            if let version = await EtcdUpgradePath.installedVersion(host.tools), version.first?.isNumber == true,
+                EtcdUpgradePath.isOlder(version, than: "3.4.0")
+            {
+                throw NodeError(
+                    """
+                    cannot use etcd \(version): version 3.4 or later is required
+                    HINT: Install a later etcd version, or create the cluster in an existing DCS with "patroni init" \
+                    and --etcd, --consul or --zookeeper.
+                    """)
+            }
             guard SystemUser.named(layout.etcdUser) != nil else {
                 throw NodeError("user \"\(layout.etcdUser)\" does not exist\n\(Distribution().hint(toInstall: .etcd))")
             }
