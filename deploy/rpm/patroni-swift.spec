@@ -34,7 +34,8 @@ configuration, REST API and commands.
 
 %install
 cp -a %{stage}/. %{buildroot}
-install -d %{buildroot}/etc/patroni
+install -d %{buildroot}/etc/patroni %{buildroot}/usr/share/licenses/patroni-swift
+mv %{buildroot}/usr/share/doc/patroni-swift/copyright %{buildroot}/usr/share/licenses/patroni-swift/LICENSE
 
 %check
 %{buildroot}/usr/bin/patronictl --help > /dev/null
@@ -74,6 +75,9 @@ fi
 
 %postun
 [ "$1" = 0 ] || exit 0
+# The drop-in would override the ExecStart of a later patroni.service.
+[ ! -e %{dropin} ] || unlink %{dropin}
+rmdir "$(dirname %{dropin})" 2> /dev/null || :
 [ ! -d /run/systemd/system ] || systemctl daemon-reload || :
 for directory in /etc/patroni /etc/patroni-etcd /var/lib/patroni; do
     [ -z "$(ls -A $directory 2> /dev/null)" ] ||
@@ -90,6 +94,7 @@ done
 /usr/share/patroni-swift
 %doc /usr/share/man/man1/*
 %doc /usr/share/doc/patroni-swift
+%license /usr/share/licenses/patroni-swift
 
 %changelog
 * %{package_date} The project's developers <noreply@localhost> - %{version}-1
