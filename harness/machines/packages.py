@@ -4,11 +4,12 @@ import re
 import shutil
 from functools import partial
 
-from .site import ENVIRONMENT, PROJECT, Failure, Site, call, say, until
+from .site import ENVIRONMENT, PROJECT, Failure, Machine, Site, call, say, until
 
 SUITES = {11: 'bullseye', 12: 'bookworm', 13: 'trixie'}
 DIST = PROJECT / 'dist'
 INSTALL = 'apt-get install -qy --no-install-recommends'
+DROP_INS = '/etc/systemd/system/patroni.service.d'
 MEMBER = '''
 scope: shop
 name: pg1
@@ -137,6 +138,23 @@ def check_removal(machine, command):
     say('removed; configuration and data remain')
 
 
+def start_external_etcd(machine: Machine) -> None:
+    machine.run(f'{INSTALL} etcd-server; printf "ETCD_%s_CLIENT_URLS=http://10.0.0.1:2379\\n" LISTEN ADVERTISE > /etc/default/etcd;'
+                'systemctl restart etcd')
+
+
+def check_init_with_old_openssl(machine: Machine) -> None:
+    """Debian 11 has OpenSSL 1.1.1, as RHEL 8 does. Its etcd 3.3 can only be an external DCS."""
+    machine.run(f'{INSTALL} /mnt/next.deb iproute2 etcd-client; rm /etc/patroni/patroni.yml; openssl version | grep -F 1.1.1')
+    start_external_etcd(machine)
+    status, output = machine.attempt('timeout 60 patroni init fresh --yes')
+    expect(status == 1 and '3.4 or later' in output, f'init should reject etcd 3.3: {output}')
+    machine.run('patroni init fresh --yes --etcd 10.0.0.1:2379')
+    machine.run('openssl verify -x509_strict -CAfile /etc/patroni/tls/ca.crt /etc/patroni/tls/member.pem')
+    expect(until(partial(sql, machine, 'SHOW ssl')) == 'on', 'PostgreSQL does not use the certificate')
+    say('init created the certificates with OpenSSL 1.1.1')
+
+
 def debian(release, site):
     machine = site.debian_machine(release)
     machine.run(f'{INSTALL} /mnt/first.deb; patroni --version')
@@ -146,6 +164,8 @@ def debian(release, site):
     check_fencer(machine)
     check_upgrade(machine, f'{INSTALL} /mnt/next.deb')
     check_removal(machine, 'apt-get remove -qy patroni-swift')
+    if release == 11:
+        check_init_with_old_openssl(machine)
 
 
 def old_glibc(site):
@@ -174,7 +194,7 @@ def rpm(site):
     machine.run('rpm --install --nodeps /mnt/first.rpm; rpm --verify --nodeps patroni-swift')
     start_member(machine, version)
     check_upgrade(machine, 'rpm --upgrade --nodeps /mnt/next.rpm')
-    check_removal(machine, 'rpm --erase patroni-swift')
+    check_removal(machine, f'rpm --erase patroni-swift; test ! -e {DROP_INS}')
 
 
 def pgdg_layout(site):
@@ -199,12 +219,31 @@ def pgdg_layout(site):
     say('init and join used /usr/pgsql-15 and /var/lib/pgsql')
 
 
+def check_reinit_when_unregistered(replica: Machine, version: str) -> None:
+    """Follows the hint of `patroni unregister`, reinitializes the replica, and registers its cluster again."""
+    unit, config = f'patroni@{version}-main', f'/etc/patroni/{version}-main.yml'
+    etc, marker = f'/etc/postgresql/{version}/main', f'/var/lib/postgresql/{version}/main/marker'
+
+    def require_streaming() -> None:
+        expect(sql(replica, 'SELECT status FROM pg_stat_wal_receiver') == 'streaming', 'the replica is not streaming')
+
+    replica.run(f'systemctl stop {unit}; cp -a {config} /root/member.yml; cp -a {etc} /var/lib/postgresql/config;'
+                f'sed -i "s|config_dir: .*|config_dir: /var/lib/postgresql/config|" {config}; systemctl start {unit}')
+    until(require_streaming, 120)
+    replica.run(f'patroni unregister; test ! -e {etc}/postgresql.conf; touch {marker}')
+    until(partial(replica.run, f'patronictl -c {config} reinit --force --wait {version}-main {replica.name};'
+                               f'test ! -e {marker}'))
+    until(require_streaming, 120)
+    replica.run(f'test ! -e {etc}/postgresql.conf; systemctl stop {unit}; mv {etc}/postgresql.conf.adopted {etc}/postgresql.conf;'
+                f'cp -a /root/member.yml {config}; systemctl start {unit}')
+    say('reinitialized after "patroni unregister"')
+
+
 def migration(release, site):
     first, second = machines = [site.debian_machine(release, f'pg{number}', number) for number in (1, 2)]
     for machine in machines:
         version = install_postgres(machine, 'patroni python3-etcd iproute2')
-    first.run(f'{INSTALL} etcd-server; printf "ETCD_%s_CLIENT_URLS=http://10.0.0.1:2379\\n" LISTEN ADVERTISE > /etc/default/etcd;'
-              'systemctl restart etcd')
+    start_external_etcd(first)
     unit, config = f'patroni@{version}-main', f'/etc/patroni/{version}-main.yml'
     control = f'patronictl -c {config}'
 
@@ -251,6 +290,8 @@ def migration(release, site):
         until(partial(second.run, f'test ! -e /var/lib/postgresql/{version}/main/marker'))
         check_replication(first, second)
     say('reinitialized, and created from nothing')
+    check_reinit_when_unregistered(second, version)
+    check_replication(first, second)
 
     until(partial(second.run, f'{control} switchover --force --candidate pg2 | grep -i success'))
     check_replication(second, first)
@@ -261,6 +302,8 @@ def migration(release, site):
     second.run(f'{INSTALL} patroni; systemctl start {unit}')
     check_replication(first, second)
     expect('python' in program(second), "Debian's Patroni is not running again")
+    output = second.run(f'dpkg --purge patroni-swift; test ! -e {DROP_INS}')
+    expect('Delete them' not in output, f"the purge advises deleting the running member's files: {output}")
     say("returned to Debian's package")
 
     # A node that never had Debian's package uses the template and the bootstrap method of this one.
@@ -271,6 +314,10 @@ def migration(release, site):
               f'systemctl start patroni@{version}-my-shop')
     expect(until(partial(sql, third, 'SHOW config_file')).startswith(f'/etc/postgresql/{version}/my-shop/'), 'not registered')
     say('bootstrapped a new cluster in the same layout')
+    # With Debian's template, a member that is added after the installation also requires the drop-in.
+    third.run(f'test ! -e {DROP_INS}; cp /usr/share/patroni/config.yml.in /etc/patroni;'
+              f'pg_createconfig_patroni --hostip=10.0.0.3 {version} later;'
+              'systemctl show --property ExecStart patroni | grep -F /etc/patroni/config.yml')
 
 
 PARTS = {
