@@ -83,7 +83,10 @@ extension IntegrationTests {
                 #expect(try await member.sql("SHOW max_connections") == "77")
                 #expect(try await member.rest("GET", "/config").body.contains(#""app.tenant": "acme""#))
                 // Only the cluster's name waits for a restart.
-                let page = try await member.rest("GET", "/patroni").body
+                let page = try await eventually("the agent reports a pending restart") {
+                    let body = try await member.rest("GET", "/patroni").body
+                    return body.contains("pending_restart_reason") ? body : nil
+                }
                 let reason = #""pending_restart_reason": {"cluster_name": {"old_value": "", "new_value": "batman"}}"#
                 #expect(page.contains(reason), "\(page)")
                 // On another member the path would differ: the command stays in this member's file.
