@@ -1,5 +1,6 @@
 # yaml-language-server: $schema=/usr/share/patroni-swift/patroni.schema.json
 # /etc/patroni/restore.yml on the first member, to bootstrap a cluster from a backup. Remove the file afterwards.
+# Keep `bootstrap` as the last section, because the restore procedure appends `bootstrap.dcs` to this file.
 bootstrap:
   method: pgbackrest
   pgbackrest:
