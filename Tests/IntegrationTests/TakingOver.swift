@@ -83,16 +83,20 @@ extension IntegrationTests {
                 #expect(try await member.sql("SHOW max_connections") == "77")
                 #expect(try await member.rest("GET", "/config").body.contains(#""app.tenant": "acme""#))
                 // Only the cluster's name waits for a restart.
-                let page = try await eventually("the agent reports a pending restart") {
-                    let body = try await member.rest("GET", "/patroni").body
-                    return body.contains("pending_restart_reason") ? body : nil
-                }
+                let page = try await Self.statusWithPendingRestart(of: member)
                 let reason = #""pending_restart_reason": {"cluster_name": {"old_value": "", "new_value": "batman"}}"#
                 #expect(page.contains(reason), "\(page)")
                 // On another member the path would differ: the command stays in this member's file.
                 #expect(try await member.rest("GET", "/config").body.contains("archive_command") == false)
                 try await Self.query(member)
                 try await Self.slip(member)
+            }
+        }
+
+        private static func statusWithPendingRestart(of member: TestMember) async throws -> String {
+            try await eventually("\(member.name) reports a pending restart") {
+                let body = try await member.rest("GET", "/patroni").body
+                return body.contains("pending_restart_reason") ? body : nil
             }
         }
 

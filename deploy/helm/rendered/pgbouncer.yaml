@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart c1adab300ffa29f1
+# Rendered by scripts/render-charts from chart 22d9e221a185a497
 ---
 # Source: patroni/templates/policies.yaml
 apiVersion: networking.k8s.io/v1
