@@ -48,7 +48,8 @@ class PackageSite(Site):
         for script, suffix in (('package', 'deb'), ('package-rpm', 'rpm')):
             call(PROJECT / 'scripts' / script, version, env=dict(os.environ, BUILD=str(DIST)))
             shutil.move(next(DIST.glob(f'*+next*.{suffix}')), self.shared / f'next.{suffix}')
-        shutil.copytree(PROJECT / 'scripts', self.shared / 'scripts')
+        for directory in ('scripts', 'harness/lab'):
+            shutil.copytree(PROJECT / directory, self.shared / directory)
 
     def prepare_debian(self):
         """The roots are prepared on first use."""
