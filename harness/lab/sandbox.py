@@ -24,7 +24,8 @@ class Sandbox:
         self.dir.chmod(0o755)
         os.mkfifo(self.dir / 'lifeline')
         self._janitor = subprocess.Popen([ROOT / 'scripts/cluster-janitor', self.dir], start_new_session=True)
-        self._lifeline = os.open(self.dir / 'lifeline', os.O_RDWR | os.O_CLOEXEC)
+        # This blocks until the janitor has opened the pipe. Otherwise the janitor could miss an early close and wait for ever.
+        self._lifeline = os.open(self.dir / 'lifeline', os.O_WRONLY | os.O_CLOEXEC)
         self.minimal_environment = {'PATH': '/usr/local/bin:/usr/bin:/bin', 'HOME': str(self.dir), 'LANG': 'C.UTF-8'}
         self.etcd: Etcd | None = None
         self.user = 'postgres' if os.geteuid() == 0 else None
