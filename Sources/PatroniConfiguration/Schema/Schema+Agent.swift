@@ -64,7 +64,7 @@ extension Schema {
             help: "Directory for patroni.log. If not set, the agent logs to standard error."),
         Setting(
             "log.mode", .integer(0...511), env: "LOG_MODE",
-            help: "File permissions of the log file, for example 0644."),
+            help: "File permissions of the log file, for example 0644 (octal, which is 420 in decimal)."),
         Setting(
             "log.file_size", .integer(.min ... .max, unit: "B"), default: 25_000_000, env: "LOG_FILE_SIZE",
             help: "Size in bytes at which patroni.log is rotated. 0 or less disables rotation."),

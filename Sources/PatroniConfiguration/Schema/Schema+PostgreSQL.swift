@@ -145,15 +145,16 @@ extension Schema {
             help: "Command to run before a promotion. A nonzero exit status cancels the promotion."
         ),
         Setting(
-            "postgresql.before_stop", .text, in: .localOrDynamic, help: "Command to run before PostgreSQL is stopped."),
+            "postgresql.before_stop", .text, in: .localOrDynamic,
+            help: "Command to run before PostgreSQL is stopped, except in an immediate shutdown."),
         Setting(
             "postgresql.krbsrvname", .text, in: .localOrDynamic,
             help: "Kerberos service name for GSSAPI connections to PostgreSQL."),
         Setting(
             "postgresql.lost_wal.size", .integer(0...Int64.max, unit: "B"), default: 1_073_741_824, in: .localOrDynamic,
             help: """
-                Maximum size in bytes of the saved diverged WAL, which contains the transactions lost in a failover \
-                (see "patronictl lost"). If set to 0, diverged WAL is not saved.
+                Maximum disk space in bytes for saving diverged WAL. Diverged WAL contains the transactions that were \
+                lost in a failover (see "patronictl lost"). If set to 0, diverged WAL is not saved.
                 """),
         Setting(
             "postgresql.lost_wal.days", .integer(1...36500), default: 30, in: .localOrDynamic,

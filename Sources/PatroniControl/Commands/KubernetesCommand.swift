@@ -28,7 +28,7 @@ struct MigrateLabelsCommand: ControlCommand {
 
     @ParentCommand var patronictl: Patronictl
     @Argument(
-        help: "Migration step. Run \"to-temporary\" before you change the role label values, and \"to-role\" afterwards"
+        help: "Migration step (\"to-temporary\" before you change the role label values, \"to-role\" afterwards)"
     )
     var step: LabelMigrationStepArgument
     @Argument(help: .optionalClusterName) var clusterName: String?

@@ -53,7 +53,7 @@ struct DrillCommand: ControlCommand {
     var dbname: String?
     @Flag(name: .customLong("password"), help: "Force password prompt")
     var password = false
-    @Option(name: [.customLong("format"), .customShort("f")], help: "Report format (pretty is Markdown)")
+    @Option(name: [.customLong("format"), .customShort("f")], help: "Report format (\"pretty\" produces Markdown)")
     var format = OutputFormat.pretty
     @Option(name: .customLong("report"), help: "Also write the report to this file")
     var report: String?

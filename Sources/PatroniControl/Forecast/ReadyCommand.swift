@@ -13,8 +13,8 @@ struct FailureBudgetOptions: ParsableArguments {
         name: .customLong("allow-downtime"),
         help:
             """
-            Maximum acceptable write downtime, such as 30s or 2min (default: no limit, but the cluster must recover \
-            automatically)
+            Maximum acceptable write downtime, such as 30s or 2min. By default, any downtime is accepted if the \
+            cluster recovers without manual intervention
             """
     )
     var allowDowntime: String?

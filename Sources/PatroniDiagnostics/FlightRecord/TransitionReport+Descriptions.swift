@@ -301,7 +301,7 @@ extension Action {
         case .startJob(let job): "started operation: \(job.name)"
         case .cancelJob: "cancelled the running operation"
         case .resumeReplay:
-            "checked whether PostgreSQL paused WAL replay because a setting is lower than on the primary"
+            "checked for settings that are lower than on the primary, and resumed WAL replay if any were found"
         case .disconnectUpstream: "terminated the WAL receiver"
         case .sealAgainstLeader(let seal): "stopped receiving WAL from \(seal.leader) (sealed failover)"
         case .reclaimLockAfterDCSRestore: "reclaimed the leader lock"

@@ -125,9 +125,9 @@ extension ClusterDCSLocation {
         case .alternateLocationUnreachable(let location, let failure):
             return
                 """
-                waiting to prevent split-brain: the cluster was not found in \(configuredLocation), and the agent \
-                could not check whether it exists in \(location.name): \(failure). HINT: \
-                \(Self.adviceIfUnreachable(for: location.kind))
+                the cluster was not found in \(configuredLocation), and the agent could not check whether it exists \
+                in \(location.name): \(failure). The agent waits until this check succeeds, because a second cluster \
+                would cause split-brain. HINT: \(Self.adviceIfUnreachable(for: location.kind))
                 """
         case .atAlternateLocation(let location):
             let what =
@@ -163,7 +163,7 @@ extension ClusterDCSLocation {
 
     private static func adviceIfUnreachable(for kind: AlternateDCSLocation.Kind) -> String {
         if case .otherDCSSection(let other, _) = kind {
-            "If the cluster does not use \(other) as its DCS, remove that section from the configuration."
+            "If the cluster does not use \(other) as its DCS, remove the \"\(other)\" section from the configuration."
         } else {
             "Check that the DCS is reachable and that the agent has permission to read both locations."
         }

@@ -230,8 +230,8 @@ extension Reason {
             """
         case .restartingToDiscardPromotionRequest:
             """
-            restarting PostgreSQL to discard a promotion request that might still be pending: this server must not \
-            become a primary without the leader lock
+            restarting PostgreSQL to prevent a promotion without the leader lock: an earlier promotion request might \
+            still be pending
             """
         case .primarySuspendedTooLong:
             """

@@ -23,8 +23,8 @@ enum UnverifiedLeaderLockRules {
             Rule(
                 "restored",
                 """
-                If the leader lock has this member's name only because the DCS was restored from a backup, the agent \
-                releases the lock to start an election.
+                If a DCS restore has brought back an old leader lock of this member, the agent releases the lock to \
+                start an election.
                 """
             ) { situation in
                 situation.observation.dcsRollback == nil

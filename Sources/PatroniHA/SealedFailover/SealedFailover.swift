@@ -180,8 +180,8 @@ enum SealedFailover {
         Rule(
             "seal",
             """
-            If no member can reach the leader, this replica stops receiving WAL from the leader, so that it cannot \
-            confirm any further commits. This step is called sealing.
+            If no member can reach the leader, this replica stops receiving WAL from the leader. The replica then \
+            cannot confirm any further commits. This step is called sealing.
             """
         ) { situation in
             guard !situation.isSealed, let leader = situation.leader,

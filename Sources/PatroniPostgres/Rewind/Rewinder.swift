@@ -75,7 +75,7 @@ final class Rewinder {
             log.warning("the local timeline has diverged from \(name): \(reason)")
             return .diverged
         case .conflictingTimeline(let reason):
-            log.error("the local timeline has diverged from that of \(name), although both have the same ID: \(reason)")
+            log.error("the local timeline has diverged from \(name) despite an identical timeline ID: \(reason)")
             return .needsReinit(reason)
         case .dependsOnCheckpointEnd:
             return .comparisonFailed("could not determine the end LSN of the last local checkpoint")

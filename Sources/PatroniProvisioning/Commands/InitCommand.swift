@@ -43,9 +43,9 @@ struct InitCommand: NodeCommand {
     @Flag(
         name: [.customLong("asynchronous"), .customLong("async")],
         help: """
-            Use asynchronous replication. Commits do not wait, but a failover takes longer and can lose the latest \
-            commits. If no mode is specified, init prompts for one. With --yes or without a terminal, the default is \
-            asynchronous.
+            Use asynchronous replication. Commits do not wait for a standby. A failover takes longer than with \
+            --synchronous and might lose the latest commits. If you specify neither option, init prompts you to \
+            choose. With --yes or without a terminal, the default is asynchronous.
             """)
     var asynchronous = false
 
