@@ -1,4 +1,6 @@
 """A cluster of real members with a real DCS."""
+from __future__ import annotations
+
 import argparse
 import random
 import subprocess

@@ -1,4 +1,6 @@
 """A cluster with password authentication and progress output for a person. Its members are addressed by name."""
+from __future__ import annotations
+
 import functools
 import json
 import secrets

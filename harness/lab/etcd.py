@@ -1,4 +1,6 @@
 """The etcd launcher."""
+from __future__ import annotations
+
 import signal
 import subprocess
 from collections.abc import Callable, Sequence

@@ -1,4 +1,6 @@
 """One agent with its PostgreSQL server."""
+from __future__ import annotations
+
 import shutil
 import signal
 import time

@@ -1,4 +1,6 @@
 """Process inspection through /proc, and signals by process ID."""
+from __future__ import annotations
+
 import contextlib
 import os
 import subprocess

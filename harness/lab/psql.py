@@ -1,4 +1,6 @@
 """A persistent PostgreSQL session without a driver."""
+from __future__ import annotations
+
 import contextlib
 import os
 import select

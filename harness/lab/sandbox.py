@@ -1,4 +1,6 @@
 """A temporary directory whose processes do not outlive the script."""
+from __future__ import annotations
+
 import os
 import pwd
 import subprocess

@@ -1,4 +1,6 @@
 """Polling with a timeout."""
+from __future__ import annotations
+
 import time
 from collections.abc import Callable
 from typing import TypeVar

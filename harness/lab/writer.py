@@ -1,5 +1,4 @@
 """A client that measures write downtime and data loss."""
-import itertools
 import threading
 import time
 from collections.abc import Callable
@@ -42,4 +41,4 @@ class Writer(threading.Thread):
         return self.last > moment
 
     def longest_gap(self) -> float:
-        return max((after - before for before, after in itertools.pairwise(self.times)), default=0.0)
+        return max((after - before for before, after in zip(self.times, self.times[1:])), default=0.0)
