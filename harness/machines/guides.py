@@ -175,6 +175,8 @@ def follow_no_leader(machines):
     pg1, pg2, pg3 = machines
 
     def lose_eligible_members():
+        # A running agent on pg1 would make pg3 the synchronous standby as soon as pg2 is gone.
+        pg1.run('systemctl kill --kill-who=main --signal=STOP patroni')
         stop_abruptly(pg2)
         stop_abruptly(pg1)
         until(lambda: expect('Leader' not in pg3.run('patronictl list'), 'the cluster still has a leader'))
