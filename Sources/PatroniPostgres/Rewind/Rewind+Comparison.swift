@@ -28,12 +28,12 @@ extension Rewind {
         } catch { return .unknown("\(error)") }
     }
 
-    /// Returns the part of `range` that the local WAL files are certain to contain.
+    /// Returns whether pg_rewind has finished and the server has not started since.
     ///
-    /// pg_rewind reads the source's LSN after it has copied the WAL files, and records that LSN as the minimum recovery
-    /// point. Until the server has started, which removes `backup_label`, the files can therefore end before that point.
-    func locallyWrittenPart(of range: TimelineRange) async -> TimelineRange {
+    /// pg_rewind reads the source's insert LSN after it has copied the WAL files, and records that LSN as the minimum
+    /// recovery point. That point can therefore be beyond the local WAL, and beyond the WAL that the source has flushed.
+    func isFreshlyRewound() async -> Bool {
         let label = server.files.dataDirectory.appending("backup_label")
-        return await offPool { FileReading.exists(label) } ? range.firstRecord : range
+        return await offPool { (try? FileReading.text(label))?.contains("BACKUP METHOD: pg_rewind") ?? false }
     }
 }

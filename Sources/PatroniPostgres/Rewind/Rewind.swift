@@ -80,15 +80,16 @@ package struct Rewind: Sendable {
         } catch { return .unknown("Exception when working with primary via replication connection: \(error)") }
         let own = local.timeline
         let ownHistory = await offPool { [wal = server.files.walDirectory] in HistoryFile.read(own, in: wal)?.history }
+        let isRewound = await isFreshlyRewound()
         var verdict = DivergenceCheck.evaluate(
             local, leaderTimeline: identity.timeline, leaderHistory: history, ownHistory: ownHistory,
-            leaderEnd: identity.lsn)
+            leaderEnd: isRewound ? nil : identity.lsn)
         if let part = DivergenceCheck.lastCommonRange(
             local, leaderTimeline: identity.timeline, history: history, ownHistory: ownHistory,
             leaderEnd: identity.lsn)
         {
             let bytes = await compareWAL(
-                of: await locallyWrittenPart(of: part), ours: (ownHistory?.rows.map(\.timeline) ?? []) + [own],
+                of: isRewound ? part.firstRecord : part, ours: (ownHistory?.rows.map(\.timeline) ?? []) + [own],
                 theirs: (history?.rows.map(\.timeline) ?? []) + [identity.timeline], leader, by: deadline)
             verdict = DivergenceCheck.refine(verdict, withByteComparison: bytes, of: part)
         }
