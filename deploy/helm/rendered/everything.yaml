@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 22d9e221a185a497
+# Rendered by scripts/render-charts from chart 6258872535afff38
 ---
 # Source: patroni/templates/policies.yaml
 apiVersion: networking.k8s.io/v1
