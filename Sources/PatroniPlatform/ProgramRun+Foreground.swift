@@ -38,9 +38,6 @@ extension ProgramRun {
         if code != 0 { throw Errno(code) }
         var status: Int32 = 0
         while waitpid(child, &status, 0) < 0, errno == EINTR {}
-        return switch ProgramResult.Termination(waitStatus: status) {
-        case .exited(let code): code
-        case .signalled(let signal): -signal
-        }
+        return ProgramResult.Termination(waitStatus: status).status
     }
 }
