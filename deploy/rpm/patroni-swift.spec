@@ -64,9 +64,16 @@ fi
 [ -d /run/systemd/system ] || exit 0
 systemctl daemon-reload || :
 [ "$1" -gt 1 ] || exit 0
-# Stopping the agent would stop PostgreSQL. If it is killed, systemd starts the new agent, which takes over the running server.
+# Stopping the agent would stop PostgreSQL. If it is killed instead, the new agent takes over the running server.
 if systemctl is-active --quiet patroni; then
+    agent=$(systemctl show --property=MainPID patroni)
     systemctl kill --kill-who=main --signal=KILL patroni || :
+    # A unit with Restart=no needs an explicit start, which has no effect until systemd has noticed the exit.
+    for _ in $(seq 100); do
+        [ "$(systemctl show --property=MainPID patroni)" = "$agent" ] || break
+        sleep 0.1
+    done
+    systemctl start --no-block patroni || echo 'WARNING: could not start the new agent. HINT: Run "systemctl start patroni".' >&2
 fi
 systemctl try-restart patroni-care patroni-door patroni-vip || :
 
