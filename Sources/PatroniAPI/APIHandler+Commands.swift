@@ -91,7 +91,8 @@ extension APIHandler {
         let body = try body(of: request)
         let cluster = try await readCluster()
         let command = SwitchoverCommand(
-            cluster: cluster, settings: settings(of: cluster), backend: backend, time: time, log: log)
+            cluster: cluster, settings: settings(of: cluster), backend: backend, status: publishedStatus, time: time,
+            log: log)
         return await command.run(action, body: body)
     }
 
@@ -186,7 +187,7 @@ extension APIHandler {
         let body = try body(of: request)
         guard let name = body["name"]?.string else { return .errorPage(400) }
         if body["leaves"] == true {
-            await backend.handleStepDown(of: MemberName(name))
+            await backend.handleStepDown(of: MemberName(name), leaseID: body["lease"]?.string)
             return .text(200, "Heard")
         }
         let version = body["sync_version"]?.string.map { KeyVersion($0) }

@@ -149,7 +149,9 @@ package actor Agent {
         loop.leadership.failsafeService.handle(request)
     }
 
-    package func handleStepDown(of leader: MemberName) { loop.leadership.failsafeService.handleStepDown(of: leader) }
+    package func handleStepDown(of leader: MemberName, leaseID: String?) {
+        loop.leadership.failsafeService.handleStepDown(of: leader, leaseID: leaseID)
+    }
 
     package func handleCitusNotice(_ notice: CitusWorkerNotification) async {
         await loop.status.citusCoordinator.handle(notice)

@@ -25,7 +25,8 @@ package struct AuxiliaryFileCopier: Sendable {
         "backup_manifest", "backup_manifest.tmp", "tablespace_map", "tablespace_map.old", "standby.signal",
         "recovery.signal", "recovery.conf", "recovery.done", "promote", "logrotate", "pg_upgrade_output.d",
         "lost+found",
-        "patroni.dynamic.json", "patroni.lease", "patroni.others", "patroni.promoting", "patroni.seal",
+        "patroni.dynamic.json", "patroni.cloned", "patroni.dcs", "patroni.lease", "patroni.others", "patroni.promoting",
+        "patroni.seal",
     ]
 
     /// The configuration files that initdb generates. They are deleted from the new data directory, so that initdb's

@@ -129,8 +129,7 @@ extension UpgradeLayout {
     /// Rejects mount points. A mount point cannot be renamed, and one inside the data directory would move with the old
     /// cluster.
     private func mountBlockers() -> [String] {
-        let table = (try? FileReading.bytes("/proc/self/mountinfo", limit: 64 << 20)) ?? []
-        return Self.mountPoints(table).filter { $0.starts(with: dataDirectory) }.map { point in
+        MountTable.read().mounts.map(\.mountPoint).filter { $0.starts(with: dataDirectory) }.map { point in
             point == dataDirectory
                 ? """
                 data directory "\(dataDirectory)" is a mount point and cannot be renamed. HINT: Move the data \
@@ -140,23 +139,6 @@ extension UpgradeLayout {
                 "\(point)" is a mount point inside the data directory. HINT: Mount the file system elsewhere and \
                 use a symbolic link.
                 """
-        }
-    }
-
-    /// Parses the fifth field of each line of `mountinfo`, which uses three-digit octal escapes.
-    static func mountPoints(_ table: [UInt8]) -> [FilePath] {
-        table.split(separator: 0x0A).compactMap { line in
-            guard var rest = line.split(separator: 0x20).dropFirst(4).first else { return nil }
-            var bytes: [UInt8] = []
-            while let byte = rest.popFirst() {
-                if byte == 0x5C, let code = UInt8(String(decoding: rest.prefix(3), as: UTF8.self), radix: 8) {
-                    bytes.append(code)
-                    rest = rest.dropFirst(3)
-                } else {
-                    bytes.append(byte)
-                }
-            }
-            return FilePath(String(decoding: bytes, as: UTF8.self))
         }
     }
 

@@ -33,8 +33,10 @@ extension MemberClient {
         return .promisedNoTakeover(.milliseconds(promise))
     }
 
-    package func announceStepDown(of leader: MemberName, to members: [Member], by deadline: Moment) async {
-        let body: JSONObject = ["name": .string(leader.text), "leaves": true]
+    package func announceStepDown(of leader: MemberName, leaseID: String, to members: [Member], by deadline: Moment)
+        async
+    {
+        let body: JSONObject = ["name": .string(leader.text), "leaves": true, "lease": .string(leaseID)]
         _ = await members.queryAll { try? await self.send(.post, to: $0, "heartbeat", body: body, by: deadline) }
     }
 

@@ -72,7 +72,7 @@ package protocol APIBackend: Sendable {
     /// over in a sealed failover) that the leader relies on.
     func handleHeartbeat(from leader: MemberName, on version: KeyVersion?) async -> HeartbeatResponse
     /// Handles the notification that the leader has stopped PostgreSQL and is releasing the leader lock.
-    func handleStepDown(of leader: MemberName) async
+    func handleStepDown(of leader: MemberName, leaseID: String?) async
     /// Returns the leader that this member can reach, or nil if there is none.
     func reachableLeader() async -> MemberName?
 }
@@ -91,8 +91,13 @@ package struct FailsafeRequest: Sendable, Hashable {
     package var connectionURL: String?
     package var apiURL: String?
     package var slots: [String: LSN]?
+    /// Identifies the lease that the request extends. Patroni neither sends nor reads it.
+    package var leaseID: String?
 
-    package init(name: MemberName, connectionURL: String?, apiURL: String?, slots: [String: LSN]? = nil) {
+    package init(
+        name: MemberName, connectionURL: String?, apiURL: String?, slots: [String: LSN]? = nil, leaseID: String? = nil
+    ) {
+        self.leaseID = leaseID
         self.name = name
         self.connectionURL = connectionURL
         self.apiURL = apiURL
@@ -105,6 +110,7 @@ package struct FailsafeRequest: Sendable, Hashable {
         self.name = MemberName(name)
         connectionURL = body["conn_url"]?.string
         apiURL = body["api_url"]?.string
+        leaseID = body["lease"]?.string
         slots = body["slots"]?.object.map { object in
             Dictionary(
                 object.pairs.compactMap { pair in pair.value.int.flatMap(LSN.init(number:)).map { (pair.key, $0) } },
@@ -119,6 +125,7 @@ package struct FailsafeRequest: Sendable, Hashable {
         if let slots {
             out["slots"] = .object(JSONObject(slots.sorted { $0.key < $1.key }.map { ($0.key, .int($0.value.number)) }))
         }
+        out["lease"] = leaseID.map(JSON.string)
         return out
     }
 }

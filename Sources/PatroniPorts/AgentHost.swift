@@ -24,6 +24,10 @@ package protocol AgentHost: Sendable {
     /// false if that fails.
     func save(_ lease: PersistedLease?, in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> Bool
     func loadLease(of member: MemberName, in directory: FilePath) async -> PersistedLease?
+    /// Saves the text of the last seen DCS state next to the data. Returns an error message if that fails.
+    func saveLastSeenDCSState(_ text: String, in directory: FilePath, by deadline: Moment, time: any TimeSource) async
+        -> String?
+    func loadLastSeenDCSState(in directory: FilePath) async -> String?
     /// Records on disk, next to the data, that the cluster has had other members. Returns an error message if that
     /// fails.
     func recordClusterHasHadOtherMembers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async

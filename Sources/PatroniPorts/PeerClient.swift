@@ -18,7 +18,7 @@ package protocol PeerClient: Sendable {
         of leader: MemberName, on version: KeyVersion?, to member: Member, by deadline: Moment
     ) async -> HeartbeatResponse?
     /// Notifies the members that this leader has stopped PostgreSQL and is releasing the leader lock.
-    func announceStepDown(of leader: MemberName, to members: [Member], by deadline: Moment) async
+    func announceStepDown(of leader: MemberName, leaseID: String, to members: [Member], by deadline: Moment) async
     /// Notifies the Citus coordinator's leader of a change to a worker's primary. Returns false if there is no
     /// response.
     func send(_ notice: CitusWorkerNotification, to coordinator: Member, by deadline: Moment) async -> Bool

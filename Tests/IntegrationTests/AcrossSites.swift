@@ -1,5 +1,5 @@
 // A real cluster in two sites, with `remote_only` in strict mode, settings by role and managed logical slots.
-// Facts: NEXT-004, NEXT-014, NEXT-015, NEXT-020, NEXT-021, NEXT-049 to NEXT-053, NEXT-058, NEXT-060, NEXT-061.
+// Facts: NEXT-004, NEXT-014, NEXT-015, NEXT-020, NEXT-021, NEXT-049 to NEXT-053, NEXT-058, NEXT-060.
 
 import PatroniSupport
 import Testing
@@ -68,21 +68,15 @@ extension IntegrationTests {
                 #expect(try await remote.sql(Self.roleSettings) == "4MB|0")
                 try await wait(for: Self.roleSettings, on: first, toBe: "7MB|1")
 
-                // The last standby fails before the primary, and is still eligible when it returns.
                 try await first.stop()
                 try await waitForStandby(local, in: cluster)
-                try await remote.sql("INSERT INTO rows VALUES (2)")
-                try await local.killNode()
                 _ = try await remote.control("edit-config --force -s manage_synchronized_standby_slots=false")
                 try await wait(for: Self.slots, on: remote, toBe: "")
-                try await eventually("the standby's key has expired") {
-                    try await cluster.view().contains { $0.name == local.name } ? nil : true
-                }
-                #expect(try await remote.sql(Self.names) == local.name)
-                try await remote.stop()
-                try local.start(with: ["PATRONI_SITE": "dc1"])
-                #expect(try await cluster.waitForLeader(otherThan: remote) === local)
-                #expect(try await local.sql("SELECT count(*) FROM rows") == "2")
+
+                // A lost standby leaves /sync, because it might return with other data.
+                try await local.killNode()
+                try await wait(for: Self.names, on: remote, toBe: Self.placeholder)
+                #expect(try await !cluster.key("sync").contains(local.name))
             }
             try await Janitor.release(cluster.folder)
         }

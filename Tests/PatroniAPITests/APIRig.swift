@@ -115,7 +115,7 @@ final class NotingBackend: APIBackend {
         if kind == .commit { note("write") } else { change { $0.looks += 1 } }
         return notes.withLock { $0.writes }
     }
-    func handleStepDown(of leader: MemberName) async { note("farewell of \(leader)") }
+    func handleStepDown(of leader: MemberName, leaseID: String?) async { note("farewell of \(leader)") }
     func reachableLeader() async -> MemberName? { notes.withLock { $0.heard } }
     func handleHeartbeat(from leader: MemberName, on version: KeyVersion?) async -> HeartbeatResponse {
         note("heartbeat of \(leader)\(version.map { " on \($0)" } ?? "")")

@@ -35,7 +35,7 @@ import Testing
                 await client.isAlive(member, by: deadline),
                 FailsafeResponses(failsafe).haveAllAccepted,
             ]
-            await client.announceStepDown(of: "p0", to: [member], by: deadline)
+            await client.announceStepDown(of: "p0", leaseID: "1.0", to: [member], by: deadline)
             result.calls = rig.backend.calls
         }
         await client.shutdown()

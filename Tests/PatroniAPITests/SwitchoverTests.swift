@@ -5,6 +5,8 @@
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniHTTP
+import PatroniPlatform
+import PatroniPorts
 import PatroniSupport
 import TestSupport
 import Testing
@@ -183,6 +185,40 @@ import Testing
             #expect(switchover == Answer(status: 503, body: "Switchover failed"))
             let failover = try await rig.ask(.post, "/failover", #"{"candidate": "p1"}"#)
             #expect(failover == Answer(status: 503, body: "Failover failed"))
+        }
+    }
+
+    @Test func `a cancelled switchover is reported with its reason`() async throws {
+        try await withAPI { rig in
+            rig.backend.change {
+                $0.cluster = .success(threeMembers())
+                $0.peers = [peer("p1")]
+                $0.onWake = { [status = rig.status] cluster in
+                    var snapshot = status.current
+                    snapshot.lastCancelledSwitchover = CancelledSwitchover(reason: "p1 stalls", at: SystemClock().now)
+                    status.publish(snapshot)
+                    cluster.failover = nil
+                }
+            }
+            let answer = try await rig.ask(.post, "/switchover", #"{"leader": "p0"}"#)
+            #expect(
+                answer == Answer(status: 503, body: "Switchover cancelled, because it could lose commits: p1 stalls"))
+        }
+    }
+
+    @Test func `the response waits while the leader is stopping`() async throws {
+        try await withAPI { rig in
+            rig.backend.change {
+                $0.cluster = .success(threeMembers())
+                $0.peers = [peer("p1")]
+                $0.onWake = { $0.members[0].state = .stopping }
+            }
+            async let answer = rig.ask(.post, "/switchover", #"{"leader": "p0"}"#)
+            // The limit for a leader that is not stopping is 20 s.
+            try await Task.sleep(for: .seconds(22))
+            rig.backend.changeCluster { ($0.leader, $0.failover) = (Leader(name: "p1"), nil) }
+            rig.backend.changeCluster { $0.members[1].role = .primary }
+            #expect(try await answer == Answer(status: 200, body: #"Successfully switched over to "p1""#))
         }
     }
 

@@ -135,33 +135,6 @@ import Testing
         }
     }
 
-    @Test func `a switchover gives the key away only when the candidate has everything`() async throws {
-        let rig = try await Rig()
-        let (alpha, beta) = (try await rig.member("alpha"), try await rig.member("beta"))
-        await alpha.server.place(.primary, control: .inProduction)
-        try await rig.running(alpha, beta) {
-            try await rig.settled(alpha, beta)
-            await beta.server.trouble { $0.isCutOff = true }
-            await rig.ask(FailoverRequest(leader: "alpha", candidate: "beta"))
-            try await rig.eventually("alpha has written its last record") {
-                await alpha.server.shutdownCheckpoint(by: rig.time.now) != nil
-            }
-            await rig.time.sleep(until: rig.time.now + .seconds(2))
-            #expect(try await rig.leader == "alpha")
-            await beta.server.trouble { $0.isCutOff = false }
-            try await rig.eventually("alpha follows beta") {
-                let isPrimary = await beta.server.kind == .primary
-                let isFollowing = await alpha.server.follows("beta")
-                return isPrimary && isFollowing
-            }
-            #expect(await beta.server.position >= 110)
-            #expect(try await rig.leader == "beta")
-        }
-        #expect(
-            alpha.callbacks.heard.prefix(3) == ["on_start primary", "on_stop primary", "on_role_change replica"])
-        #expect(beta.callbacks.heard.contains("on_role_change primary"))
-    }
-
     @Test func `in maintenance mode nothing is restarted, afterwards it is`() async throws {
         let rig = try await Rig()
         let (alpha, beta) = (try await rig.member("alpha"), try await rig.member("beta"))
@@ -262,7 +235,7 @@ import Testing
             }
             try await rig.settled(alpha, beta)
         }
-        #expect(try await rig.leader == nil)
         #expect(alpha.callbacks.heard.prefix(2) == ["on_start primary", "on_restart primary"])
+        #expect(beta.callbacks.heard.prefix(3) == ["on_start replica", "on_stop replica", "on_start replica"])
     }
 }

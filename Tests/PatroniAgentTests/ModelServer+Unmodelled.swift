@@ -7,6 +7,9 @@ import PatroniSupport
 import SystemPackage
 
 extension ModelServer {
+    func stopKeepingWALSenders() async throws(JobFailure) { try await stop(.fast, by: nil) }
+    func terminateWALSenders(of members: [MemberName]) async {}
+    func confirmClone(by deadline: Moment) async -> Bool { true }
     func suspend() async {}
     func resume(before end: Moment?) async -> Bool { true }
     func stopWALReceiver(by deadline: Moment) async throws(JobFailure) { try await follow(.nobody, restart: false) }

@@ -274,6 +274,7 @@ actor ModelServer: AllServerCapabilities {
             await time.sleep(until: time.now + .milliseconds(50))
         }
         did.append("checkpoint")
+        if kind == .primary { position += 1 }
         checkpointed = timeline
     }
 
@@ -352,7 +353,7 @@ struct ModelPeers: PeerClient {
     ) async -> HeartbeatResponse? {
         await world.agent(member.name)?.handleHeartbeat(from: leader, version: version)
     }
-    func announceStepDown(of leader: MemberName, to members: [Member], by deadline: Moment) async {}
+    func announceStepDown(of leader: MemberName, leaseID: String, to members: [Member], by deadline: Moment) async {}
     func fetchJSON(_ path: String, from member: Member, by deadline: Moment) async -> JSON? { nil }
     func send(_ notice: CitusWorkerNotification, to coordinator: Member, by deadline: Moment) async -> Bool {
         // The promotion does not wait for its notice.
@@ -377,24 +378,4 @@ struct ModelPeers: PeerClient {
         }
         return replies
     }
-}
-
-/// Remembers what the operator's programs would have been told.
-final class HeardCallbacks: RoleCallbacks {
-    private let calls = Mutex<[String]>([])
-    var heard: [String] { calls.withLock { $0 } }
-    private func hear(_ action: String, _ role: MemberRole) {
-        calls.withLock { $0.append("\(action) \(role.callbackName)") }
-    }
-    func didStart(as role: MemberRole) async { hear("on_start", role) }
-    func didStop(as role: MemberRole) async { hear("on_stop", role) }
-    func didRestart(as role: MemberRole) async { hear("on_restart", role) }
-    func didReload(as role: MemberRole) async { hear("on_reload", role) }
-    func didChangeRole(to role: MemberRole) async { hear("on_role_change", role) }
-    func waitForCallbacks() async {}
-
-    private let script = Mutex<(@Sendable () async -> String?)?>(nil)
-    /// What stands in `pre_promote`: returns why not.
-    func beforePromotion(_ script: @escaping @Sendable () async -> String?) { self.script.withLock { $0 = script } }
-    func runPrePromote() async -> String? { await script.withLock { $0 }?() }
 }

@@ -66,6 +66,18 @@ import Testing
         }
     }
 
+    @Test func `during a DCS outage, a restart leaves synchronous_standby_names unchanged`() async throws {
+        let rig = try await Rig()
+        let alpha = try await leader(of: rig)
+        await alpha.server.setSynchronousNames(.managedByAgent("beta"), by: rig.time.now)
+        await alpha.agent.withComponents { _, loop in loop.state.cluster.markDCSUnreachable() }
+        alpha.store.line = .silent
+        await alpha.probe.prepareForPrimaryStart()
+        #expect(await alpha.server.synchronousNames == .managedByAgent("beta"))
+        alpha.store.line = .healthy
+        await alpha.store.close()
+    }
+
     @Test func `while the store is silent, commits wait for everybody whom it may come to list`() async throws {
         let rig = try await Rig()
         let alpha = try await leader(of: rig)

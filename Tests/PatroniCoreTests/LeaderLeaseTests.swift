@@ -254,11 +254,27 @@ import Testing
 
     @Test func `whoever was promised that nobody takes the key can rely on it`() throws {
         var lease = LeaderLease()
-        lease.recordFailsafePromise(FailsafePromise(leader: "beta", until: .start + .seconds(30)))
+        lease.recordFailsafePromise(FailsafePromise(leader: "beta", until: .start + .seconds(30)), at: .start)
         #expect(lease.beginLockRequest(at: .start + .seconds(29), me: "alpha") == nil)
         #expect(lease.failsafePromiseRecipient(at: .start + .seconds(29), me: "alpha") == "beta")
         #expect(lease.beginRace(basedOn: .healthy, at: .start + .seconds(30), me: "alpha") != nil)
         #expect(lease.hasPendingLockRequest && lease.raceSnapshot != nil)
+    }
+
+    @Test func `a failsafe promise ends when the leader gives up the lease that it has extended`() {
+        func recipient(afterPromising leases: String?..., steppingDown leaseID: String) -> MemberName? {
+            var lease = LeaderLease()
+            for id in leases {
+                lease.recordFailsafePromise(
+                    FailsafePromise(leader: "beta", until: .start + .seconds(30), leaseID: id), at: .start)
+            }
+            lease.recordStepDown(of: "beta", leaseID: leaseID)
+            return lease.failsafePromiseRecipient(at: .start, me: "alpha")
+        }
+        #expect(recipient(afterPromising: "a", "a", steppingDown: "a") == nil)
+        #expect(recipient(afterPromising: "b", steppingDown: "a") == "beta")
+        #expect(recipient(afterPromising: "b", "a", steppingDown: "a") == "beta")
+        #expect(recipient(afterPromising: nil, steppingDown: "a") == "beta")
     }
 
     @Test func `a cluster that is being created needs no lease, a promotion in maintenance mode none once it was told`()

@@ -110,15 +110,6 @@ import Testing
         #expect(shutdown.nextStep() == .waitForCheckpointOrExit(atMost: .milliseconds(500)), "told once")
     }
 
-    @Test func `nobody has everything: the key goes when PostgreSQL has ended`() {
-        var shutdown = Self.stopping()
-        shutdown.record(.checkpointWritten(Self.checkpoint, at: .start))
-        shutdown.record(.serverStopped(Self.checkpoint))
-        #expect(shutdown.nextStep() == .releaseLock(position: LSN(190)))
-        shutdown.record(.lockReleased(.unknown(.noAnswer)))
-        #expect(shutdown.nextStep() == .publishMemberAsStopped)
-    }
-
     @Test func `PostgreSQL ends while the key is being released: it is not released twice`() {
         var shutdown = Self.stopping()
         shutdown.record(.checkpointWritten(Self.checkpoint, at: .start))

@@ -35,6 +35,16 @@ import Testing
         #expect(rounds.review(capture, after: 1_000_000) == .init())
     }
 
+    @Test func `a new standby leader drops inactive logical slots at once, but only then`() {
+        var rounds = Rounds()
+        rounds.review()
+        rounds.review(capture)
+        rounds.server.isNewStandbyLeader = true
+        let (active, physical) = (Self.logical("active", isActive: true), ExistingSlot(name: "barman", kind: .physical))
+        #expect(rounds.review(capture, active, physical).droppableSlots == ["capture"])
+        #expect(rounds.review(Self.logical("later")).droppableSlots.isEmpty)
+    }
+
     @Test(arguments: [true, false])
     func `an unused slot is dropped after a restart or maintenance mode, with notice`(isRestart: Bool) {
         var rounds = Rounds()

@@ -91,6 +91,20 @@ import Testing
         }
     }
 
+    @Test func `pg_rewind fetches removed WAL with the restore_command of recovery_conf`() async throws {
+        try await pair { old, new in
+            try await new.promote()
+            let segment = try #require(try await old.value("SELECT pg_walfile_name(pg_current_wal_lsn())"))
+            for _ in 0..<2 { try await old.value("INSERT INTO t VALUES (2); SELECT pg_switch_wal()") }
+            try await old.stop()
+            try #require(rename("\(old.server.files.walDirectory)/\(segment)", "\(old.directory)/\(segment)") == 0)
+            var server = old.server
+            server.settings.recoveryConfiguration["restore_command"] = .string("cp \(old.directory)/%f %p")
+            let rewind = Rewind(server: server, binaries: old.programs, logger: testLogger)
+            #expect(await rewind.run(from: ServerAddress(new.endpoint), by: soon(60)) == .rewound)
+        }
+    }
+
     @Test func `a rewound server has not diverged, although its WAL ends before the minimum recovery point`()
         async throws
     {

@@ -147,16 +147,6 @@ extension LocalServer {
         #expect(ServerParameters.desired(server)["wal_keep_size"] == "1GB")
     }
 
-    @Test func `in synchronous mode the cluster decides about the names`() {
-        var server = LocalServer.sample()
-        server.settings.parameters["synchronous_standby_names"] = "mine"
-        #expect(ServerParameters.desired(server)["synchronous_standby_names"] == "mine")
-        #expect(
-            ServerParameters.desired(server, synchronous: .managedByAgent("ours"))["synchronous_standby_names"]
-                == "ours")
-        #expect(ServerParameters.desired(server, synchronous: .managedByAgent(nil))["synchronous_standby_names"] == nil)
-    }
-
     @Test func `the postmaster's command line`() {
         let server = LocalServer.sample()
         let launch = ServerParameters.launchConfiguration(server, ServerParameters.desired(server))

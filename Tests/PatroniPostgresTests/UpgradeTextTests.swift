@@ -73,7 +73,7 @@ import Testing
 
     @Test func `mount points are read with their escapes`() {
         let table = "22 1 8:1 / / rw - ext4 /dev/sda1 rw\n23 22 8:2 / /srv/my\\040data rw - xfs /dev/sda2 rw\n"
-        #expect(UpgradeLayout.mountPoints(Array(table.utf8)).map(\.string) == ["/", "/srv/my data"])
+        #expect(MountTable(Array(table.utf8)).mounts.map(\.mountPoint.string) == ["/", "/srv/my data"])
     }
 
     @Test func `pg_upgrade's complaint is told in one line`() {

@@ -61,10 +61,14 @@ struct SwitchoverRequest: Sendable, Hashable {
 
 /// Performs a switchover by writing the failover key, which the HA loop acts on.
 struct SwitchoverCommand: Sendable {
+    /// How long a response can be delayed. It is shorter than the request timeout of `patronictl`.
+    static let maximumWait: Duration = .seconds(540)
+
     /// The cluster before the request.
     let cluster: Cluster
     let settings: ClusterSettings
     let backend: any APIBackend
+    let status: StatusHolder
     let time: any TimeSource
     let log: Logger
 
@@ -138,28 +142,39 @@ struct SwitchoverCommand: Sendable {
     private func submit(_ request: SwitchoverRequest) async -> ServerResponse {
         let failover = FailoverRequest(
             leader: request.leader, candidate: request.candidate, scheduledAt: request.scheduledAt, site: request.site)
+        let start = time.now
         guard await backend.writeFailover(failover, ifVersion: nil).isWritten else {
             return .text(503, "failed to write failover key into DCS")
         }
         backend.wakeLoop()
         if request.scheduledAt != nil { return .text(202, "\(request.action.title) scheduled") }
-        return await waitForResult(request)
+        return await waitForResult(request, submittedAt: start)
     }
 
     /// Waits until another member is the leader, the failover key is removed, or the timeout expires (API-155 to
-    /// API-159).
-    private func waitForResult(_ request: SwitchoverRequest) async -> ServerResponse {
-        let timeout = max(.seconds(10), settings.loopWait)
-        let deadline = time.now + timeout + timeout
+    /// API-159). The timeout does not run while the old leader holds the lock, because its checkpoint and shutdown can take minutes.
+    private func waitForResult(_ request: SwitchoverRequest, submittedAt start: Moment) async -> ServerResponse {
+        let (timeout, title) = (max(.seconds(10), settings.loopWait) * 2, request.action.title)
+        var deadline = time.now + timeout
         while time.now < deadline {
             await time.sleep(until: min(deadline, time.now + .milliseconds(250)))
             guard let cluster = try? await backend.readCluster() else { continue }
             if let winner = cluster.leaderName, winner != self.cluster.leader?.name {
                 return .text(200, Self.successMessage(request, winner: winner))
             }
-            if cluster.failover == nil { return .text(503, "\(request.action.title) failed") }
+            if let cancellation = status.current.lastCancelledSwitchover, cancellation.at >= start,
+                cluster.failover == nil
+            {
+                return .text(503, "\(title) cancelled, because it could lose commits: \(cancellation.reason)")
+            }
+            if cluster.failover == nil { return .text(503, "\(title) failed") }
+            guard let leader = cluster.leaderName else { continue }
+            if time.now - start >= Self.maximumWait {
+                return .text(202, "\(title) is still in progress: \"\(leader)\" has not stepped down yet")
+            }
+            deadline = time.now + timeout
         }
-        return .text(503, "\(request.action.title) status unknown")
+        return .text(503, "\(title) status unknown")
     }
 
     private static func successMessage(_ request: SwitchoverRequest, winner: MemberName) -> String {

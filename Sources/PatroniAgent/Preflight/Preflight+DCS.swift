@@ -38,6 +38,7 @@ extension Preflight {
             findings.append(.ok("store", "\(dcs.dcsType): \(Self.summary(cluster))"))
             findings.append(Self.latencyFinding(times, settings: configuration.cluster))
             findings.append(await systemIdentifierFinding(cluster))
+            findings += [await strictModeFinding(in: cluster)].compactMap(\.self)
             if ClusterDCSLocation.needsSearchOfAlternateLocations(cluster) {
                 findings += [await clusterLocationFinding()].compactMap(\.self)
             }
@@ -68,15 +69,21 @@ extension Preflight {
     /// Checks that the configured commands can be executed, including commands in the dynamic configuration. If the DCS
     /// has no dynamic configuration or is unreachable, the locally saved copy is used.
     func configuredCommandFindings(_ cluster: Cluster?) async -> [PreflightFinding] {
-        var current = configuration
-        if let stored = cluster?.configuration { _ = try? current.adopt(stored) }
+        let current = configuration(in: cluster)
         let isInitialized = cluster.map { $0.initialize != .absent } ?? false
-        return await offPool { [current] in
+        return await offPool {
             ConfiguredCommand.findings(
                 current.local, standby: current.cluster.standbyCluster,
                 isBootstrapped: isInitialized
                     || FileReading.exists(postgresSettings.dataDirectory.appending("PG_VERSION")))
         }
+    }
+
+    /// Returns the configuration with the cluster's dynamic configuration applied, if there is one.
+    func configuration(in cluster: Cluster?) -> LayeredConfiguration {
+        var current = configuration
+        if let stored = cluster?.configuration { _ = try? current.adopt(stored) }
+        return current
     }
 
     static func permissionFindings(_ rights: DCSProbe.PermissionReport) -> (

@@ -64,6 +64,21 @@ struct SystemHost: AgentHost {
         return (text ?? nil).flatMap { Seal($0, of: member) }
     }
 
+    private static func lastSeenDCSStateFile(_ directory: FilePath) -> FilePath { directory.appending("patroni.dcs") }
+
+    func saveLastSeenDCSState(_ text: String, in directory: FilePath, by deadline: Moment, time: any TimeSource) async
+        -> String?
+    {
+        await write(Self.lastSeenDCSStateFile(directory), text, by: deadline, time: time)
+    }
+
+    /// Waits longer than the other reads, because a slow disk must not disable the detection of a restored DCS.
+    func loadLastSeenDCSState(in directory: FilePath) async -> String? {
+        await offPool(by: SystemClock().now + .seconds(10)) {
+            try? FileReading.text(Self.lastSeenDCSStateFile(directory))
+        } ?? nil
+    }
+
     private static func otherMembersMarkerFile(_ directory: FilePath) -> FilePath {
         directory.appending("patroni.others")
     }

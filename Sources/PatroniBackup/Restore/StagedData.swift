@@ -30,7 +30,9 @@ struct StagedData: Sendable, Hashable, Codable {
     }
 
     /// The agent's files that describe the server on which a backup was taken, or that last used the directory.
-    private static let staleFiles = ["patroni.lease", "patroni.promoting", "patroni.seal", "patroni.dynamic.json"]
+    private static let staleFiles = [
+        "patroni.cloned", "patroni.dcs", "patroni.lease", "patroni.promoting", "patroni.seal", "patroni.dynamic.json",
+    ]
 
     static func recordPath(in layout: UpgradeLayout) -> FilePath { layout.workspace.path.appending("staged") }
 

@@ -9,18 +9,27 @@ package struct AgentInstance: Sendable, Hashable, Codable {
     /// Identifies the host, its current boot and the data directory. The value stays the same if only the agent
     /// restarts. It differs on a cloned host and after a reboot.
     package var hostBootAndDataDirectoryID: String
+    /// Identifies the host's current boot and the data directory's place on its file system. The value also stays the same
+    /// if the host is renamed or a container is re-created. Older builds do not publish it.
+    package var bootAndStorageID: String?
     /// Decides which agent keeps a member name if two agents use the same name: the lower timestamp wins. The initial
     /// value is the start time of the process.
     package var seniorityTimestamp: WallTime
 
     private enum CodingKeys: String, CodingKey {
-        case id, hostBootAndDataDirectoryID = "origin", seniorityTimestamp = "since"
+        case id, hostBootAndDataDirectoryID = "origin", seniorityTimestamp = "since", bootAndStorageID = "storage"
     }
 
     package init(id: String, hostBootAndDataDirectoryID: String, seniorityTimestamp: WallTime) {
         self.id = id
         self.hostBootAndDataDirectoryID = hostBootAndDataDirectoryID
         self.seniorityTimestamp = seniorityTimestamp
+    }
+
+    /// Whether both agents have managed the same data directory since the host last booted.
+    package func sharesDataDirectory(with other: AgentInstance) -> Bool {
+        hostBootAndDataDirectoryID == other.hostBootAndDataDirectoryID
+            || bootAndStorageID != nil && bootAndStorageID == other.bootAndStorageID
     }
 
     /// Whether this agent takes precedence over `other` in a conflict about a member name. Ties are broken by ID, so
@@ -35,14 +44,16 @@ package struct AgentInstance: Sendable, Hashable, Codable {
     package mutating func adjustTimestamp(toSortAfter earlier: AgentInstance) {
         let next = earlier.seniorityTimestamp + .microseconds(1)
         seniorityTimestamp =
-            earlier.hostBootAndDataDirectoryID == hostBootAndDataDirectoryID ? next : max(seniorityTimestamp, next)
+            sharesDataDirectory(with: earlier) ? next : max(seniorityTimestamp, next)
     }
 
     var json: JSON {
-        [
+        var object: JSONObject = [
             "id": .string(id), "origin": .string(hostBootAndDataDirectoryID),
             "since": .int(seniorityTimestamp.microseconds),
         ]
+        object["storage"] = bootAndStorageID.map(JSON.string)
+        return .object(object)
     }
 
     init?(json: JSON) {
@@ -50,5 +61,6 @@ package struct AgentInstance: Sendable, Hashable, Codable {
             (0..<Int64.max / 2).contains(since)
         else { return nil }
         self.init(id: id, hostBootAndDataDirectoryID: origin, seniorityTimestamp: WallTime(microseconds: since))
+        bootAndStorageID = json["storage"]?.string
     }
 }

@@ -22,6 +22,8 @@ package struct ClusterSettings: Sendable, Hashable, Codable {
     package var isPaused = false
     package var synchronousMode: SynchronousMode = .off
     package var isSynchronousModeStrict = false
+    /// Whether strict mode accepts any replication client if no member is available (`synchronous_mode_strict_wildcard`).
+    package var allowsWildcardInStrictMode = false
     package var synchronousNodeCount = 1
     package var crossSiteMode = CrossSiteMode.any
     /// Whether `synchronized_standby_slots` follows the synchronous standbys (NEXT-049).
@@ -56,7 +58,8 @@ package struct ClusterSettings: Sendable, Hashable, Codable {
             allowsAsyncSealedFailover = "sealsAlways"
         case sealedFailoverSilence, maximumLagOnSyncNode, isFailsafeModeEnabled, primaryRaceBackoff, standbyCluster
         case maximumHistoryRows, memberSlotsTTL, useSlots, usePgRewind, removeDataDirectoryOnRewindFailure
-        case removeDataDirectoryOnDivergedTimelines, crossSiteMode, managesSynchronizedStandbySlots
+        case removeDataDirectoryOnDivergedTimelines, crossSiteMode, managesSynchronizedStandbySlots,
+            allowsWildcardInStrictMode
     }
 
     package init() {}
@@ -67,6 +70,11 @@ package struct ClusterSettings: Sendable, Hashable, Codable {
     /// Whether synchronous replication is in effect. Always false in a standby cluster, which ignores
     /// `synchronous_mode` (HA-193).
     package var isSynchronous: Bool { synchronousMode != .off && !isStandbyCluster }
+    /// Whether commits wait for `*` if no member can be a synchronous standby. A site restriction takes precedence,
+    /// because `*` also matches the replicas that it excludes.
+    package var usesWildcardInStrictMode: Bool {
+        allowsWildcardInStrictMode && crossSiteMode != .remoteOnly && crossSiteMode != .localOnly
+    }
     /// Whether the leader's agent chooses the synchronous standbys.
     package var managesSynchronousStandbys: Bool { isSynchronous }
 }

@@ -68,12 +68,19 @@ package struct KeyVersion: Sendable, Hashable, Codable, CustomStringConvertible 
 }
 
 extension MemberName {
-    /// The name as PostgreSQL shows it in `application_name`: truncated to 63 bytes at a character boundary.
+    /// The `application_name` of this member's WAL receiver. PostgreSQL replaces bytes outside printable ASCII, in a way
+    /// that depends on its version, so such characters are spelled as in ``slotName``.
+    package var asciiName: String {
+        if text.utf8.allSatisfy({ (0x20...0x7E).contains($0) }) { return text }
+        return text.unicodeScalars.map { (" "..."~").contains($0) ? String($0) : "u" + Int($0.value).zeroPadded(4) }
+            .joined()
+    }
+
+    /// The name as PostgreSQL shows it in `application_name`: ``asciiName``, truncated to 63 bytes.
     package var applicationName: String {
-        if text.utf8.count <= Self.maximumApplicationNameLength { return text }
-        var end = text.utf8.index(text.startIndex, offsetBy: Self.maximumApplicationNameLength)
-        while end.samePosition(in: text.unicodeScalars) == nil { end = text.utf8.index(before: end) }
-        return String(text[..<end])
+        let name = asciiName
+        return name.utf8.count <= Self.maximumApplicationNameLength
+            ? name : String(name.prefix(Self.maximumApplicationNameLength))
     }
 
     package static let maximumApplicationNameLength = 63
@@ -82,7 +89,9 @@ extension MemberName {
     /// `application_name`.
     package var lowercasedApplicationName: String { isLowercaseASCII ? applicationName : applicationName.lowercased() }
 
-    /// Whether the name is ASCII and has no uppercase letters. This is true for nearly all names, so a name comparison
+    /// Whether the name is printable ASCII and has no uppercase letters. This is true for nearly all names, so a name comparison
     /// that runs every second can usually skip case conversion.
-    package var isLowercaseASCII: Bool { text.utf8.allSatisfy { $0 < 0x80 && !(0x41...0x5A).contains($0) } }
+    package var isLowercaseASCII: Bool {
+        text.utf8.allSatisfy { (0x20...0x7E).contains($0) && !(0x41...0x5A).contains($0) }
+    }
 }

@@ -64,10 +64,16 @@ extension MemberName {
     /// allowing for truncation.
     package func matches(_ other: MemberName) -> Bool {
         if text == other.text { return true }
-        let (own, theirs) = (text.utf8.count, other.text.utf8.count)
-        if max(own, theirs) > Self.maximumApplicationNameLength, min(own, theirs) <= Self.maximumApplicationNameLength {
-            return lowercasedApplicationName == other.lowercasedApplicationName
+        if isLowercaseASCII, other.isLowercaseASCII,
+            max(text.utf8.count, other.text.utf8.count) <= Self.maximumApplicationNameLength
+        {
+            return false
         }
-        return !(isLowercaseASCII && other.isLowercaseASCII) && text.lowercased() == other.text.lowercased()
+        // Two names that are both too long belong to different members, although PostgreSQL cannot distinguish them.
+        if min(asciiName.utf8.count, other.asciiName.utf8.count) > Self.maximumApplicationNameLength {
+            return text.lowercased() == other.text.lowercased()
+        }
+        return lowercasedApplicationName == other.lowercasedApplicationName
+            || text.lowercased() == other.text.lowercased()
     }
 }

@@ -35,11 +35,15 @@ package struct PeerResponse: Sendable, Hashable, Codable {
     /// outage. Patroni and older builds do not report this field.
     package var failsafePromiseRecipient: MemberName?
     package var site: Site?
+    /// Whether `/sync` lists the member for data that has been replaced since. Patroni and older builds do not report it.
+    package var isUnconfirmedClone: Bool?
+    /// The `/sync` value that the member saw before the DCS lost recent changes. Patroni and older builds do not report it.
+    package var syncBeforeDCSRestore: SyncState?
 
     private enum CodingKeys: String, CodingKey {
         case isInRecovery, position, timeline, tags, hasWatchdogFailed, dcsLastSeen, isReceivingWAL = "isReceiving",
             systemIdentifier
-        case failsafePromiseRecipient = "failsafeLeader", site
+        case failsafePromiseRecipient = "failsafeLeader", site, isUnconfirmedClone, syncBeforeDCSRestore
     }
 
     package init(
@@ -70,6 +74,8 @@ package struct PeerResponse: Sendable, Hashable, Codable {
         tags = Tags(page["tags"]?.object ?? JSONObject())
         site = Site(named: page["site"]?.string)
         hasWatchdogFailed = page["watchdog_failed"]?.bool ?? false
+        isUnconfirmedClone = page["unconfirmed_clone"]?.bool
+        syncBeforeDCSRestore = page["sync_before_dcs_restore"].map { SyncState(stored: $0.text(), version: nil) }
         dcsLastSeen = page["dcs_last_seen"]?.int ?? 0
         systemIdentifier = page["database_system_identifier"]?.string.flatMap(SystemIdentifier.init)
         failsafePromiseRecipient = page["failsafe_leader"]?.string.map { MemberName($0) }

@@ -104,6 +104,7 @@ package struct DynamicSettings: Sendable, Hashable {
             settings.synchronousMode = isQuorum ? .quorum : reader.flag("synchronous_mode") ? .on : .off
         }
         settings.isSynchronousModeStrict = reader.flag("synchronous_mode_strict")
+        settings.allowsWildcardInStrictMode = reader.flag("synchronous_mode_strict_wildcard")
         settings.crossSiteMode =
             reader.text("synchronous_cross_site").flatMap { CrossSiteMode(rawValue: $0.lowercased()) } ?? .any
         settings.managesSynchronizedStandbySlots = reader.flag("manage_synchronized_standby_slots")

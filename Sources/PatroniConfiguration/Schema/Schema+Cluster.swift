@@ -234,6 +234,12 @@ extension Schema {
             """
         ),
         dynamicSetting(
+            "synchronous_mode_strict_wildcard", .boolean, false,
+            """
+            In strict mode, lets any replication client, such as Barman, confirm commits while no member can. \
+            Patroni 4.1 always does this.
+            """),
+        dynamicSetting(
             "synchronous_node_count", .integer(0...Int64.max), 1,
             "Number of synchronous standbys that must confirm each commit."),
         dynamicSetting(

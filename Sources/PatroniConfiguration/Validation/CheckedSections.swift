@@ -78,7 +78,7 @@ struct SectionValidationRules: Sendable {
                 "ttl", "loop_wait", "retry_timeout", "maximum_lag_on_failover", "maximum_lag_on_syncnode",
                 "member_slots_ttl", "primary_start_timeout", "primary_stop_timeout", "synchronous_mode",
                 "synchronous_mode_strict", "synchronous_node_count", "synchronous_cross_site",
-                "manage_synchronized_standby_slots",
+                "manage_synchronized_standby_slots", "synchronous_mode_strict_wildcard",
             ]),
         .init(
             path: "bootstrap.dcs.postgresql",

@@ -73,9 +73,11 @@ struct RollingRestart {
             session.terminal.printLine("[\(index + 1)/\(plan.steps.count)] \(step.text)")
             let before = survey
             if case .switchOver = step {
-                try await switchOver(survey, session)
+                let response = try await switchOver(survey, session)
                 survey = try await waitUntilReady(monitor)
-                guard survey.leader.name != leader else { throw Self.stopped("the switchover did not take place") }
+                guard survey.leader.name != leader else {
+                    throw Self.stopped("the switchover did not take place" + (response.map { ": \($0)" } ?? ""))
+                }
                 leader = survey.leader.name
                 session.terminal.printLine("  \(leader) is the new primary")
             } else {
@@ -127,8 +129,9 @@ struct RollingRestart {
                 """)
     }
 
-    /// Requests the switchover. If the response is missing or inconclusive, the next survey shows the result.
-    private func switchOver(_ survey: RestartSurvey, _ session: ControlSession) async throws(ControlError) {
+    /// Requests the switchover and returns the leader's response. If the response is missing or inconclusive, the next
+    /// survey shows the result.
+    private func switchOver(_ survey: RestartSurvey, _ session: ControlSession) async throws(ControlError) -> String? {
         guard let leader = survey.cluster.leaderMember, let candidate = survey.candidate else {
             throw Self.stopped(
                 "no replica is a candidate for the switchover",
@@ -138,11 +141,11 @@ struct RollingRestart {
                     """)
         }
         let body: JSONObject = ["leader": .string(leader.name.text), "candidate": .string(candidate.name.text)]
-        if let response = try? await session.send(.post, "switchover", to: leader, body: body, within: timeout),
-            (400..<500).contains(response.status)
-        {
+        let response = try? await session.send(.post, "switchover", to: leader, body: body, within: timeout)
+        if let response, (400..<500).contains(response.status) {
             throw Self.stopped("could not switch over to \"\(candidate.name)\": \(response.text)")
         }
+        return response?.text
     }
 }
 

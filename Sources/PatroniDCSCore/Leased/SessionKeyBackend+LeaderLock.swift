@@ -12,7 +12,22 @@ extension SessionKeyBackend {
         // Ignore a failed cache validation. A write does not depend on the cache, and the next read will query a DCS
         // server.
         try? await validateCache(by: deadline)
+        await expireSessionlessLeaderKey(by: deadline)
         return session
+    }
+
+    /// Deletes a leader key that has had no session for `ttl`, because the DCS never would. Such a key results from
+    /// copying the keys to a new DCS. A running holder attaches the key to its session, which changes the version.
+    private func expireSessionlessLeaderKey(by deadline: Moment) async {
+        guard let key = cache.keys[ClusterKey.leader], key.session == nil else { return sessionlessLeaderKey = nil }
+        guard let seen = sessionlessLeaderKey, seen.version == key.version else {
+            return sessionlessLeaderKey = (key.version, time.now)
+        }
+        guard time.now - seen.since >= session.timings.ttl else { return }
+        let deletion = KeyWrite(ClusterKey.leader, if: .versionEquals(key.version), [.delete(ClusterKey.leader)])
+        guard case .applied? = try? await send(deletion, by: deadline) else { return }
+        logger.warning(
+            "\(dcsType): deleted the leader lock of \"\(key.value)\", which had no expiry and was not renewed")
     }
 
     /// Renews the session if `loop_wait` has elapsed since the last renewal, or immediately if `isForced` is true.

@@ -23,6 +23,8 @@ package actor SessionKeyBackend: KeyBackend {
     var isSessionRequestInProgress = false
     /// The version of the leader key when this process last acquired it.
     var acquiredLeaderKeyVersion: KeyVersion?
+    /// The version of a leader key that has no session, and when this process first saw it.
+    var sessionlessLeaderKey: (version: KeyVersion, since: Moment)?
     var cache = KeyCache()
     /// The DCS revision that the last session renewal returned, or nil if the cache has already been validated against
     /// that revision.

@@ -78,8 +78,8 @@ extension Assessment {
             """
     }
 
-    /// Whether `setting` is a value of `synchronous_standby_names` that the agent keeps in strict mode while no
-    /// eligible standby is streaming.
+    /// Whether `setting` is a value of `synchronous_standby_names` that a leader keeps in strict mode while no eligible
+    /// standby is streaming. Older builds keep the name of the last standby.
     func isKeptInStrictMode(_ setting: String) -> Bool {
         guard settings.isSynchronous, settings.isSynchronousModeStrict, let names = SynchronousNames(parsing: setting)
         else { return false }

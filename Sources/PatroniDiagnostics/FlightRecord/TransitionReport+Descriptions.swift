@@ -225,6 +225,7 @@ extension ShutdownRecord {
             case (_, .stopFailed(let why)): return line("could not stop PostgreSQL: \(why)")
             case (.releaseLock, .lockReleased(.written)): return line("released the leader lock", took: step.took)
             case (.releaseLock, .lockReleased): return line("could not release the leader lock", took: step.took)
+            case (.finished(.stoppedWithoutHandover(let why)), _): return line("kept the leader lock: \(why)")
             case (.finished(.leftRunning), _): return line("left PostgreSQL running")
             default: return nil
             }
@@ -238,6 +239,7 @@ extension JobOutcome {
         case .succeeded: "done"
         case .failed(let why): "failed: \(why)"
         case .cancelled: "cancelled"
+        case .switchoverCancelled(let why): "cancelled: \(why)"
         case .divergenceChecked(.none): "not diverged from the leader"
         case .divergenceChecked(.diverged): "diverged: this member has WAL that the leader never received"
         case .divergenceChecked(.comparisonFailed(let why)): "no result yet: \(why)"

@@ -42,7 +42,8 @@ extension WhatIfSimulation {
         if let refusal = situation.failsafeRefusal(to: asker.name, isAcquiringLock: false) {
             return .refused(refusal.text)
         }
-        members[index].lease.recordFailsafePromise(FailsafePromise(leader: asker.name, until: now + settings.ttl))
+        members[index].lease.recordFailsafePromise(
+            FailsafePromise(leader: asker.name, until: now + settings.ttl), at: now)
         return .accepted(members[index].position, for: settings.ttl)
     }
 

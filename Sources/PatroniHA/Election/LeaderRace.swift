@@ -279,6 +279,16 @@ enum LeaderRace {
             else { return nil }
             return .endCycle(.notSynchronous, again: .seconds(1))
         },
+        Rule(
+            "unconfirmed-clone",
+            """
+            If the data directory was cloned or restored after a leader added this member to /sync, the member is not \
+            promoted automatically, because the new data might lack acknowledged commits.
+            """
+        ) { situation in
+            situation.observation.isUnconfirmedClone == true && !isManualFailoverToSelf(situation)
+                ? .endCycle(.unconfirmedClone, again: .seconds(1)) : nil
+        },
     ]
 
     static func isManualFailoverToSelf(_ situation: Situation) -> Bool {

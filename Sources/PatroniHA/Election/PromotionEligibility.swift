@@ -5,7 +5,7 @@ import PatroniClusterModel
 
 /// Checks a member's eligibility using the DCS and the member's own status. ``RaceComparison`` compares the members'
 /// LSNs during the leader race.
-package struct PromotionEligibility: Sendable {
+package struct PromotionEligibility: Sendable, Hashable {
     private let cluster: Cluster?
     private let settings: ClusterSettings
 

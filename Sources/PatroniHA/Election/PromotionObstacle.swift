@@ -162,6 +162,7 @@ extension Reason {
         case .olderTimeline(let own, _): own.map(PromotionObstacle.olderTimeline) ?? .unknownTimeline
         case .demotedNotHealthiest: situation.timeline.map(PromotionObstacle.olderTimeline) ?? .unknownTimeline
         case .tooFarBehind(let lag): .tooFarBehind(lag)
+        case .lacksWALInSwitchover(let lag): .behindOtherMember(situation.failoverRequest?.leader ?? "the leader", lag)
         case .peerIsAhead(let peer): .behindOtherMember(peer, situation.lag(behind: peer))
         case .peerHasPriority(let peer, let theirs, let ours):
             .lowerPriority(than: peer, theirs: theirs, ours: ours)
@@ -176,6 +177,7 @@ extension Reason {
         case .boundByFailsafePromise(let leader): .boundByFailsafePromise([leader])
         case .yieldingToCandidate(let peer): .otherCandidateRequested(peer)
         case .notSynchronous: .notSynchronous
+        case .unconfirmedClone: .other("might lack acknowledged commits, because its data directory has been replaced")
         case .tooFewVotes(let votes, let quorum): .tooFewVotes(votes, needed: quorum)
         case .sameNamedAgentIsFailsafePrimary, .waitingForPrimaryInEmptyDCS, .waitingForOldLeaseAfterDCSRestore,
             .mightLackCommitsAfterDCSRestore,

@@ -28,8 +28,10 @@ enum RaceComparison {
             """
         ) { situation in
             let lag = situation.ownLSN.lag(behind: situation.cluster?.status.leaderLSN ?? .zero)
-            // An operator who chose this member has accepted the loss.
-            guard lag > situation.settings.maximumLagOnFailover, !RequestedFailoverRace.isRequestDue(situation),
+            // With a manual failover, the operator has accepted the loss.
+            guard lag > situation.settings.maximumLagOnFailover,
+                !RequestedFailoverRace.isRequestDue(situation)
+                    || RequestedFailoverRace.lacksFinalWAL(at: situation.ownLSN, situation),
                 !situation.isLeaderInSyncKey,
                 !situation.isRestoredToEarlierPoint
             else { return nil }
@@ -68,6 +70,7 @@ enum RaceComparison {
         ) { situation in
             competingPeers(situation).first {
                 isPeerAhead($0, situation) && !isFormerSyncLeader($0, situation) && canJoinRace($0, situation)
+                    && !isVoterOnly($0, situation)
             }
             .map { .endCycle(.peerIsAhead($0.name), again: .seconds(1)) }
         },
@@ -109,6 +112,7 @@ enum RaceComparison {
     ]
 
     private static let quorumAndLockAcquisitionRules: [Rule] = [
+        RestoredDCSRules.restoreReportedByPeerRule,
         Rule(
             "too-few-votes",
             """
@@ -130,11 +134,13 @@ enum RaceComparison {
     ]
 
     /// Returns the peers that compete in the leader race. A competitor is reachable, is eligible for promotion and has
-    /// a working watchdog (HA-101, HA-384). During a requested switchover or failover, the old leader is excluded. The
-    /// old leader has the highest LSN but must not win (HA-118).
+    /// a working watchdog (HA-101, HA-384). During a requested switchover or failover, the old leader is excluded, unless
+    /// this member lacks some of its WAL (HA-118).
     private static func competingPeers(_ situation: Situation) -> [PeerStatus] {
         (situation.facts.peers ?? []).filter { peer in
             guard let response = peer.response, !response.hasWatchdogFailed else { return false }
+            // A new clone neither competes nor votes, because it might have lost the commits that it has confirmed.
+            if response.isUnconfirmedClone == true { return false }
             // After a major upgrade, exclude a member that still has the old database. Its LSN cannot be compared with
             // LSNs of the upgraded database.
             if let theirs = response.systemIdentifier, theirs == situation.cluster?.upgrade?.oldSystemIdentifier,
@@ -146,7 +152,9 @@ enum RaceComparison {
             if response.isInRecovery, situation.cluster?.currentRestore?.hasReplaced(response.timeline) == true {
                 return false
             }
-            if RequestedFailoverRace.isRequestDue(situation), situation.failoverRequest?.leader == peer.name {
+            if RequestedFailoverRace.isRequestDue(situation), situation.failoverRequest?.leader == peer.name,
+                !RequestedFailoverRace.lacksFinalWAL(at: situation.ownLSN, situation)
+            {
                 return false
             }
             // A member on an older timeline does not compete, regardless of its LSN, because its WAL is not part of the
@@ -180,6 +188,15 @@ enum RaceComparison {
     /// more WAL. A peer can be in that state if it kept streaming while disconnected from the DCS.
     private static func canJoinRace(_ peer: PeerStatus, _ situation: Situation) -> Bool {
         !situation.promotionEligibility.isMissingFromFailsafeKey(peer.name)
+    }
+
+    /// Whether the peer is a quorum voter on this member's timeline that can never be promoted. Its additional WAL was not
+    /// acknowledged if enough other voters are at or behind this member, which `too-few-votes` checks.
+    private static func isVoterOnly(_ peer: PeerStatus, _ situation: Situation) -> Bool {
+        guard let response = peer.response, !tags(peer, response, situation).isEligibleForPromotion else {
+            return false
+        }
+        return (response.timeline ?? Timeline(1)) <= (situation.timeline ?? Timeline(1))
     }
 
     private static func tags(_ peer: PeerStatus, _ response: PeerResponse, _ situation: Situation) -> Tags {

@@ -7,6 +7,18 @@ import PatroniSupport
 enum RequestedFailoverRace {
     static let rules: [Rule] = [
         Rule(
+            "lacks-final-wal",
+            """
+            During a switchover, a member that is behind the former leader's last LSN waits up to ttl for a member \
+            with all WAL to take over. After that, it takes part in a normal election, even if it is the candidate.
+            """
+        ) { situation in
+            guard lacksFinalWAL(at: situation.ownLSN, situation), isStillWaitingForCandidate(situation),
+                let end = situation.cluster?.status.leaderLSN
+            else { return nil }
+            return .endCycle(.lacksWALInSwitchover(situation.ownLSN.lag(behind: end)), again: .milliseconds(200))
+        },
+        Rule(
             "candidate-needs-votes",
             """
             With quorum commit, the candidate of a switchover waits until enough quorum standbys are confirmed to be \
@@ -41,7 +53,9 @@ enum RequestedFailoverRace {
             without comparing its LSN with the other members (HA-115).
             """
         ) { situation in
-            guard isRequestDue(situation), situation.failoverRequest?.candidate == situation.me else { return nil }
+            guard isRequestDue(situation), situation.failoverRequest?.candidate == situation.me,
+                !lacksFinalWAL(at: situation.ownLSN, situation)
+            else { return nil }
             return .act(.acquireLeaderLock, because: .healthiestInLeaderRace)
         },
         Rule(
@@ -74,7 +88,7 @@ enum RequestedFailoverRace {
             }
             let able = peers.first { peer in
                 peer.name != situation.failoverRequest?.candidate && situation.cluster?.member(peer.name) != nil
-                    && situation.promotionObstacle(for: peer) == nil
+                    && situation.promotionObstacle(for: peer) == nil && canGetFinalWAL(peer, situation)
             }
             return able.map { .endCycle(.yieldingToCandidate($0.name), again: .milliseconds(500)) }
         },
@@ -93,7 +107,19 @@ enum RequestedFailoverRace {
         situation.hasLeaderLockBeenFree(forLessThan: situation.settings.ttl)
     }
 
+    /// Whether a switchover is due and a member at `position` lacks WAL that the former leader has reported. The members
+    /// of a standby cluster can still get that WAL from the remote primary.
+    static func lacksFinalWAL(at position: LSN, _ situation: Situation) -> Bool {
+        isRequestDue(situation) && situation.failoverRequest?.isSwitchover == true && !situation.isStandbyCluster
+            && position < situation.cluster?.status.leaderLSN ?? .zero
+    }
+
+    private static func canGetFinalWAL(_ peer: PeerStatus, _ situation: Situation) -> Bool {
+        guard let response = peer.response, let position = response.position else { return false }
+        return response.isReceivingWAL || !lacksFinalWAL(at: position, situation)
+    }
+
     private static func canBePromoted(_ peer: PeerStatus, _ situation: Situation) -> Bool {
-        situation.promotionEligibility.permanentPromotionObstacle(for: peer) == nil && peer.response?.position != nil
+        situation.promotionEligibility.permanentPromotionObstacle(for: peer) == nil && canGetFinalWAL(peer, situation)
     }
 }

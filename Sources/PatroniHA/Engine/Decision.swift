@@ -110,6 +110,8 @@ package enum Job: Sendable, Hashable, Codable {
     case clone(from: CloneSource)
     case start(StartMode)
     case promote
+    /// Run a checkpoint and wait for a candidate to catch up. Unlike a demotion, it leaves the primary running.
+    case prepareHandover(FailoverRequest)
     case demote(DemotionMode)
     /// Restart in the same role.
     case restart(startTimeout: Duration?)
@@ -134,7 +136,7 @@ package enum Job: Sendable, Hashable, Codable {
     private enum CodingKeys: String, CodingKey {
         case bootstrap, bootstrapStandbyLeader, clone, start, promote, demote, restart, reinitialize
         case reinitializeFromLeader, checkDivergence, rewind, copySlots, majorUpgrade = "upgrade", follow
-        case restore, activateRestoredData
+        case restore, activateRestoredData, prepareHandover
     }
     private enum CloneCodingKeys: String, CodingKey { case from }
     private enum RestartCodingKeys: String, CodingKey { case startTimeout }
@@ -156,6 +158,7 @@ package enum Job: Sendable, Hashable, Codable {
         case .start(.primary): "starting primary after failure"
         case .start(.standby), .start(.standbyLeader): "restarting after failure"
         case .promote: "promote"
+        case .prepareHandover(let request): "\(request.operationName): prepare"
         case .demote(.graceful(let request)): "\(request.operationName): demote"
         case .demote(.toStandbyCluster): "demoting to a standby cluster"
         case .demote: "demoting self"

@@ -58,6 +58,10 @@ package enum JobOutcome: Sendable, Hashable, Codable {
     case cancelled
     /// The result of ``Job/checkDivergence(from:)``.
     case divergenceChecked(Divergence)
+    /// No candidate has all WAL, so this member remains the leader. PostgreSQL might have been stopped.
+    case switchoverCancelled(String)
 
-    private enum CodingKeys: String, CodingKey { case succeeded, failed, cancelled, divergenceChecked = "divergence" }
+    private enum CodingKeys: String, CodingKey {
+        case succeeded, failed, cancelled, divergenceChecked = "divergence", switchoverCancelled
+    }
 }

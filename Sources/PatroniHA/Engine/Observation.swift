@@ -46,6 +46,10 @@ package struct Observation: Sendable, Hashable, Codable {
     package var hasPendingPromotionRequest: Bool?
     /// When the agent suspended PostgreSQL.
     package var postgresSuspendedSince: Moment?
+    /// Whether `/sync` lists this member for data that has been replaced since, and so proves nothing about it.
+    package var isUnconfirmedClone: Bool?
+    /// Whether ``Job/prepareHandover(_:)`` has yet to run for the current switchover or failover request.
+    package var needsHandoverPreparation: Bool?
 
     private enum CodingKeys: String, CodingKey {
         case now, wallTime, me, tags, site, settings, dcs = "store", lastClusterWithLeader, dataDirectory = "directory",
@@ -55,7 +59,8 @@ package struct Observation: Sendable, Hashable, Codable {
             "streamObstacle",
             watchdogProblem, isAgentShuttingDown = "isShuttingDown"
         case failsafe, sealedFailover = "sealing", nameConflict, dcsRollback = "rollback", hasPendingPromotionRequest =
-            "hasPromotionRequest", postgresSuspendedSince = "suspendedSince"
+            "hasPromotionRequest", postgresSuspendedSince = "suspendedSince", isUnconfirmedClone,
+            needsHandoverPreparation
     }
 
     package init(

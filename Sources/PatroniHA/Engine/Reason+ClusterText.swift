@@ -107,7 +107,10 @@ extension Reason {
 
     func failoverRequestLogLine(for me: MemberName) -> String {
         switch self {
+        case .lacksWALInSwitchover(let lag):
+            "switchover: not taking over, because this member lacks \(lag.humanReadable) of the former leader's WAL"
         case .awaitingScheduledSwitchover(let time): "Awaiting switchover at \(time.iso8601Text)"
+        case .preparingHandover(let request): "\(request.operationName): running a checkpoint before the shutdown"
         case .demotingOnRequest(let request): "\(request.operationName): demoting myself"
         case .failoverRequestNamesOtherLeader(let request):
             "\(request.operationName): leader name does not match: \(request.leader?.text ?? "") != \(me)"

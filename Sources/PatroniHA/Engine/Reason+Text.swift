@@ -125,6 +125,11 @@ extension Reason {
             \(notHealthiest): this member might lack acknowledged commits (quorum standbys confirmed to be at or \
             behind its LSN: \(votes), required: \(quorum))
             """
+        case .unconfirmedClone:
+            """
+            \(notHealthiest): the data directory was cloned or restored after /sync listed this member, so it might lack \
+            acknowledged commits. HINT: Start another member that /sync lists, or accept the loss with "patronictl failover".
+            """
         case .yieldingToCandidate(let peer):
             "\(notHealthiest): \"\(peer)\" is the switchover or failover candidate"
         default: nil

@@ -57,6 +57,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case lockAcquisitionOutcomeUnknown(DCSError)
     case yieldingToCandidate(MemberName)
     case notSynchronous
+    case unconfirmedClone
     case raceBackoff(left: Duration)
     case notInFailsafeMap
     case mayHaveFailsafePromise([MemberName])
@@ -193,6 +194,9 @@ package enum Reason: Sendable, Hashable, Codable {
     case failoverRequestStale(FailoverRequest)
     case noHealthyCandidate(FailoverRequest, [MemberName: PromotionObstacle])
     case failoverRequestFulfilled
+    case preparingHandover(FailoverRequest)
+    /// This member is behind the last LSN of the leader that has stepped down for a switchover.
+    case lacksWALInSwitchover(ByteCount)
 
     case cycleStepLimitExceeded
 
@@ -273,6 +277,7 @@ package enum Reason: Sendable, Hashable, Codable {
             "requestToOurselves",
             failoverRequestNeedsCandidate = "requestNeedsCandidate", failoverRequestStale = "requestStale"
         case noHealthyCandidate, failoverRequestFulfilled = "requestFulfilled", cycleStepLimitExceeded = "tooManySteps"
+        case lacksWALInSwitchover, unconfirmedClone, preparingHandover
     }
     private enum AgentConnectionRejectedCodingKeys: String, CodingKey { case leader, _1 }
     private enum FollowingCodingKeys: String, CodingKey { case leader }
@@ -318,7 +323,7 @@ extension Reason {
             .rewritingKeysAfterDCSRestore,
             .releasedLockAfterDCSRestore, .waitingForOldLeaseAfterDCSRestore, .mightLackCommitsAfterDCSRestore,
             .sameNamedAgentIsFailsafePrimary,
-            .waitingForPrimaryInEmptyDCS:
+            .waitingForPrimaryInEmptyDCS, .unconfirmedClone:
             true
         case .dcsUnreachable, .dcsUnreachableLeaseValid, .continuingInFailsafe, .failsafeNotAccepted: true
         case .leaderUnreachable, .leaderReachableByOtherMember, .sealed, .tooFewSealedStandbys,

@@ -62,6 +62,8 @@ package struct RuleState: Sendable, Hashable, Codable {
     package private(set) var hasLockWithoutProofOfElection: Bool?
     /// Whether this agent process has ever held the leader lock with a lease.
     package private(set) var hasHeldLease: Bool?
+    /// Whether a cancelled switchover might have stopped the primary, which must then be started again.
+    package private(set) var isSwitchoverCancelled: Bool?
     private var wasPostgresRunning = false
     private var wasInMaintenanceMode = false
 
@@ -76,7 +78,7 @@ package struct RuleState: Sendable, Hashable, Codable {
             cloneJobAwaitingFirstStart = "unfinishedCopy", slotsCopiedAt
         case hasSeenPostmaster = "hasRun", mayHavePromotionRequestFromPreviousAgent = "mayInheritPromotion",
             hasLockWithoutProofOfElection = "isLockUnverified", hasHeldLease, wasPostgresRunning = "wasRunning",
-            wasInMaintenanceMode = "wasPaused"
+            wasInMaintenanceMode = "wasPaused", isSwitchoverCancelled
     }
 
     package init() {}
@@ -137,7 +139,7 @@ extension RuleState {
             recordOwnTimeline(server)
             recordLeaderStreamedFrom(server, observation)
             wasPostgresRunning = true
-            crashedAt = nil
+            (crashedAt, isSwitchoverCancelled) = (nil, nil)
             startFailure = nil
             startingSince = nil
             stoppedSince = nil
@@ -247,6 +249,7 @@ extension RuleState {
 
     /// Records that a job has started.
     package mutating func recordJobStart(_ job: Job, at now: Moment) {
+        isSwitchoverCancelled = nil
         if job == .promote || job == .start(.primary) { hasLockWithoutProofOfElection = nil }
         switch job {
         case .bootstrap, .bootstrapStandbyLeader: bootstrap = .running
@@ -267,7 +270,7 @@ extension RuleState {
             configuredUpstream = nil
             ownTimeline = .promotionStarted
         case .clone, .reinitialize, .reinitializeFromLeader, .restart, .checkDivergence, .rewind, .copySlots,
-            .majorUpgrade, .restore, .activateRestoredData:
+            .majorUpgrade, .restore, .activateRestoredData, .prepareHandover:
             break
         }
     }
@@ -300,9 +303,8 @@ extension RuleState {
         case .promote:
             if failure != nil { raceBackoffUntil = now + settings.ttl }
             if outcome == .succeeded { role = .primary }
-        case .demote:
-            // If PostgreSQL could not be stopped, keep the role unchanged, so that the rules retry the demotion.
-            if failure == nil { recordDemotion(at: now) }
+        case .prepareHandover: break
+        case .demote: recordDemotionEnd(outcome, at: now)
         case .checkDivergence:
             if case .divergenceChecked(let found) = outcome { divergence = found }
             if let failure { divergence = .comparisonFailed(failure) }
@@ -336,7 +338,13 @@ extension RuleState {
         }
     }
 
-    private mutating func recordDemotion(at now: Moment) {
+    private mutating func recordDemotionEnd(_ outcome: JobOutcome, at now: Moment) {
+        switch outcome {
+        // If PostgreSQL could not be stopped, keep the role unchanged, so that the rules retry the demotion.
+        case .failed: return
+        case .switchoverCancelled: return (isSwitchoverCancelled, wasPostgresRunning) = (true, false)
+        case .succeeded, .cancelled, .divergenceChecked: break
+        }
         mayHavePromotionRequestFromPreviousAgent = false
         // Treat the demoted primary's timeline as created by this member, even if the promotion happened before
         // this agent started. The timeline might contain WAL that no replica received (HA-145).
@@ -346,28 +354,6 @@ extension RuleState {
         divergence = .unchecked
         wasPostgresRunning = false
         crashedAt = nil
-    }
-
-    /// Detects two different timelines with the same ID, one local and one recorded in the DCS. Returns the last row of
-    /// the cluster's history if there is such a conflict, or nil otherwise. There is a conflict if the switchpoints
-    /// differ, or if this member created its timeline independently of the recorded promotion.
-    package func conflictingHistoryRow(in cluster: Cluster?, me: MemberName, ownHistoryRow: TimelineHistory.Row?)
-        -> TimelineHistory.Row?
-    {
-        guard let row = cluster?.history?.rows.last else { return nil }
-        if let own = ownHistoryRow, own.timeline == row.timeline, own.switchpoint != row.switchpoint {
-            return row
-        }
-        guard let creator = row.newLeader, creator != me else { return nil }
-        switch ownTimeline {
-        case .createdByOwnPromotion(let own) where own == row.timeline.next: return row
-        // Compare the promotion timestamps, because the creator named in the history might be this member under a
-        // former name. Equal timestamps mean that this member created the recorded timeline, so there is no conflict.
-        case .predatesAgent(let own) where own == row.timeline.next:
-            guard let time = row.time, let ownTime = ownHistoryRow?.time, time != ownTime else { return nil }
-            return row
-        default: return nil
-        }
     }
 
     /// Returns the job to report to operators. The first start of a clone is reported as part of the clone job.

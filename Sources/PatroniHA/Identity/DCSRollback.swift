@@ -43,73 +43,82 @@ package struct DCSRollback: Sendable, Hashable, Codable {
 /// DCS read with the highest values seen so far.
 package struct DCSRollbackDetector: Sendable, Hashable {
     package private(set) var rollback: DCSRollback?
-    private var lastSeenSync = SyncState.none
+    package private(set) var lastSeen: LastSeenDCSState
     private var successorsKeyVersion: KeyVersion?
-    /// The last seen version of the `config` key. A missing `config` key is evidence of a rollback until a leader
-    /// re-creates it. The `initialize` key is less reliable, because any member can re-create it.
-    private var configurationVersion: KeyVersion?
-    private var historyKeyTimeline: Timeline?
-    private var newestTimeline: Timeline?
-    private var systemIdentifier: SystemIdentifier?
-    private var leader: MemberName?
-    /// When `leader` acquired the leader lock, or when the DCS rollback happened if that is later.
+    /// When the last seen leader acquired the leader lock, or when the DCS rollback happened if that is later.
     private var leaderSince: Moment?
 
-    package init() {}
+    /// Creates a detector that continues from the state that a previous agent process has seen.
+    package init(lastSeen: LastSeenDCSState = LastSeenDCSState()) { self.lastSeen = lastSeen }
 
-    /// Whether the DCS state `view` is older than what this member has already read or written. A true result proves a
-    /// rollback only if `view` comes from a quorum read that started after this copy of the detector was made.
-    package func hasSeenNewerState(than cluster: Cluster) -> Bool {
+    /// Whether `cluster` is older than what this member has already read or written. A true result proves a rollback only
+    /// if `cluster` comes from a quorum read that started after this copy of the detector was made. `settings` are those
+    /// from before that read.
+    package func hasSeenNewerState(than cluster: Cluster, _ settings: ClusterSettings) -> Bool {
         // A missing `successors` key does not indicate a rollback, because a leader deletes that key when etcd is full.
         // Only an older version of the key indicates a rollback.
         let successors = cluster.successors.version ?? successorsKeyVersion
-        let configuration = cluster.configuration?.version
-        return cluster.sync.version.precedes(lastSeenSync.version) || successors.precedes(successorsKeyVersion)
-            || configuration.precedes(configurationVersion) || cluster.newestTimeline < newestTimeline ?? Timeline(1)
-            || systemIdentifier != nil && cluster.initialize == .absent
+        return cluster.sync.version.precedes(lastSeen.sync.version) && !isSyncKeyDeleted(in: cluster, settings)
+            || successors.precedes(successorsKeyVersion)
+            || (cluster.configuration?.version).precedes(lastSeen.configurationVersion)
+            || cluster.newestTimeline < lastSeen.newestTimeline ?? Timeline(1)
+            || lastSeen.systemIdentifier != nil && cluster.initialize == .absent
     }
 
-    /// Records that the DCS was rolled back to `view`.
+    /// Whether a leader might have deleted `/sync` on purpose, as Patroni does when synchronous mode is turned off.
+    private func isSyncKeyDeleted(in cluster: Cluster, _ settings: ClusterSettings) -> Bool {
+        cluster.sync.version == nil
+            && (!settings.isSynchronous || lastSeen.configurationVersion.precedes(cluster.configuration?.version))
+    }
+
+    /// Records that the DCS was rolled back to `cluster`.
     ///
     /// If this member is the leader, `reclaimDeadline` is the time until which it can accept writes.
     package mutating func recordRollback(to cluster: Cluster, at now: Moment, ttl: Duration, reclaimDeadline: Moment?) {
         // If the DCS is restored twice, keep the `/sync` value from before the first restore. The value seen between
         // the two restores came from a backup.
-        let isSyncStale = rollback.map { $0.syncVersionInRestoredDCS == lastSeenSync.version } ?? false
+        let isSyncStale = rollback.map { $0.syncVersionInRestoredDCS == lastSeen.sync.version } ?? false
         var new = DCSRollback(
-            syncBeforeRollback: isSyncStale ? rollback?.syncBeforeRollback ?? lastSeenSync : lastSeenSync)
-        new.systemIdentifier = rollback?.systemIdentifier ?? systemIdentifier
-        new.historyTimelineBeforeRollback = [historyKeyTimeline, rollback?.historyTimelineBeforeRollback].compactMap(
-            \.self
-        ).max()
-        new.newestTimelineBeforeRollback = [newestTimeline, rollback?.newestTimelineBeforeRollback].compactMap(\.self)
-            .max()
-        new.leaderBeforeRollback = rollback?.leaderBeforeRollback ?? leader
+            syncBeforeRollback: isSyncStale ? rollback?.syncBeforeRollback ?? lastSeen.sync : lastSeen.sync)
+        new.systemIdentifier = rollback?.systemIdentifier ?? lastSeen.systemIdentifier
+        new.historyTimelineBeforeRollback =
+            [lastSeen.historyTimeline, rollback?.historyTimelineBeforeRollback].compactMap(\.self).max()
+        new.newestTimelineBeforeRollback =
+            [lastSeen.newestTimeline, rollback?.newestTimelineBeforeRollback].compactMap(\.self).max()
+        new.leaderBeforeRollback = rollback?.leaderBeforeRollback ?? lastSeen.leader
         if new.leaderBeforeRollback != nil, cluster.leaderName != new.leaderBeforeRollback {
             new.formerLeaderLeaseEnd = now + ttl
         }
         (new.leaderInRestoredDCS, new.syncVersionInRestoredDCS) = (cluster.leaderName, cluster.sync.version)
         // Do not reclaim the leader lock if the DCS has a newer timeline, because another member was then promoted
         // after this member.
-        if cluster.newestTimeline <= newestTimeline ?? Timeline(1) { new.lockReclaimDeadline = reclaimDeadline }
+        if cluster.newestTimeline <= lastSeen.newestTimeline ?? Timeline(1) {
+            new.lockReclaimDeadline = reclaimDeadline
+        }
         self = DCSRollbackDetector()
         rollback = new
     }
 
-    package mutating func observe(_ cluster: Cluster, me: MemberName, at now: Moment, ttl: Duration) {
+    /// Records a DCS read. `settings` are those from before that read.
+    package mutating func observe(_ cluster: Cluster, me: MemberName, at now: Moment, _ settings: ClusterSettings) {
+        if isSyncKeyDeleted(in: cluster, settings) { lastSeen.sync = .none }
         recordWrite(cluster.sync)
         recordWrite(cluster.successors)
         recordClaimedTimeline(cluster.newestTimeline)
-        historyKeyTimeline = cluster.timeline
-        configurationVersion = cluster.configuration?.version
-        systemIdentifier = cluster.initialize.systemIdentifier
+        lastSeen.historyTimeline = cluster.timeline
+        lastSeen.configurationVersion = cluster.configuration?.version
+        lastSeen.systemIdentifier = cluster.initialize.systemIdentifier
         // Discard the rollback if the system identifier has changed. A new cluster with the same name, for example
         // after `patronictl remove`, is unrelated to the former cluster.
-        if let systemIdentifier, systemIdentifier != rollback?.systemIdentifier ?? systemIdentifier { rollback = nil }
-        if cluster.leaderName != leader || leaderSince == nil { (leader, leaderSince) = (cluster.leaderName, now) }
-        guard let rollback, let leader, leader != me, !rollback.allowsReclaimingLock(from: leader, at: now) else {
-            return
+        if let identifier = lastSeen.systemIdentifier, identifier != rollback?.systemIdentifier ?? identifier {
+            rollback = nil
         }
+        if cluster.leaderName != lastSeen.leader || leaderSince == nil {
+            (lastSeen.leader, leaderSince) = (cluster.leaderName, now)
+        }
+        guard let rollback, let leader = lastSeen.leader, leader != me,
+            !rollback.allowsReclaimingLock(from: leader, at: now)
+        else { return }
         let isRewritten =
             cluster.sync.version != rollback.syncVersionInRestoredDCS && cluster.sync.leader?.matches(leader) == true
         let isAsBefore =
@@ -118,18 +127,18 @@ package struct DCSRollbackDetector: Sendable, Hashable {
             && cluster.newestTimeline >= rollback.newestTimelineBeforeRollback ?? Timeline(1)
         // Treat a leader lock that has lasted twice the `ttl` as held by a running leader. A lock that came only from
         // the backup would have expired within one `ttl`.
-        let isRenewed = leaderSince.map { now - $0 > ttl * 2 } ?? false
+        let isRenewed = leaderSince.map { now - $0 > settings.ttl * 2 } ?? false
         if isRewritten || isAsBefore || isRenewed { self.rollback = nil }
     }
 
     /// Records the `/sync` state unless a newer version is already recorded. The check is needed because the response
     /// to an earlier DCS read can arrive after a write.
     package mutating func recordWrite(_ state: SyncState) {
-        if !state.version.precedes(lastSeenSync.version) { lastSeenSync = state }
+        if !state.version.precedes(lastSeen.sync.version) { lastSeen.sync = state }
     }
 
     package mutating func recordSyncVersion(_ version: KeyVersion?) {
-        if lastSeenSync.version.precedes(version) { lastSeenSync.version = version }
+        if lastSeen.sync.version.precedes(version) { lastSeen.sync.version = version }
     }
 
     package mutating func recordWrite(_ successors: TakeoverList) {
@@ -137,7 +146,7 @@ package struct DCSRollbackDetector: Sendable, Hashable {
     }
 
     package mutating func recordClaimedTimeline(_ timeline: Timeline) {
-        newestTimeline = max(newestTimeline ?? timeline, timeline)
+        lastSeen.newestTimeline = max(lastSeen.newestTimeline ?? timeline, timeline)
     }
 
     /// Records that this member is the leader and has rewritten its keys.

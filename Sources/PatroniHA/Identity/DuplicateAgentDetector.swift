@@ -87,9 +87,7 @@ package struct DuplicateAgentDetector: Sendable, Hashable {
     }
 
     private func isFromOtherHostOrBoot(memberKey key: Member?, in cluster: Cluster) -> Bool {
-        if let instance = key?.instance {
-            return instance.hostBootAndDataDirectoryID != ownInstance.hostBootAndDataDirectoryID
-        }
+        if let instance = key?.instance { return !instance.sharesDataDirectory(with: ownInstance) }
         if wasPostmasterRunningAtStart == true { return false }
         // On Kubernetes, a missing member key does not indicate another agent. Locks there have no session, a
         // re-created pod starts without a member key, and the previous pod is gone.
@@ -107,8 +105,7 @@ package struct DuplicateAgentDetector: Sendable, Hashable {
         lastOverwritingAgent = OtherAgent(instance: instance, seenAt: now)
         // Require four overwrites instead of two if the other agent is on this host. On a slow network, several delayed
         // writes from the previous agent process can still arrive.
-        return memberKeyOverwriteCount
-            >= (instance?.hostBootAndDataDirectoryID == ownInstance.hostBootAndDataDirectoryID ? 4 : 2)
+        return memberKeyOverwriteCount >= (instance?.sharesDataDirectory(with: ownInstance) == true ? 4 : 2)
     }
 
     /// Returns the value to write to the member key, or nil to leave the key unchanged. If a same-named agent might

@@ -144,11 +144,30 @@ enum RestoredDCSRules {
             // check if the DCS shows an older timeline than before the restore.
             let isStale = cluster.newestTimeline < rollback.newestTimelineBeforeRollback ?? Timeline(1)
             let lists = isStale ? [rollback.syncBeforeRollback] : [rollback.syncBeforeRollback, cluster.sync]
-            guard let list = lists.first(where: { !hasAllCommits(acknowledgedUnder: $0, now) }) else { return nil }
-            let names = ([list.leader].compactMap(\.self) + list.standbys).filter { !$0.matches(now.me) }
-            return .endCycle(.mightLackCommitsAfterDCSRestore(names), again: .seconds(1))
+            return waitDecisionIfCommitsMightBeMissing(acknowledgedUnder: lists, now)
         },
     ]
+
+    /// Protects the commits if this member was down when the changes that the DCS has lost were made.
+    static let restoreReportedByPeerRule = Rule(
+        "restore-reported-by-peer",
+        """
+        If another member reports a /sync key that a DCS restore has lost, this member is not promoted until enough \
+        members from that key are confirmed to be at or behind its LSN.
+        """
+    ) { situation in
+        guard situation.settings.isSynchronous, !LeaderRace.isManualFailoverToSelf(situation) else { return nil }
+        let lists = (situation.facts.peers ?? []).compactMap { $0.response?.syncBeforeDCSRestore }
+        return waitDecisionIfCommitsMightBeMissing(acknowledgedUnder: lists, situation)
+    }
+
+    private static func waitDecisionIfCommitsMightBeMissing(
+        acknowledgedUnder lists: [SyncState], _ situation: Situation
+    ) -> Decision? {
+        guard let list = lists.first(where: { !hasAllCommits(acknowledgedUnder: $0, situation) }) else { return nil }
+        let names = ([list.leader].compactMap(\.self) + list.standbys).filter { !$0.matches(situation.me) }
+        return .endCycle(.mightLackCommitsAfterDCSRestore(names), again: .seconds(1))
+    }
 
     private static func ruleAfterRollback(
         _ name: String, _ sentence: String, decide: @escaping @Sendable (Situation, DCSRollback) -> Decision?

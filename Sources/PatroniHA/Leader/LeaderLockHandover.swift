@@ -19,6 +19,10 @@ package struct ShutdownCheckpoint: Sendable, Hashable, Codable {
         self.location = location
         self.lastLeaderLSN = lastLeaderLSN ?? location
     }
+
+    /// Whether WAL that ends at `position` contains the checkpoint record. A replica at exactly ``location`` lacks it,
+    /// so the old primary would need a rewind after that replica's promotion.
+    func isContained(inWALUpTo position: LSN) -> Bool { position > location }
 }
 
 /// Decides when a stopping primary can release the leader lock, during a graceful demotion or an agent exit. The
@@ -35,41 +39,22 @@ package struct LeaderLockHandover: Sendable, Hashable {
         /// The member `to` has all WAL. Release the lock now and record the LSN of the last record.
         case releaseLock(to: MemberName, position: LSN)
         /// No candidate has all WAL yet. Query the candidates again after this delay if the postmaster is still
-        /// running. Once the postmaster has exited, the leader lock is released even if no candidate has all WAL.
+        /// running.
         case retry(after: Duration)
         /// There is no candidate to query.
         case noCandidates
     }
 
-    /// The members to query: the candidate or site that an operator specified, or otherwise all eligible members.
-    package var candidates: [Member] {
-        let candidacy = PromotionEligibility(cluster, settings)
-        return cluster.members.filter { member in
-            member.name != me && member.apiURL != nil && cluster.failover?.acceptsSite(of: member) != false
-                && candidacy.promotionObstacle(
-                    for: member.name, tags: member.tags, requestedCandidate: cluster.failover?.candidate) == nil
-        }
-    }
+    /// The members to query.
+    package var candidates: [Member] { HandoverCandidates(leader: me, cluster: cluster, settings: settings).members }
 
     /// Evaluates the status of the candidates at `now`.
     package func evaluate(_ peers: [PeerStatus], at now: Moment) -> Outcome {
-        let names = Set(candidates.map(\.name))
-        if names.isEmpty { return .noCandidates }
-        let able = peers.first { names.contains($0.name) && hasAllWAL($0) }
-        if let able { return .releaseLock(to: able.name, position: checkpoint.lastLeaderLSN) }
-        return .retry(after: now - shutDownSince < .seconds(1) ? .milliseconds(30) : .milliseconds(500))
-    }
-
-    /// Whether the candidate is eligible and its LSN is past the start of the shutdown checkpoint. A candidate at
-    /// exactly that LSN lacks the checkpoint record, so the old primary would need a rewind afterwards. Patroni, in
-    /// contrast, accepts such a candidate.
-    private func hasAllWAL(_ peer: PeerStatus) -> Bool {
-        guard let response = peer.response, response.isInRecovery, let position = response.position else {
-            return false
+        let candidates = HandoverCandidates(leader: me, cluster: cluster, settings: settings)
+        if candidates.members.isEmpty { return .noCandidates }
+        if let successor = candidates.first(among: peers, where: checkpoint.isContained(inWALUpTo:)) {
+            return .releaseLock(to: successor, position: checkpoint.lastLeaderLSN)
         }
-        let candidacy = PromotionEligibility(cluster, settings)
-        return candidacy.permanentPromotionObstacle(for: peer) == nil
-            && candidacy.timelineObstacle(for: response.timeline) == nil
-            && position > checkpoint.location
+        return .retry(after: now - shutDownSince < .seconds(1) ? .milliseconds(30) : .milliseconds(500))
     }
 }

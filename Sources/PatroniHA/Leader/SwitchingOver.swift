@@ -89,10 +89,23 @@ enum SwitchingOver {
                     ? .fetch(.statusOfPeers) : nil
             },
             Rule(
+                "prepare",
+                """
+                Before a switchover or manual failover, the primary runs a checkpoint while it still accepts writes. \
+                For a switchover, the agent also waits for a candidate to catch up, and cancels the request if none does.
+                """
+            ) { situation in
+                guard situation.observation.needsHandoverPreparation == true, let request = dueRequest(situation),
+                    promotionObstaclesByCandidate(situation).contains(where: { $0.value == nil })
+                else { return nil }
+                return .act(.startJob(.prepareHandover(request)), because: .preparingHandover(request))
+            },
+            Rule(
                 "hand-over",
                 """
                 If a switchover or manual failover is due and a candidate can be promoted, the agent shuts down \
-                PostgreSQL. The agent releases the leader lock once the candidate has received all WAL (HA-113).
+                PostgreSQL. The agent releases the leader lock once the candidate has received all WAL, and \
+                otherwise cancels a switchover (HA-113).
                 """
             ) {
                 situation in

@@ -3,8 +3,8 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// This member's promise, in failsafe mode, not to take over from `leader` before `until`. The promise cannot be
-/// withdrawn and ends only when it expires.
+/// This member's promise, in failsafe mode, not to take over from `leader` before `until`. The promise ends when it
+/// expires, or when the leader reports that it has given up the lease that the promise has extended.
 package struct FailsafePromise: Sendable, Hashable, Codable {
     package var leader: MemberName
     package var connectionURL: String?
@@ -12,13 +12,18 @@ package struct FailsafePromise: Sendable, Hashable, Codable {
     /// The positions of the leader's replication slots (HA-214, HA-217).
     package var leaderSlotLSNs: [String: LSN]?
     package var until: Moment
+    /// Identifies the leader's lease. It is nil if the leader runs Patroni or an older build.
+    package var leaseID: String?
 
-    private enum CodingKeys: String, CodingKey { case leader, connectionURL, apiURL, leaderSlotLSNs = "slots", until }
+    private enum CodingKeys: String, CodingKey {
+        case leader, connectionURL, apiURL, leaderSlotLSNs = "slots", until, leaseID
+    }
 
     package init(
         leader: MemberName, connectionURL: String? = nil, apiURL: String? = nil, leaderSlotLSNs: [String: LSN]? = nil,
-        until: Moment
+        until: Moment, leaseID: String? = nil
     ) {
+        self.leaseID = leaseID
         self.leader = leader
         self.connectionURL = connectionURL
         self.apiURL = apiURL

@@ -32,7 +32,7 @@ package struct LeaderLease: Sendable, Hashable {
 
     /// A counter that is incremented whenever the lease is given up, so that responses to earlier lock requests can be
     /// ignored.
-    private var leaseGeneration = 0
+    package private(set) var leaseGeneration = 0
     /// The number of pending lock releases. The lock must not be requested until they have finished.
     private var pendingLockReleaseCount = 0
     private var pendingLockRequestCount = 0
@@ -222,7 +222,19 @@ package struct LeaderLease: Sendable, Hashable {
 
     /// Records this member's failsafe promise not to take over. It must be recorded before the response is sent to the
     /// primary.
-    package mutating func recordFailsafePromise(_ promise: FailsafePromise) { self.failsafePromise = promise }
+    package mutating func recordFailsafePromise(_ promise: FailsafePromise, at now: Moment) {
+        let previous = failsafePromise
+        failsafePromise = promise
+        // Requests can arrive out of order, so the end of either lease does not end a promise that covers both.
+        if let previous, previous.isValid(at: now), previous.leaseID != promise.leaseID {
+            failsafePromise?.leaseID = nil
+        }
+    }
+
+    /// Ends the failsafe promise if it has extended only the lease `leaseID`, which `leader` has given up for good.
+    package mutating func recordStepDown(of leader: MemberName, leaseID: String) {
+        if failsafePromise?.leader == leader, failsafePromise?.leaseID == leaseID { failsafePromise = nil }
+    }
 
     // MARK: Leader race
 

@@ -105,8 +105,8 @@ package struct Promotion: Sendable, Hashable {
         package var sync: SyncState
         /// Whether the server supports `ANY n (...)`, as PostgreSQL 10 and later do.
         package var supportsQuorumCommit: Bool
-        /// In strict mode, the members that can confirm the first commits if `/sync` retains no standby. It is nil in
-        /// flight records from releases that used `*` instead.
+        /// In strict mode, the members that can confirm the first commits if `/sync` retains no standby. It is nil if
+        /// commits wait for `*` instead.
         private var possibleStandbys: [MemberName]?
 
         private enum CodingKeys: String, CodingKey {
@@ -128,7 +128,7 @@ package struct Promotion: Sendable, Hashable {
             self.sync.standbys.removeAll { name in
                 !name.matches(me) && !policy.allows(members.first { $0.name.matches(name) }?.site)
             }
-            guard isStrict else { return }
+            guard isStrict, !settings.usesWildcardInStrictMode else { return }
             possibleStandbys = members.filter {
                 !$0.name.matches(me) && $0.tags.canBeSynchronous && policy.allows($0.site)
             }.map(\.name)

@@ -7,8 +7,11 @@ import PatroniSupport
 /// the step is ``Step/finished(_:)``.
 ///
 /// The running job is cancelled first. In maintenance mode nothing else changes. Otherwise PostgreSQL gets a fast
-/// shutdown. The leader lock is released as soon as another member has all WAL or PostgreSQL has exited. Finally the
-/// member is published as "stopped" (HA-012 to HA-015).
+/// shutdown. The leader lock is released as soon as a candidate has the shutdown checkpoint. Finally the member is
+/// published as "stopped" (HA-012 to HA-015).
+///
+/// If no candidate receives the checkpoint, a primary keeps the lock, because a promotion could lose commits. The
+/// exceptions are a manual failover, in which the operator accepts that loss, and an agent exit without any candidate.
 package struct ShutdownSequence: Sendable, Hashable {
     package enum Step: Sendable, Hashable, Codable {
         /// Cancel the running job and everything that it started.
@@ -19,6 +22,8 @@ package struct ShutdownSequence: Sendable, Hashable {
         case waitForCheckpointOrExit(atMost: Duration?)
         /// Query the LSNs of these members.
         case queryPeerLSNs([Member])
+        /// Wait before the next query. The postmaster has already exited.
+        case waitBeforeQuery(Duration)
         /// Write the LSN to the DCS, then release the leader lock.
         case releaseLock(position: LSN?)
         /// Write the LSN of the last WAL record to the DCS and keep the leader lock.
@@ -30,7 +35,7 @@ package struct ShutdownSequence: Sendable, Hashable {
         private enum CodingKeys: String, CodingKey {
             case cancelJob, requestStop = "orderStop", waitForCheckpointOrExit = "watchServer", queryPeerLSNs =
                 "askPeers", releaseLock = "releaseKey",
-                writeLastLSNToDCS = "writePosition", publishMemberAsStopped = "publishMember", finished
+                writeLastLSNToDCS = "writePosition", publishMemberAsStopped = "publishMember", finished, waitBeforeQuery
         }
         private enum WaitForCheckpointOrExitCodingKeys: String, CodingKey { case atMost }
         private enum ReleaseLockCodingKeys: String, CodingKey { case position }
@@ -66,16 +71,20 @@ package struct ShutdownSequence: Sendable, Hashable {
         /// PostgreSQL and the leader lock are left unchanged.
         case leftRunning(Reason)
         case stopped
+        /// PostgreSQL has stopped, but no candidate has all WAL, so the leader lock was kept. The value is the reason.
+        case stoppedWithoutHandover(String)
         /// PostgreSQL is still running, so the leader lock must be kept (HA-015).
         case stopFailed(String)
 
-        private enum CodingKeys: String, CodingKey { case leftRunning, stopped, stopFailed }
+        private enum CodingKeys: String, CodingKey { case leftRunning, stopped, stoppedWithoutHandover, stopFailed }
 
         package enum Reason: String, Sendable, Hashable, Codable {
             case maintenanceMode = "paused"
             /// The agent never joined the cluster (HA-031).
             case neverJoinedCluster = "neverJoined"
         }
+
+        package var handoverFailure: String? { if case .stoppedWithoutHandover(let why) = self { why } else { nil } }
 
         /// The line for the agent's log (HA-366, HA-367), or nil if there is nothing to report.
         package var text: String? {
@@ -85,6 +94,8 @@ package struct ShutdownSequence: Sendable, Hashable {
             case .leftRunning(.neverJoinedCluster):
                 "leaving PostgreSQL running because this member never joined the cluster"
             case .stopped: nil
+            case .stoppedWithoutHandover(let why):
+                "not releasing the leader lock, because a promotion could lose commits: \(why)"
             case .stopFailed(let why): "PostgreSQL shutdown failed, leader key not removed. \(why)"
             }
         }
@@ -114,6 +125,8 @@ package struct ShutdownSequence: Sendable, Hashable {
         case handingOverLock(LeaderLockHandover, HandoverPhase)
         case releasingLock(position: LSN?, hasPostmasterExited: Bool)
         case awaitingExitAfterLockRelease
+        case confirmingHandover(HandoverCandidates, ShutdownCheckpoint, isWaiting: Bool)
+        case recordingFailedHandover(LSN)
         case releasingLockAfterExit(LSN?)
         case publishingMemberAsStopped
         case ended(Outcome)
@@ -126,16 +139,23 @@ package struct ShutdownSequence: Sendable, Hashable {
         case waitForPostmasterExit
     }
 
+    /// How long the candidates can receive no WAL after the postmaster's exit before the handover is abandoned. Only
+    /// WAL that is in socket buffers or on a cascading replica's upstream can still arrive.
+    package static let receptionTimeoutAfterExit: Duration = .seconds(3)
+
     private let me: MemberName
     private let cluster: Cluster?
     private let settings: ClusterSettings
     private let isLeader: Bool
+    private let wasPrimary: Bool
     private let purpose: Purpose
     private let reasonToKeepRunning: Outcome.Reason?
     private var jobToCancel: Job?
     private var phase = Phase.notStarted
     private var hasWrittenLastLSNToDCS = false
     private var hasReleasedLock = false
+    /// Why the leader lock is kept, once the handover has failed.
+    private var handoverFailure: String?
 
     package init(_ observation: Observation, purpose: Purpose = .agentExitOrSwitchover) {
         me = observation.me
@@ -147,11 +167,11 @@ package struct ShutdownSequence: Sendable, Hashable {
         reasonToKeepRunning =
             observation.settings.isPaused && observation.isAgentShuttingDown
             ? .maintenanceMode : purpose == .neverJoinedCluster ? .neverJoinedCluster : nil
+        cluster = observation.clusterForHandover
+        wasPrimary = observation.isOrWasPrimary
         if case .cluster(let cluster) = observation.dcs {
-            self.cluster = cluster
             isLeader = cluster.leader?.name == observation.me && observation.lease.isValid(at: observation.now)
         } else {
-            cluster = observation.lastClusterWithLeader
             isLeader = observation.lease.isValid(at: observation.now)
         }
     }
@@ -167,6 +187,9 @@ package struct ShutdownSequence: Sendable, Hashable {
         case .handingOverLock(let handover, .writeLastLSNToDCS):
             return .writeLastLSNToDCS(lastLeaderLSN(from: handover.checkpoint))
         case .handingOverLock(_, .waitForPostmasterExit): return .waitForCheckpointOrExit(atMost: nil)
+        case .confirmingHandover(let candidates, _, isWaiting: false): return .queryPeerLSNs(candidates.members)
+        case .confirmingHandover(_, _, isWaiting: true): return .waitBeforeQuery(.milliseconds(30))
+        case .recordingFailedHandover(let position): return .writeLastLSNToDCS(position)
         case .releasingLock(let position, _), .releasingLockAfterExit(let position):
             return .releaseLock(position: position)
         case .publishingMemberAsStopped: return .publishMemberAsStopped
@@ -193,8 +216,14 @@ package struct ShutdownSequence: Sendable, Hashable {
         case (.releasingLock(_, let thenStopped), .lockReleased(let outcome)):
             hasReleasedLock = outcome.isWritten || outcome == .conflict
             phase = thenStopped ? .publishingMemberAsStopped : .awaitingExitAfterLockRelease
-        case (.releasingLockAfterExit, .lockReleased): phase = .publishingMemberAsStopped
-        case (.publishingMemberAsStopped, .memberPublished): phase = .ended(.stopped)
+        case (.confirmingHandover(let candidates, let checkpoint, false), .peerStatusesReceived(let peers, let now)):
+            confirmHandover(to: candidates, checkpoint, peers, now)
+        case (.confirmingHandover(let candidates, let checkpoint, true), .timedOut):
+            phase = .confirmingHandover(candidates, checkpoint, isWaiting: false)
+        case (.releasingLockAfterExit, .lockReleased), (.recordingFailedHandover, .lastLSNWrittenToDCS):
+            phase = .publishingMemberAsStopped
+        case (.publishingMemberAsStopped, .memberPublished):
+            phase = .ended(handoverFailure.map(Outcome.stoppedWithoutHandover) ?? .stopped)
         default: break
         }
     }
@@ -226,13 +255,57 @@ package struct ShutdownSequence: Sendable, Hashable {
     }
 
     private mutating func handleServerStop(_ checkpoint: ShutdownCheckpoint?) {
-        if case .releasingLock(let position, _) = phase {
-            phase = .releasingLock(position: position, hasPostmasterExited: true)
-        } else if case .publishingMemberAsStopped = phase {
-            return
-        } else {
-            let releases = isLeader && !hasReleasedLock && purpose == .agentExitOrSwitchover
-            phase = releases ? .releasingLockAfterExit(checkpoint?.lastLeaderLSN) : .publishingMemberAsStopped
+        switch phase {
+        case .releasingLock(let position, _): phase = .releasingLock(position: position, hasPostmasterExited: true)
+        case .confirmingHandover, .recordingFailedHandover, .releasingLockAfterExit, .publishingMemberAsStopped, .ended:
+            break
+        case _ where !isLeader || hasReleasedLock || purpose != .agentExitOrSwitchover:
+            phase = .publishingMemberAsStopped
+        case .awaitingExitAfterLockRelease: phase = .releasingLockAfterExit(checkpoint?.lastLeaderLSN)
+        case .notStarted, .stopping, .handingOverLock: beginHandoverAfterExit(checkpoint)
         }
+    }
+
+    private mutating func beginHandoverAfterExit(_ checkpoint: ShutdownCheckpoint?) {
+        phase = .releasingLockAfterExit(checkpoint?.lastLeaderLSN)
+        guard let cluster, wasPrimary || checkpoint != nil, cluster.failover?.isSwitchover != false else { return }
+        let candidates = HandoverCandidates(leader: me, cluster: cluster, settings: settings)
+        if candidates.members.isEmpty, cluster.failover == nil { return }
+        guard let checkpoint else {
+            handoverFailure = "PostgreSQL stopped without a shutdown checkpoint"
+            phase = .publishingMemberAsStopped
+            return
+        }
+        phase = .confirmingHandover(candidates, checkpoint, isWaiting: false)
+    }
+
+    private mutating func confirmHandover(
+        to candidates: HandoverCandidates, _ checkpoint: ShutdownCheckpoint, _ peers: [PeerStatus], _ now: Moment
+    ) {
+        var candidates = candidates
+        candidates.record(peers, at: now)
+        if candidates.first(among: peers, where: checkpoint.isContained(inWALUpTo:)) != nil {
+            phase = .releasingLockAfterExit(checkpoint.lastLeaderLSN)
+        } else if candidates.areAllStalled(for: Self.receptionTimeoutAfterExit, at: now) {
+            handoverFailure = candidates.shortfall(upTo: checkpoint.location)
+            phase = .recordingFailedHandover(checkpoint.lastLeaderLSN)
+        } else {
+            phase = .confirmingHandover(candidates, checkpoint, isWaiting: true)
+        }
+    }
+}
+
+extension Observation {
+    /// The last known cluster state, without a switchover that is scheduled for later.
+    package var clusterForHandover: Cluster? {
+        var cluster = if case .cluster(let cluster) = dcs { cluster } else { lastClusterWithLeader }
+        if let due = cluster?.failover?.scheduledAt?.time, due > wallTime { cluster?.failover = nil }
+        return cluster
+    }
+
+    /// Whether PostgreSQL is a primary or, if it does not respond, last ran as one.
+    package var isOrWasPrimary: Bool {
+        if let running = server.running { return running.isPrimary }
+        return if case .initialized(let control) = dataDirectory { control.state.wasPrimary } else { false }
     }
 }

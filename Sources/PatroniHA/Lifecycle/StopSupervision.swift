@@ -9,8 +9,8 @@ import PatroniSupport
 /// PostgreSQL shuts down in this order: clients disconnect, the WAL senders become idle, the shutdown checkpoint is
 /// written, the senders deliver it, the archiver finishes, and the postmaster exits. A sender whose replica is
 /// unreachable blocks this until `wal_sender_timeout` (60 s). Meanwhile the primary serves no clients but keeps the
-/// leader lock, so no other member takes over. Only such a sender is terminated, so the shutdown stays clean and
-/// reachable replicas still receive all WAL.
+/// leader lock, so no other member takes over. The process title does not show whether a receiver is dead or slow, so
+/// stalled senders are terminated only if the server remains the source of that WAL, as in a restart.
 package struct StopSupervision: Sendable, Hashable {
     /// A snapshot of the server's processes.
     package struct ProcessSnapshot: Sendable, Hashable {
@@ -87,6 +87,8 @@ package struct StopSupervision: Sendable, Hashable {
     package var clientTimeout: Duration
     /// The maximum duration of the whole shutdown, derived from the start timeout.
     package var overallTimeout: Duration
+    /// Whether no WAL sender is terminated, because its receiver cannot get the remaining WAL later.
+    package var keepsWALSenders = false
     private var immediateShutdownSince: Moment?
     private var walSenderProgress: [Int32: WALSenderProgress] = [:]
     private var isShutdownCheckpointWritten = false
@@ -130,7 +132,7 @@ package struct StopSupervision: Sendable, Hashable {
         }
         // Keep waiting while clients are disconnecting or the shutdown checkpoint is being written. The duration of the
         // checkpoint depends on the disk.
-        if snapshot.clientCount > 0 || snapshot.controlFileState == .shuttingDown { return .wait }
+        if keepsWALSenders || snapshot.clientCount > 0 || snapshot.controlFileState == .shuttingDown { return .wait }
         let stuck = stalledWALSenderPIDs(in: snapshot, at: now).filter { pid in
             walSenderProgress[pid]?.signalledAt.map { now - $0 >= Self.resignalInterval } ?? true
         }

@@ -9,6 +9,18 @@ enum StoppedServerRules {
         when: { $0.server == .stopped && $0.controlData != nil },
         [
             Rule(
+                "switchover-cancelled",
+                """
+                If a switchover was cancelled after the primary had stopped, the agent starts PostgreSQL as the \
+                primary again, even in maintenance mode.
+                """
+            ) { situation in
+                guard situation.ruleState.isSwitchoverCancelled == true, wasLeadingPrimary(situation),
+                    !situation.isBehindRecordedTimeline
+                else { return nil }
+                return .act(.startJob(.start(.primary)), because: .startingPrimary)
+            },
+            Rule(
                 "paused-leader",
                 """
                 In maintenance mode, the agent releases the leader lock if PostgreSQL is stopped on the leader. The \

@@ -226,7 +226,8 @@ enum FollowerRules {
             return .nobody
         }
         if let desired = situation.observation.tags.replicateFrom, desired != situation.me,
-            situation.cluster?.member(desired)?.connectionURL != nil
+            situation.cluster?.member(desired)?.connectionURL != nil,
+            situation.cluster?.isInReplicationLoop(situation.me, replicatingFrom: desired) == false
         {
             return .member(desired)
         }

@@ -31,9 +31,10 @@ enum SealedFailover {
             !situation.holdsLeaderLock || situation.facts.lockAcquisition != nil,
             situation.job == nil, situation.runningServer?.standby != nil
         else { return false }
-        // Do not use sealed failover after a DCS restore, because the restored takeover list can name replicas that
-        // lack acknowledged commits.
-        guard situation.observation.dcsRollback == nil else { return false }
+        // After a DCS restore or a clone, the takeover list can name a replica that lacks acknowledged commits.
+        guard situation.observation.dcsRollback == nil, situation.observation.isUnconfirmedClone != true else {
+            return false
+        }
         if situation.isSealed || situation.hasPerformed(.takeOverInSealedFailover) { return true }
         guard situation.observation.sealedFailover.unreachableLeader == leader else { return false }
         if situation.settings.takeoverListKey == .successors {
@@ -332,10 +333,15 @@ enum SealedFailover {
 
     /// Returns the other synchronous standbys that have sealed (stopped receiving WAL from the leader) on the current
     /// version of `/sync`.
+    ///
+    /// A standby that is ahead but can never be promoted is left out. If the rest are enough for a takeover, its
+    /// additional WAL was not acknowledged.
     private static func sealedStandbys(_ situation: Situation) -> [Member] {
         guard let cluster = situation.cluster, let version = cluster.sync.version else { return [] }
         return cluster.members.filter { member in
             member.name != situation.me && member.hasSealed(on: version) && cluster.sync.hasStandby(member.name)
+                && (member.isEligibleForPromotion || member.timeline != situation.timeline
+                    || member.position ?? .zero <= situation.ownLSN)
         }
     }
 

@@ -139,7 +139,7 @@ private struct SlotContext {
 
     /// Whether the member currently streams from this one (HA-264, HA-265).
     func isDownstream(_ member: Member) -> Bool {
-        guard let upstream = member.tags.replicateFrom else { return isLeader }
+        guard let upstream = cluster.cascadingUpstream(of: member) else { return isLeader }
         if upstream == me { return isLeader || member.name != cluster.leader?.name }
         return isLeader && cluster.member(upstream) == nil
     }

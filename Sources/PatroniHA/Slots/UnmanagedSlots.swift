@@ -5,7 +5,8 @@ import PatroniSupport
 
 /// Decides when to drop a replication slot that a user created. The slot is dropped only if it stays unused after
 /// PostgreSQL starts, the agent starts or maintenance mode ends. Patroni drops such slots only at those times (HA-289),
-/// and consumers rely on that. A warning is always logged at least one round before the drop.
+/// and consumers rely on that. A warning is logged at least one round before the drop, except for
+/// the logical slots of a new standby leader.
 package struct UnmanagedSlots: Sendable, Hashable {
     /// The state of the server during one round of slot management.
     package struct Server: Sendable, Hashable {
@@ -15,8 +16,11 @@ package struct UnmanagedSlots: Sendable, Hashable {
         /// Whether another member is the leader. If so, consumers will not reconnect to the slots left on this server
         /// from its time as primary.
         package var isFollower: Bool
+        /// Whether this member is a standby leader that did not have this role when the agent started.
+        package var isNewStandbyLeader: Bool
 
-        package init(postmasterPID: Int32, version: Int, isFollower: Bool) {
+        package init(postmasterPID: Int32, version: Int, isFollower: Bool, isNewStandbyLeader: Bool = false) {
+            self.isNewStandbyLeader = isNewStandbyLeader
             self.postmasterPID = postmasterPID
             self.version = version
             self.isFollower = isFollower
@@ -43,6 +47,7 @@ package struct UnmanagedSlots: Sendable, Hashable {
     /// The postmaster's PID in the previous round of slot management. It is nil before the first round and after
     /// maintenance mode.
     private var previousPostmasterPID: Int32?
+    private var wasStandbyLeader = false
 
     package init() {}
 
@@ -62,6 +67,11 @@ package struct UnmanagedSlots: Sendable, Hashable {
         for slot in slots where !desiredNames.contains(slot.name) {
             let (old, position) = (states[slot.name], slot.confirmedLSN ?? slot.restartLSN)
             var state = State.kept
+            // Such a slot is left from another cluster or role, and its consumer uses the primary cluster.
+            if server.isNewStandbyLeader, !wasStandbyLeader, slot.kind != .physical, !slot.isActive {
+                review.droppableSlots.insert(slot.name)
+                continue
+            }
             if old == .noLongerManaged || managedSlotNames.contains(slot.name) {
                 state = .noLongerManaged
                 if old == .noLongerManaged { review.droppableSlots.insert(slot.name) }
@@ -77,6 +87,7 @@ package struct UnmanagedSlots: Sendable, Hashable {
             if state != old { review.warnings.append(Self.warning(slot, state, server, grace)) }
         }
         (states, managedSlotNames, previousPostmasterPID) = (next, desiredNames, server.postmasterPID)
+        wasStandbyLeader = server.isNewStandbyLeader
         return review
     }
 

@@ -42,6 +42,13 @@ package struct SynchronousNames: Sendable, Hashable, Codable {
         SynchronousNames(method, 1, [.strictModePlaceholder])
     }
 
+    /// Returns the value for a primary that has no synchronous standby. In strict mode, commits still wait (HA-188).
+    package static func withoutStandby(_ settings: ClusterSettings, _ method: Method = .first) -> SynchronousNames {
+        guard settings.isSynchronousModeStrict else { return .noStandby }
+        return settings.usesWildcardInStrictMode
+            ? SynchronousNames(method, 1, [], hasWildcard: true) : .placeholder(method)
+    }
+
     package var isPlaceholder: Bool { names == [.strictModePlaceholder] }
 
     /// Whether commits wait for specific members, and for no other client.

@@ -101,20 +101,19 @@ struct QuorumGoal {
     var members: [MemberName]
     var requiredConfirmations: Int
     var method: SynchronousNames.Method
-    var isStrict: Bool
+    private var namesWithoutStandby: SynchronousNames
 
     init(_ view: SynchronousReplication.StepInput, _ picked: [MemberName]) {
         members = picked
-        isStrict = view.settings.isSynchronousModeStrict
         let isQuorum = view.settings.synchronousMode == .quorum
         // During the transition back to priority mode, commits wait for all remaining standbys (HA-192).
         requiredConfirmations = isQuorum ? view.settings.synchronousNodeCount : picked.count
         method = isQuorum && view.status.supportsQuorumCommit ? .any : .first
+        namesWithoutStandby = .withoutStandby(view.settings, method)
     }
 
-    /// With `synchronous_mode_strict` commits wait even when no standby is connected (HA-188).
     func synchronousStandbyNames(for active: [MemberName], requiredConfirmations count: Int) -> SynchronousNames {
-        if active.isEmpty || count == 0 { return isStrict ? .placeholder(method) : .noStandby }
+        if active.isEmpty || count == 0 { return namesWithoutStandby }
         return SynchronousNames(method, count, active.sorted())
     }
 }

@@ -99,7 +99,8 @@ package struct SynchronousReplication: Sendable, Hashable {
     private var wasQuorumMode = false
     /// Tracks whether the standbys keep confirming WAL.
     package private(set) var stallDetector = StalledStandbyDetector()
-    private var retention = StandbyRetention()
+    /// Whether no eligible standby has been streaming since this member became the leader.
+    private var isAwaitingFirstStandby = true
     /// Whether commits block because strict mode is on and no eligible standby is streaming.
     package private(set) var lacksRequiredStandby = false
     /// The key version from this agent's last write to `/sync`. DCS reads with an older version are ignored. A DCS
@@ -157,7 +158,7 @@ package struct SynchronousReplication: Sendable, Hashable {
         let unreachable = input.members.filter { $0.sealedFailoverStatus?.unreachableLeader == input.me }.map(
             \.name.lowercasedApplicationName)
         let picked = Self.selectStandbys(input, stalled: stallDetector.stalled.union(unreachable))
-        retention.recordSites(of: input.members)
+        if !picked.isEmpty { isAwaitingFirstStandby = false }
         lacksRequiredStandby = picked.isEmpty && input.settings.isSynchronousModeStrict
         return lacksRequiredStandby ? nextStepWithoutStandby(input) : nextStep(input, towards: picked)
     }
@@ -168,18 +169,23 @@ package struct SynchronousReplication: Sendable, Hashable {
             : nextStepInPriorityMode(input, selectedStandbys: standbys)
     }
 
-    /// Returns the next step in strict mode while no eligible standby is streaming. Commits keep waiting for the last
-    /// standbys if possible, and otherwise for the placeholder.
+    /// Returns the next step in strict mode while no eligible standby is streaming. A lost standby leaves `/sync`,
+    /// because it might return with older data.
     private mutating func nextStepWithoutStandby(_ input: StepInput) -> Step {
         let inForce = namesCache.parse(input.status.standbyNames)
+        func canBeSynchronous(_ name: MemberName) -> Bool {
+            input.members.contains {
+                $0.name.matches(name) && $0.tags.canBeSynchronous && input.sitePolicy.allows($0.site)
+            }
+        }
         // Keep the names that a promotion has set, so that commits resume as soon as one of these members connects.
         if input.sync.leader?.matches(input.me) == true, input.sync.standbys.isEmpty, inForce.listsOnlyMembers,
             namesUsedByOtherClients.isEmpty, requestedStandbyNames?.isEquivalent(to: inForce) == true,
-            inForce.names.allSatisfy({ retention.canRetain($0, input) })
+            inForce.names.allSatisfy(canBeSynchronous), isAwaitingFirstStandby, !input.settings.usesWildcardInStrictMode
         {
             return .noChangeNeeded
         }
-        let step = nextStep(input, towards: input.sync.standbys.filter { retention.canRetain($0, input) })
+        let step = nextStep(input, towards: [])
         return step == .waitForStandbys ? .noChangeNeeded : step
     }
 
@@ -234,9 +240,8 @@ package struct SynchronousReplication: Sendable, Hashable {
         }
     }
 
-    /// With `synchronous_mode_strict` commits wait even when no standby is connected (HA-188).
     private func desiredStandbyNames(for picked: [MemberName], _ settings: ClusterSettings) -> SynchronousNames {
-        if picked.isEmpty { return settings.isSynchronousModeStrict ? .placeholder() : .noStandby }
+        if picked.isEmpty { return .withoutStandby(settings) }
         return .waitingForAll(of: picked)
     }
 

@@ -27,7 +27,8 @@ struct CycleLayer {
             config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
             jobs: state.jobs, leaseKeeper: leadership.leaseKeeper, clusterObserver: clusterObserver,
             postgresObserver: services.postgresObserver, observations: leadership.observationBuilder,
-            duplicates: status.memberKeyGuard, walReceiver: status.walReceiver, lifecycle: operations.postgresLifecycle,
+            duplicates: status.memberKeyGuard, cloneGuard: state.cloneGuard, walReceiver: status.walReceiver,
+            lifecycle: operations.postgresLifecycle,
             bootstrapper: ports.server.bootstrapper, time: ports.time)
         factFetcher = FactFetcher(
             config: state.config, cluster: state.cluster, leaderMonitor: status.leaderMonitor,

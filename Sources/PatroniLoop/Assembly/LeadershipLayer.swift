@@ -50,6 +50,7 @@ struct LeadershipLayer {
             config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
             jobs: state.jobs, lease: state.lease, requests: state.requests, failsafe: state.failsafe,
             seals: status.sealKeeper, suspension: suspension, duplicates: status.memberKeyGuard,
+            cloneGuard: state.cloneGuard,
             walReceiver: status.walReceiver,
             leaseGuard: ports.leaseGuard, time: ports.time)
         failsafeService = FailsafeService(

@@ -6,6 +6,7 @@ struct OperationLayer {
     let divergenceResolver: DivergenceResolver
     let postgresLifecycle: PostgresLifecycle
     let promoter: Promoter
+    let switchover: SwitchoverCoordinator
     let demoter: Demoter
     let provisioner: DataProvisioner
     let upgradeCoordinator: UpgradeCoordinator
@@ -15,9 +16,9 @@ struct OperationLayer {
     init(ports: AgentPorts, state: StateLayer, status: StatusLayer, leadership: LeadershipLayer, services: ServiceLayer)
     {
         divergenceResolver = DivergenceResolver(
-            config: state.config, cluster: state.cluster, ruleState: state.ruleState,
-            postmaster: ports.server.postmaster,
-            rewinder: ports.server.rewinder, time: ports.time, log: ports.logger)
+            config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
+            postmaster: ports.server.postmaster, rewinder: ports.server.rewinder, callbacks: ports.callbacks,
+            time: ports.time, log: ports.logger)
         postgresLifecycle = PostgresLifecycle(
             config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
             lease: state.lease, observations: leadership.observationBuilder, suspension: leadership.suspension,
@@ -35,17 +36,24 @@ struct OperationLayer {
             flightRecord: state.flightRecord,
             dcs: ports.dcs, postmaster: ports.server.postmaster, replication: ports.server.replication,
             leaseGuard: ports.leaseGuard, callbacks: ports.callbacks, time: ports.time, log: ports.logger)
+        switchover = SwitchoverCoordinator(
+            cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState, jobs: state.jobs,
+            lease: state.lease,
+            leaseKeeper: leadership.leaseKeeper, board: status.statusBoard, checkpointer: services.checkpointer,
+            handover: services.handover, shutdown: services.shutdown, dcs: ports.dcs, callbacks: ports.callbacks,
+            time: ports.time, log: ports.logger)
         demoter = Demoter(
             ruleState: state.ruleState, lease: state.lease, leaseKeeper: leadership.leaseKeeper,
             shutdown: services.shutdown,
-            checkpointer: services.checkpointer, postmaster: ports.server.postmaster, archiver: ports.server.archiver,
+            switchover: switchover, postmaster: ports.server.postmaster, archiver: ports.server.archiver,
             callbacks: ports.callbacks, time: ports.time, log: ports.logger)
         provisioner = DataProvisioner(
             config: state.config, cluster: state.cluster, postgres: state.postgres,
             deletionCheck: services.deletionCheck, publisher: status.publisher,
             upgradeActivator: services.upgradeActivator, upgradeCleanup: services.upgradeCleanup,
             postmaster: ports.server.postmaster, bootstrapper: ports.server.bootstrapper, lostWAL: ports.server.lostWAL,
-            upgrader: ports.server.upgrader, monitor: ports.server.monitor, time: ports.time)
+            upgrader: ports.server.upgrader, monitor: ports.server.monitor, callbacks: ports.callbacks, time: ports.time
+        )
         upgradeCoordinator = UpgradeCoordinator(
             config: state.config, cluster: state.cluster, postgres: state.postgres, jobs: state.jobs,
             lease: state.lease, upgradePlan: services.upgradePlan, upgradeActivator: services.upgradeActivator,
@@ -61,7 +69,8 @@ struct OperationLayer {
             restorer: ports.server.restorer, time: ports.time)
         jobDispatcher = JobDispatcher(
             jobRunner: services.jobRunner, lifecycle: postgresLifecycle, promoter: promoter, demoter: demoter,
-            provisioner: provisioner, divergence: divergenceResolver, upgradeCoordinator: upgradeCoordinator,
+            switchover: switchover, provisioner: provisioner, divergence: divergenceResolver,
+            upgradeCoordinator: upgradeCoordinator,
             restoreCoordinator: restoreCoordinator)
     }
 }

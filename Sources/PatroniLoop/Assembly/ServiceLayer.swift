@@ -7,6 +7,7 @@ struct ServiceLayer {
     let stateFiles: StateFiles
     let postgresObserver: PostgresObserver
     let jobRunner: JobRunner
+    let handover: HandoverMonitor
     let shutdown: ShutdownCoordinator
     let checkpointer: Checkpointer
     let deletionCheck: DataDeletionCheck
@@ -33,12 +34,16 @@ struct ServiceLayer {
             config: state.config, ruleState: state.ruleState, jobs: state.jobs, leaseKeeper: leadership.leaseKeeper,
             board: status.statusBoard, flightRecord: state.flightRecord, lostWALReporter: status.lostWALReporter,
             stateFiles: stateFiles, wakeUp: state.wakeUp, time: ports.time, log: ports.logger)
+        handover = HandoverMonitor(
+            config: state.config, postgres: state.postgres, peers: ports.peers,
+            postmaster: ports.server.postmaster, time: ports.time)
         shutdown = ShutdownCoordinator(
             cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState, jobs: state.jobs,
             jobRunner: jobRunner, lease: state.lease, leaseKeeper: leadership.leaseKeeper,
             observations: leadership.observationBuilder, postgresObserver: postgresObserver,
             suspension: leadership.suspension, publisher: status.publisher, board: status.statusBoard,
-            citusWorker: status.citusWorker, flightRecord: state.flightRecord, dcs: ports.dcs, peers: ports.peers,
+            citusWorker: status.citusWorker, handover: handover, flightRecord: state.flightRecord, dcs: ports.dcs,
+            peers: ports.peers,
             postmaster: ports.server.postmaster, monitor: ports.server.monitor, callbacks: ports.callbacks,
             time: ports.time, log: ports.logger)
         checkpointer = Checkpointer(

@@ -1,5 +1,6 @@
 // The components that hold the state which the rest of the loop reads.
 
+import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniPorts
@@ -19,6 +20,7 @@ struct StateLayer {
     let takeoverLists: TakeoverLists
     let syncPlanner: SyncPlanner
     let heartbeatFailures: HeartbeatFailures
+    let cloneGuard: CloneGuard
 
     init(ports: AgentPorts, configuration: LayeredConfiguration, wakeUp: WakeUpSignal) {
         self.wakeUp = wakeUp
@@ -29,7 +31,8 @@ struct StateLayer {
         jobs = JobStatus()
         requests = RequestQueue(wakeUp: wakeUp, host: ports.host, time: ports.time, log: ports.logger)
         rateLimiter = CycleRateLimiter(at: ports.time.now)
-        lease = LeaseStatus(config: config, postgres: postgres, ruleState: ruleState, time: ports.time)
+        lease = LeaseStatus(
+            config: config, postgres: postgres, ruleState: ruleState, agentID: ports.instance.id, time: ports.time)
         flightRecord = FlightRecordKeeper(
             config: config, recording: ports.flightRecorder, time: ports.time, log: ports.logger)
         failsafe = FailsafeMembership(config: config, cluster: cluster, lease: lease, time: ports.time)
@@ -38,5 +41,8 @@ struct StateLayer {
             leaseGuard: ports.leaseGuard, time: ports.time, log: ports.logger)
         syncPlanner = SyncPlanner(config: config, time: ports.time, log: ports.logger)
         heartbeatFailures = HeartbeatFailures()
+        cloneGuard = CloneGuard(
+            config: config, cluster: cluster, postgres: postgres, bootstrapper: ports.server.bootstrapper,
+            time: ports.time)
     }
 }

@@ -44,6 +44,7 @@ struct StatusLayer {
             config: state.config, cluster: state.cluster, postgres: state.postgres, lease: state.lease,
             requests: state.requests, memberStatus: memberStatus, rateLimiter: state.rateLimiter,
             failsafe: state.failsafe, heartbeatFailures: state.heartbeatFailures, duplicates: memberKeyGuard,
+            cloneGuard: state.cloneGuard,
             citusCoordinator: citusCoordinator, statusHolder: ports.status, leaseGuard: ports.leaseGuard,
             host: ports.host)
         leaseFile = LeaseFile(
@@ -55,7 +56,8 @@ struct StatusLayer {
         publisher = StatusPublisher(
             config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
             lease: state.lease, leaseFile: leaseFile, requests: state.requests, memberStatus: memberStatus,
-            board: statusBoard, duplicates: memberKeyGuard, failsafe: state.failsafe, seals: sealKeeper,
+            board: statusBoard, duplicates: memberKeyGuard, cloneGuard: state.cloneGuard, failsafe: state.failsafe,
+            seals: sealKeeper,
             heartbeatFailures: state.heartbeatFailures, syncOptOut: syncOptOut, citusWorker: citusWorker,
             dcs: ports.dcs, monitor: ports.server.monitor, leaseGuard: ports.leaseGuard, time: ports.time,
             log: ports.logger)

@@ -1,4 +1,4 @@
-// The files in the data directory that let the next agent process start while the DCS is unreachable.
+// The files in the data directory that let the next agent process start while the DCS is unreachable or outdated.
 
 import Logging
 import PatroniClusterModel
@@ -8,9 +8,12 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// Maintains two files in the data directory: a copy of the dynamic configuration, and a marker file that records that
-/// the cluster has had other members.
+/// Maintains three files in the data directory: a copy of the dynamic configuration, the last seen DCS state, and a marker
+/// file that records that the cluster has had other members.
 final class StateFiles {
+    private var savedDCSState: LastSeenDCSState?
+    private var isSavingDCSState = false
+    private var hasReportedSaveFailure = false
     private var isOtherMembersMarkerSaved = false
 
     private let config: ActiveConfiguration
@@ -40,6 +43,17 @@ final class StateFiles {
 
     private var now: Moment { time.now }
 
+    private var owner: String { "\(config.local.scope)/\(config.memberName)" }
+
+    /// Restores the DCS state that the previous agent process has seen last.
+    func loadLastSeenDCSState() async {
+        guard let text = await host.loadLastSeenDCSState(in: config.local.postgres.dataDirectory),
+            let state = LastSeenDCSState(text, of: owner)
+        else { return }
+        savedDCSState = state
+        cluster.restore(state)
+    }
+
     /// Returns whether a previous agent process has recorded that the cluster has other members.
     func loadOtherMembersMarker() async -> Bool {
         guard await host.hasHadOtherMembers(in: config.local.postgres.dataDirectory) else { return false }
@@ -49,10 +63,11 @@ final class StateFiles {
 
     /// Writes each state file that has unsaved changes. Nothing is written before the database exists, because initdb
     /// requires an empty directory (CFG-288).
-    func save() async {
+    func save(isolation: isolated any Actor = #isolation) async {
         guard case .initialized = postgres.latest.directory, ruleState.role != .uninitialized,
             !jobs.isRewritingDataDirectory
         else { return }
+        saveDCSStateInBackground()
         if cluster.current?.configuration != nil { await config.saveDynamicConfigurationFile() }
         if lease.current.hasHadOtherMembers == true, !isOtherMembersMarkerSaved {
             let error = await host.recordClusterHasHadOtherMembers(
@@ -71,6 +86,36 @@ final class StateFiles {
     /// Makes the next ``save()`` write all files. Call it after the data directory has been replaced.
     func invalidate() {
         config.invalidateDynamicConfigurationFile()
-        isOtherMembersMarkerSaved = false
+        (isOtherMembersMarkerSaved, savedDCSState) = (false, nil)
+    }
+
+    /// The state changes during a failover, which must not wait for the disk.
+    private func saveDCSStateInBackground(isolation: isolated any Actor = #isolation) {
+        guard !isSavingDCSState, unsavedDCSState != nil else { return }
+        isSavingDCSState = true
+        Task {
+            _ = isolation
+            defer { isSavingDCSState = false }
+            while let state = unsavedDCSState {
+                let error = await host.saveLastSeenDCSState(
+                    state.serialized(for: owner), in: config.local.postgres.dataDirectory, by: now + .seconds(60),
+                    time: time)
+                defer { hasReportedSaveFailure = error != nil }
+                if let error {
+                    if !hasReportedSaveFailure { log.warning("could not save the last seen DCS state: \(error)") }
+                    return
+                }
+                savedDCSState = state
+            }
+        }
+    }
+
+    /// During a rollback, the file keeps the state from before it, so that the next agent process detects it too.
+    private var unsavedDCSState: LastSeenDCSState? {
+        let detector = cluster.rollbackDetector
+        guard detector.rollback == nil, cluster.current != nil, !jobs.isRewritingDataDirectory,
+            detector.lastSeen != savedDCSState
+        else { return nil }
+        return detector.lastSeen
     }
 }

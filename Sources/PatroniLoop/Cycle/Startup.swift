@@ -102,6 +102,7 @@ final class Startup {
         flightRecord.record(.agentStarted(version: PatroniVersion.text))
         do throws(JobFailure) { try await restorer?.completeInterruptedActivation() } catch { log.error("\(error)") }
         await seals.load()
+        await stateFiles.loadLastSeenDCSState()
         await upgrader.recoverInterruptedUpgrade()
         if await stateFiles.loadOtherMembersMarker() { leaseKeeper.record(.clusterHasHadOtherMembers) }
         flightRecord.loadInBackground()

@@ -58,7 +58,7 @@ final class FailsafeService {
         let own = publisher.memberKeyContent
         let request = FailsafeRequest(
             name: me, connectionURL: own.connectionURL, apiURL: own.apiURL,
-            slots: publisher.slotPositions(ownLSN: postgres.primaryLSN))
+            slots: publisher.slotPositions(ownLSN: postgres.primaryLSN), leaseID: lease.id)
         let responses = FailsafeResponses(await peers.requestFailsafeConsent(request, to: members, by: deadline))
         for reply in responses.replies { logReply(reply, from: members[reply.name] ?? "") }
         let claim = leaseKeeper.extend(with: responses, to: attempt)
@@ -78,14 +78,15 @@ final class FailsafeService {
         leaseKeeper.recordPromise(
             FailsafePromise(
                 leader: request.name, connectionURL: request.connectionURL, apiURL: request.apiURL,
-                leaderSlotLSNs: request.slots, until: now + settings.ttl))
+                leaderSlotLSNs: request.slots, until: now + settings.ttl, leaseID: request.leaseID))
         board.publishSnapshot()
         return .accepted(postgres.status.running?.position, for: settings.ttl)
     }
 
-    /// Records that `leader` has stepped down. This releases the member from any failsafe promise that it made to
-    /// `leader` before the agent restarted.
-    func handleStepDown(of leader: MemberName) {
+    /// Records that `leader` has stepped down. This releases the member from its failsafe promise for that lease, and
+    /// from any promise that it made to `leader` before the agent restarted.
+    func handleStepDown(of leader: MemberName, leaseID: String?, isolation: isolated any Actor = #isolation) {
+        if let leaseID { leaseKeeper.recordStepDown(of: leader, leaseID: leaseID) }
         failsafe.recordStepDown(of: leader)
         if cluster.current?.isLeaderLockFree == true { wakeUp.wake(.apiRequest) }
     }

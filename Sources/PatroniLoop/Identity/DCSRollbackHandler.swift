@@ -67,7 +67,7 @@ final class DCSRollbackHandler {
         guard case .lostTo = response, leaderLockReclaimDeadline != nil else { return response }
         let known = newestKnownVersions
         guard let state = try? await dcs.readLatestCluster(by: now + .seconds(1)),
-            known.hasSeenNewerState(than: state)
+            known.hasSeenNewerState(than: state, settings)
         else {
             return response
         }

@@ -62,15 +62,16 @@ final class Checkpointer {
     }
 
     /// Runs a checkpoint to shorten the shutdown that follows. Stops waiting for the checkpoint when the lease is about
-    /// to expire, because clients can still write.
-    func checkpointBeforeStop() async {
+    /// to expire, because clients can still write. Returns whether the checkpoint has completed.
+    @discardableResult
+    func checkpointBeforeStop() async -> Bool {
         let deadline = now + settings.ttl
         let checkpoint = Task { [postmaster] () -> JobFailure? in
             do throws(JobFailure) { try await postmaster.checkpoint(by: deadline) } catch { return error }
             return nil
         }
         defer { checkpoint.cancel() }
-        while now < deadline, !lease.isAboutToExpire {
+        while now < deadline, !lease.isAboutToExpire, !Task.isCancelled {
             let nextCheck = now + .milliseconds(250)
             guard let failure = await withDeadline(nextCheck, time: time, { await checkpoint.value }) else {
                 continue
@@ -78,8 +79,9 @@ final class Checkpointer {
             if let failure {
                 log.warning("checkpoint before shutdown failed, so the shutdown might take longer: \(failure)")
             }
-            return
+            return failure == nil
         }
         log.warning("timed out waiting for the checkpoint before shutdown, stopping PostgreSQL anyway")
+        return false
     }
 }

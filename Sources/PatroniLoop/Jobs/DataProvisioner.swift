@@ -20,13 +20,15 @@ final class DataProvisioner {
     private let lostWAL: any LostWALKeeping
     private let upgrader: any MajorUpgrading
     private let monitor: any ServerMonitoring
+    private let callbacks: any RoleCallbacks
     private let time: any TimeSource
 
     init(
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache,
         deletionCheck: DataDeletionCheck, publisher: StatusPublisher, upgradeActivator: UpgradeActivator,
         upgradeCleanup: UpgradeCleanup, postmaster: any PostmasterControl, bootstrapper: any Bootstrapping,
-        lostWAL: any LostWALKeeping, upgrader: any MajorUpgrading, monitor: any ServerMonitoring, time: any TimeSource
+        lostWAL: any LostWALKeeping, upgrader: any MajorUpgrading, monitor: any ServerMonitoring,
+        callbacks: any RoleCallbacks, time: any TimeSource
     ) {
         self.config = config
         self.cluster = cluster
@@ -40,6 +42,7 @@ final class DataProvisioner {
         self.lostWAL = lostWAL
         self.upgrader = upgrader
         self.monitor = monitor
+        self.callbacks = callbacks
         self.time = time
     }
 
@@ -92,12 +95,18 @@ final class DataProvisioner {
         await publisher.beginSyncStandbyOptOut()
         defer { publisher.endSyncStandbyOptOut() }
         if let reason = await deletionCheck.reasonNotToReinitialize(from: source) { throw JobFailure(reason) }
-        try await postmaster.stop(.immediate, by: now + settings.retryTimeout)
+        try await stopReplica()
         let leader =
             source == .remote
             ? cluster.upstream(for: .remote, settings) : Upstream(member: cluster.current?.leaderMember)
         await lostWAL.preserveLostWAL(comparedWith: leader)
         try await bootstrapper.removeDataDirectory()
+    }
+
+    private func stopReplica() async throws(JobFailure) {
+        let wasRunning = postgres.status.hasPostmaster
+        try await postmaster.stop(.immediate, by: now + settings.retryTimeout)
+        if wasRunning { await callbacks.didStop(as: .replica) }
     }
 
     // MARK: After a major upgrade
@@ -128,7 +137,7 @@ final class DataProvisioner {
             // Contact the replica, because its member key remains in the DCS for a while after it has failed.
             if await monitor.isReachable(replica, by: now + Timeouts.query) { deletion = .allowedIfRedundant }
         }
-        try await postmaster.stop(.immediate, by: now + settings.retryTimeout)
+        try await stopReplica()
         switch try await upgrader.cloneUpgradedCluster(from: leader, plan, deletion: deletion) {
         case .staged: try await upgradeActivator.activate()
         case .needsEmptyDirectory:

@@ -12,7 +12,7 @@ final class Demoter {
     private let lease: LeaseStatus
     private let leaseKeeper: LeaseKeeper
     private let shutdown: ShutdownCoordinator
-    private let checkpointer: Checkpointer
+    private let switchover: SwitchoverCoordinator
     private let postmaster: any PostmasterControl
     private let archiver: any WALArchiving
     private let callbacks: any RoleCallbacks
@@ -21,14 +21,14 @@ final class Demoter {
 
     init(
         ruleState: RuleStateHolder, lease: LeaseStatus, leaseKeeper: LeaseKeeper, shutdown: ShutdownCoordinator,
-        checkpointer: Checkpointer, postmaster: any PostmasterControl, archiver: any WALArchiving,
+        switchover: SwitchoverCoordinator, postmaster: any PostmasterControl, archiver: any WALArchiving,
         callbacks: any RoleCallbacks, time: any TimeSource, log: Logger
     ) {
         self.ruleState = ruleState
         self.lease = lease
         self.leaseKeeper = leaseKeeper
         self.shutdown = shutdown
-        self.checkpointer = checkpointer
+        self.switchover = switchover
         self.postmaster = postmaster
         self.archiver = archiver
         self.callbacks = callbacks
@@ -38,23 +38,27 @@ final class Demoter {
 
     private var now: Moment { time.now }
 
-    func demote(_ demotion: DemotionMode, isolation: isolated any Actor = #isolation) async throws(JobFailure) {
+    func demote(_ demotion: DemotionMode, isolation: isolated any Actor = #isolation) async throws(JobFailure)
+        -> JobOutcome
+    {
+        var role = ruleState.role
         switch demotion {
-        case .graceful:
-            await checkpointer.checkpointBeforeStop()
-            try await shutdown.stopForDemotion(.agentExitOrSwitchover)
+        case .graceful(let request): return try await switchover.handOver(for: request)
         case .withoutDCS: try await stopBeforeLeaseExpires(demotion.stopMode)
         case .immediate:
             // A hung server is killed, so that the next primary does not have to wait for it.
             try await postmaster.stop(.immediate, by: now + Timeouts.immediateStop)
             await leaseKeeper.release(lastLSN: nil)
-        case .toStandbyCluster: try await demoteToStandbyCluster()
+        case .toStandbyCluster:
+            try await demoteToStandbyCluster()
+            if !lease.isValid { role = .demoted }
         case .immediateWithoutLock:
             leaseKeeper.endLeaseWithoutReleasingLock()
             try await stopBeforeLeaseExpires(demotion.stopMode)
         }
         leaseKeeper.record(.writesStopped)
-        await callbacks.didStop(as: ruleState.role)
+        await callbacks.didStop(as: role)
+        return .succeeded
     }
 
     /// Stops PostgreSQL in `mode`, and escalates to immediate mode when the lease is about to expire.

@@ -10,22 +10,26 @@ import PatroniSupport
 final class DivergenceResolver {
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
     private let ruleState: RuleStateHolder
     private let postmaster: any PostmasterControl
     private let rewinder: any Rewinding
+    private let callbacks: any RoleCallbacks
     private let time: any TimeSource
     private let log: Logger
 
     init(
-        config: ActiveConfiguration, cluster: ClusterCache, ruleState: RuleStateHolder,
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
         postmaster: any PostmasterControl,
-        rewinder: any Rewinding, time: any TimeSource, log: Logger
+        rewinder: any Rewinding, callbacks: any RoleCallbacks, time: any TimeSource, log: Logger
     ) {
         self.config = config
         self.cluster = cluster
+        self.postgres = postgres
         self.ruleState = ruleState
         self.postmaster = postmaster
         self.rewinder = rewinder
+        self.callbacks = callbacks
         self.time = time
         self.log = log
     }
@@ -70,10 +74,12 @@ final class DivergenceResolver {
             log.warning("could not run pg_rewind, will retry: source member \"\(source)\" is not registered in the DCS")
             return .cancelled
         }
+        let wasRunning = postgres.status.hasPostmaster
         do throws(JobFailure) { try await postmaster.stop(.fast, by: now + .seconds(60)) } catch {
             log.warning("postponing pg_rewind: could not stop PostgreSQL: \(error)")
             return .cancelled
         }
+        if wasRunning { await callbacks.didStop(as: ruleState.role) }
         switch await runRewind(from: upstream) {
         case .rewound: return .succeeded
         case .failed(let reason, isFinal: true): throw JobFailure(reason)

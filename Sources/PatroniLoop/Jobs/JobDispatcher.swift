@@ -9,6 +9,7 @@ final class JobDispatcher {
     private let lifecycle: PostgresLifecycle
     private let promoter: Promoter
     private let demoter: Demoter
+    private let switchover: SwitchoverCoordinator
     private let provisioner: DataProvisioner
     private let divergence: DivergenceResolver
     private let upgradeCoordinator: UpgradeCoordinator
@@ -16,13 +17,15 @@ final class JobDispatcher {
 
     init(
         jobRunner: JobRunner, lifecycle: PostgresLifecycle, promoter: Promoter, demoter: Demoter,
-        provisioner: DataProvisioner, divergence: DivergenceResolver, upgradeCoordinator: UpgradeCoordinator,
+        switchover: SwitchoverCoordinator, provisioner: DataProvisioner, divergence: DivergenceResolver,
+        upgradeCoordinator: UpgradeCoordinator,
         restoreCoordinator: RestoreCoordinator
     ) {
         self.jobRunner = jobRunner
         self.lifecycle = lifecycle
         self.promoter = promoter
         self.demoter = demoter
+        self.switchover = switchover
         self.provisioner = provisioner
         self.divergence = divergence
         self.upgradeCoordinator = upgradeCoordinator
@@ -48,7 +51,8 @@ final class JobDispatcher {
             case .follow(let target, let restart): try await lifecycle.follow(target, restart: restart)
             case .copySlots(let names, let leader): try await lifecycle.copySlots(names, from: leader)
             case .promote: return try await promoter.promote()
-            case .demote(let demotion): try await demoter.demote(demotion)
+            case .prepareHandover(let request): return await switchover.prepare(for: request)
+            case .demote(let demotion): return try await demoter.demote(demotion)
             case .bootstrap: try await provisioner.bootstrap()
             case .bootstrapStandbyLeader: try await provisioner.bootstrapStandbyLeader()
             case .clone(let source): try await provisioner.clone(from: source)

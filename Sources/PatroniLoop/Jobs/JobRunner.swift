@@ -13,6 +13,8 @@ final class JobStatus {
     /// The running job, or a finished job whose outcome has not been passed to the rules yet.
     fileprivate(set) var current: RunningJob?
     fileprivate var cancellationToken = JobToken()
+    /// The switchover or failover request for which ``Job/prepareHandover(_:)`` has succeeded.
+    private(set) var preparedRequest: FailoverRequest?
 
     var isIdle: Bool { current == nil }
     var isPromoting: Bool { current?.job == .promote }
@@ -26,9 +28,11 @@ final class JobStatus {
         case .bootstrap, .bootstrapStandbyLeader, .clone, .reinitialize, .reinitializeFromLeader, .rewind,
             .majorUpgrade, .restore, .activateRestoredData:
             true
-        case nil, .start, .promote, .demote, .restart, .follow, .checkDivergence, .copySlots: false
+        case nil, .start, .promote, .prepareHandover, .demote, .restart, .follow, .checkDivergence, .copySlots: false
         }
     }
+
+    func recordPreparedRequest(_ request: FailoverRequest?) { preparedRequest = request }
 
     /// Records that the job has passed its point of no return.
     func markIrreversible() { current?.isIrreversible = true }
@@ -153,7 +157,7 @@ final class JobRunner {
         lostWALReporter.checkForLostWAL(after: job, duration: duration)
         switch job {
         case .bootstrap, .bootstrapStandbyLeader, .clone, .reinitialize, .reinitializeFromLeader, .majorUpgrade,
-            .restore, .activateRestoredData:
+            .restore, .activateRestoredData, .rewind:
             stateFiles.invalidate()
         default: break
         }

@@ -71,7 +71,8 @@ final class PostgresLifecycle {
         case .standby(let target):
             let wasLeader = ruleState.role == .demoted || ruleState.role == .primary || ruleState.role == .standbyLeader
             try await startStandby(
-                following: cluster.upstream(for: target, settings), as: .replica, isRoleChange: wasLeader)
+                following: cluster.upstream(for: target, settings), as: .replica,
+                isRoleChange: wasLeader && postgres.hasRunStartCallback)
         case .standbyLeader:
             let isRoleChange = postgres.hasRunStartCallback && ruleState.role != .standbyLeader
             try await startStandby(
@@ -140,7 +141,7 @@ final class PostgresLifecycle {
         defer { publisher.endSyncStandbyOptOut() }
         try await slots.copySlots(names, from: member, following: upstream)
         walReceiver.recordServerStart()
-        await callbacks.didRestart(as: .replica)
+        await callbacks.didStart(as: .replica)
     }
 
     private var standbyRole: MemberRole { ruleState.role == .standbyLeader ? .standbyLeader : .replica }

@@ -25,6 +25,7 @@ final class ShutdownCoordinator {
     private let publisher: StatusPublisher
     private let board: StatusBoard
     private let citusWorker: CitusWorker
+    private let handover: HandoverMonitor
     private let flightRecord: FlightRecordKeeper
     private let dcs: any DCSClient
     private let peers: any PeerClient
@@ -38,7 +39,8 @@ final class ShutdownCoordinator {
         cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder, jobs: JobStatus,
         jobRunner: JobRunner, lease: LeaseStatus, leaseKeeper: LeaseKeeper, observations: ObservationBuilder,
         postgresObserver: PostgresObserver, suspension: SuspensionController, publisher: StatusPublisher,
-        board: StatusBoard, citusWorker: CitusWorker, flightRecord: FlightRecordKeeper, dcs: any DCSClient,
+        board: StatusBoard, citusWorker: CitusWorker, handover: HandoverMonitor, flightRecord: FlightRecordKeeper,
+        dcs: any DCSClient,
         peers: any PeerClient, postmaster: any PostmasterControl, monitor: any ServerMonitoring,
         callbacks: any RoleCallbacks, time: any TimeSource, log: Logger
     ) {
@@ -55,6 +57,7 @@ final class ShutdownCoordinator {
         self.publisher = publisher
         self.board = board
         self.citusWorker = citusWorker
+        self.handover = handover
         self.flightRecord = flightRecord
         self.dcs = dcs
         self.peers = peers
@@ -75,19 +78,23 @@ final class ShutdownCoordinator {
         let renewal = leaseKeeper.startRenewing()
         let result = await run(observations.current(), purpose: purpose)
         renewal.cancel()
-        if let text = result.text { log.info("\(text)") }
+        if let text = result.text { log.log(level: result.handoverFailure == nil ? .info : .warning, "\(text)") }
         if purpose != .neverJoinedCluster { await suspension.stopIfSuspended() }
         if case .stopFailed = result { return }
         leaseKeeper.record(.fencingUnneeded)
-        if case .stopped = result { await callbacks.didStop(as: ruleState.role) }
+        if case .leftRunning = result { return }
+        await callbacks.didStop(as: ruleState.role)
     }
 
-    /// Stops the primary as part of the running demotion job.
+    /// Stops the primary as part of the running demotion job. Returns the reason if the handover has failed, in which
+    /// case this member still holds the leader lock.
+    @discardableResult
     func stopForDemotion(_ purpose: ShutdownSequence.Purpose, isolation: isolated any Actor = #isolation)
-        async throws(JobFailure)
+        async throws(JobFailure) -> String?
     {
         let result = await run(observations.current(ignoringJob: true), purpose: purpose)
         if case .stopFailed(let reason) = result { throw JobFailure(reason) }
+        return result.handoverFailure
     }
 
     private func run(
@@ -110,11 +117,11 @@ final class ShutdownCoordinator {
             case .cancelJob:
                 await jobRunner.cancel()
                 event = .jobEnded
-            case .requestStop(let mode):
+            case .requestStop:
                 if wasLeader, postgres.status.isPrimary, purpose == .agentExitOrSwitchover {
                     await citusWorker.pauseClients()
                 }
-                stopInBackground(mode, timeout: nil, reportingTo: stopResult)
+                beginFastShutdown(after: observation, reportingTo: stopResult)
                 event = .stopRequested
             case .waitForCheckpointOrExit(let timeout):
                 event = await waitForShutdownCheckpointOrExit(
@@ -126,9 +133,15 @@ final class ShutdownCoordinator {
             case .queryPeerLSNs(let members):
                 let statuses = await peers.status(of: members, by: now + .seconds(2))
                 event = .peerStatusesReceived(statuses, at: now)
+            case .waitBeforeQuery(let delay):
+                await sleepEvenIfCancelled(for: delay)
+                event = .timedOut
             case .releaseLock(let position): event = .lockReleased(await leaseKeeper.release(lastLSN: position))
             case .writeLastLSNToDCS(let position):
-                _ = await dcs.writeStatus(ClusterStatus(leaderLSN: position), by: now + .seconds(1))
+                // After the lease, the key might hold the LSN of another leader.
+                if lease.isValid {
+                    _ = await dcs.writeStatus(ClusterStatus(leaderLSN: position), by: now + .seconds(1))
+                }
                 event = .lastLSNWrittenToDCS
             case .publishMemberAsStopped:
                 await postgresObserver.refresh()
@@ -148,13 +161,28 @@ final class ShutdownCoordinator {
         }
     }
 
+    /// A primary delivers all its WAL before it exits, because another member might take over.
+    private func beginFastShutdown(
+        after observation: Observation, reportingTo result: StopResult, isolation: isolated any Actor = #isolation
+    ) {
+        stopInBackground(reportingTo: result) { [self] () async throws(JobFailure) in
+            guard observation.isOrWasPrimary else { return try await postmaster.stop(.fast, by: nil) }
+            let supervision = observation.clusterForHandover.map {
+                handover.startTerminatingStalledSenders(in: $0, isolation: isolation)
+            }
+            defer { supervision?.cancel() }
+            try await postmaster.stopKeepingWALSenders()
+        }
+    }
+
     private func stopInBackground(
-        _ mode: StopMode, timeout: Duration?, reportingTo result: StopResult, isolation: isolated any Actor = #isolation
+        reportingTo result: StopResult, isolation: isolated any Actor = #isolation,
+        _ stop: @escaping () async throws(JobFailure) -> Void
     ) {
         Task {
             _ = isolation
             do throws(JobFailure) {
-                try await postmaster.stop(mode, by: timeout.map { now + $0 })
+                try await stop()
                 result.resolve(.success(()))
             } catch { result.resolve(.failure(error)) }
         }
@@ -186,11 +214,15 @@ final class ShutdownCoordinator {
                     shutdown
                     """
                 )
-                stopInBackground(
-                    .immediate, timeout: Timeouts.stopMarginBeforeLeaseExpiry - .seconds(1), reportingTo: stopResult)
+                stopInBackground(reportingTo: stopResult) { [self] () async throws(JobFailure) in
+                    try await postmaster.stop(.immediate, by: now + Timeouts.stopMarginBeforeLeaseExpiry - .seconds(1))
+                }
             }
-            // The sleep needs a separate task, because it would return immediately in a cancelled job.
-            await Task { [time] in await time.sleep(until: time.now + .milliseconds(10)) }.value
+            await sleepEvenIfCancelled(for: .milliseconds(10))
         }
+    }
+
+    private func sleepEvenIfCancelled(for duration: Duration) async {
+        await Task { [time] in await time.sleep(until: time.now + duration) }.value
     }
 }

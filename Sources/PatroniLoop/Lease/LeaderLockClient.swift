@@ -125,14 +125,13 @@ final class LeaderLockClient {
         }.value
     }
 
-    /// In failsafe mode, notifies the other members that this leader has stepped down. Without the notification, a
-    /// freshly started agent waits for `ttl` before taking over, because its previous process might have made a
-    /// failsafe promise to this leader.
-    func notifyPeersOfRelease() async {
+    /// In failsafe mode, notifies the other members that this leader has stepped down. Without the notification, a member
+    /// waits for up to `ttl` before taking over if it has made a failsafe promise, or if its previous agent process might have.
+    func notifyPeers(ofReleasing leaseID: String) async {
         guard settings.isFailsafeModeEnabled, let others = cluster.current?.members.filter({ $0.name != me }) else {
             return
         }
-        await peers.announceStepDown(of: me, to: others, by: now + .milliseconds(300))
+        await peers.announceStepDown(of: me, leaseID: leaseID, to: others, by: now + .milliseconds(300))
     }
 }
 

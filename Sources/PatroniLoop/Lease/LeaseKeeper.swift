@@ -14,9 +14,14 @@ final class LeaseStatus {
     private let config: ActiveConfiguration
     private let postgres: PostgresStateCache
     private let ruleState: RuleStateHolder
+    private let agentID: String
     private let time: any TimeSource
 
-    init(config: ActiveConfiguration, postgres: PostgresStateCache, ruleState: RuleStateHolder, time: any TimeSource) {
+    init(
+        config: ActiveConfiguration, postgres: PostgresStateCache, ruleState: RuleStateHolder, agentID: String,
+        time: any TimeSource
+    ) {
+        self.agentID = agentID
         self.config = config
         self.postgres = postgres
         self.ruleState = ruleState
@@ -29,6 +34,9 @@ final class LeaseStatus {
     private var now: Moment { time.now }
 
     var isValid: Bool { current.isValid(at: now) }
+
+    /// Identifies the lease to other members. It changes whenever the lease is given up.
+    var id: String { "\(agentID).\(current.leaseGeneration)" }
 
     /// When the lease expires or has expired. Nil if this member does not claim the leader lock.
     var expiry: Moment? { if case .held(let until) = current.currentLease { until } else { nil } }
@@ -155,12 +163,13 @@ final class LeaseKeeper {
     /// Releases the leader lock. The lease ends before the request is sent.
     @discardableResult
     func release(lastLSN: LSN?, isolation: isolated any Actor = #isolation) async -> WriteOutcome {
+        let leaseID = lease.id
         update { $0.beginRelease() }
         if jobs.isDemoting { jobs.markIrreversible() }
         board.publishSnapshot()
         let notifyPeers = bindToActor {
             _ = isolation
-            await self.lockClient.notifyPeersOfRelease()
+            await self.lockClient.notifyPeers(ofReleasing: leaseID)
         }
         async let notification: Void = notifyPeers()
         let outcome = await lockClient.release(lastLSN: lastLSN)
@@ -202,7 +211,11 @@ final class LeaseKeeper {
 
     /// Commits this member not to request the leader lock until the promise expires.
     func recordPromise(_ promise: FailsafePromise, isolation: isolated any Actor = #isolation) {
-        update { $0.recordFailsafePromise(promise) }
+        update { [now] in $0.recordFailsafePromise(promise, at: now) }
+    }
+
+    func recordStepDown(of leader: MemberName, leaseID: String, isolation: isolated any Actor = #isolation) {
+        update { $0.recordStepDown(of: leader, leaseID: leaseID) }
     }
 
     // MARK: Observations

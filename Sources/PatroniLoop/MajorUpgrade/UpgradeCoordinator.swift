@@ -156,8 +156,9 @@ final class UpgradeCoordinator {
         if lease.isValid { await citusWorker.pauseClients() }
         // Stop PostgreSQL in a separate task, so that aborting the upgrade does not interrupt the shutdown.
         let token = JobToken.current
-        try await JobSubtask { [postmaster] () async throws(JobFailure) in try await postmaster.stop(.fast, by: nil) }
-            .waitUntilFinished(forwardingCancellation: { token.isCancelled })
+        try await JobSubtask { [postmaster] () async throws(JobFailure) in try await postmaster.stopKeepingWALSenders()
+        }
+        .waitUntilFinished(forwardingCancellation: { token.isCancelled })
         plan = try await upgradePlan.advance(plan, to: plan.advanced(to: .runPgUpgrade))
         let result = try await upgrader.runPgUpgrade(by: now + UpgradePlanClient.stepTimeout)
         var committed = plan.activatingDatabase(result.newSystemIdentifier, insteadOf: control.systemIdentifier)

@@ -41,9 +41,12 @@ final class ClusterCache {
     func markDCSUnreachable() { current = nil }
 
     /// Remembers the versions in `cluster`, so that a later read with older versions is detected as a rollback.
-    func trackVersions(in cluster: Cluster, me: MemberName, at now: Moment, ttl: Duration) {
-        rollbackDetector.observe(cluster, me: me, at: now, ttl: ttl)
+    func trackVersions(in cluster: Cluster, me: MemberName, at now: Moment, _ settings: ClusterSettings) {
+        rollbackDetector.observe(cluster, me: me, at: now, settings)
     }
+
+    /// Continues from the state that the previous agent process has seen. Call it before the first cycle.
+    func restore(_ lastSeen: LastSeenDCSState) { rollbackDetector = DCSRollbackDetector(lastSeen: lastSeen) }
 
     func recordRollback(to cluster: Cluster, at now: Moment, ttl: Duration, reclaimDeadline: Moment?) {
         rollbackDetector.recordRollback(to: cluster, at: now, ttl: ttl, reclaimDeadline: reclaimDeadline)

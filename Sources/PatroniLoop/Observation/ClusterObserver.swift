@@ -65,11 +65,11 @@ final class ClusterObserver {
     private func readDetectingRollback(by deadline: Moment) async throws(DCSError) -> Cluster {
         let (known, start) = (rollback.newestKnownVersions, now)
         var state = try await read(by: deadline)
-        if known.hasSeenNewerState(than: state) {
+        if known.hasSeenNewerState(than: state, settings) {
             state = try await dcs.readLatestCluster(by: deadline)
-            if known.hasSeenNewerState(than: state) { rollback.recordRollback(to: state, requestedAt: start) }
+            if known.hasSeenNewerState(than: state, settings) { rollback.recordRollback(to: state, requestedAt: start) }
         }
-        cluster.trackVersions(in: state, me: me, at: now, ttl: settings.ttl)
+        cluster.trackVersions(in: state, me: me, at: now, settings)
         return state
     }
 
@@ -101,6 +101,14 @@ final class ClusterObserver {
     {
         if state.warnings != cluster.current?.warnings {
             for problem in state.warnings { log.warning("invalid data in the DCS: \(problem)") }
+        }
+        let loop = state.membersInReplicationLoops
+        if !state.isLeaderLockFree, loop.contains(me), loop != cluster.lastWithLeader?.membersInReplicationLoops {
+            log.warning(
+                """
+                replicating from the leader, because the replicatefrom tags of these members form a loop: \
+                \(loop.map(\.text).joined(separator: ", "))
+                """)
         }
         cluster.recordRead(state, at: time.wallTime)
         leaseKeeper.observe(state)

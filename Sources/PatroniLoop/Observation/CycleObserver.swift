@@ -17,6 +17,7 @@ final class CycleObserver {
     private let postgresObserver: PostgresObserver
     private let observations: ObservationBuilder
     private let duplicates: MemberKeyGuard
+    private let cloneGuard: CloneGuard
     private let walReceiver: WALReceiverMonitor
     private let lifecycle: PostgresLifecycle
     private let bootstrapper: any Bootstrapping
@@ -25,7 +26,8 @@ final class CycleObserver {
     init(
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
         jobs: JobStatus, leaseKeeper: LeaseKeeper, clusterObserver: ClusterObserver, postgresObserver: PostgresObserver,
-        observations: ObservationBuilder, duplicates: MemberKeyGuard, walReceiver: WALReceiverMonitor,
+        observations: ObservationBuilder, duplicates: MemberKeyGuard, cloneGuard: CloneGuard,
+        walReceiver: WALReceiverMonitor,
         lifecycle: PostgresLifecycle, bootstrapper: any Bootstrapping, time: any TimeSource
     ) {
         self.config = config
@@ -38,6 +40,7 @@ final class CycleObserver {
         self.postgresObserver = postgresObserver
         self.observations = observations
         self.duplicates = duplicates
+        self.cloneGuard = cloneGuard
         self.walReceiver = walReceiver
         self.lifecycle = lifecycle
         self.bootstrapper = bootstrapper
@@ -61,6 +64,7 @@ final class CycleObserver {
         if postgres.latest.directory == .empty {
             postgres.recordCloneCapability(withoutLeader: await bootstrapper.canCloneWithoutLeader())
         }
+        await cloneGuard.confirmIfUnlisted()
         walReceiver.observe(postgres.status)
         if jobs.isIdle { await lifecycle.runStartCallbackIfAlreadyRunning() }
         return observations.observation(of: view)

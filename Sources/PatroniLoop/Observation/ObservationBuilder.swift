@@ -19,6 +19,7 @@ final class ObservationBuilder {
     private let seals: SealKeeper
     private let suspension: SuspensionController
     private let duplicates: MemberKeyGuard
+    private let cloneGuard: CloneGuard
     private let walReceiver: WALReceiverMonitor
     private let leaseGuard: any LeaseGuard
     private let time: any TimeSource
@@ -26,7 +27,8 @@ final class ObservationBuilder {
     init(
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
         jobs: JobStatus, lease: LeaseStatus, requests: RequestQueue, failsafe: FailsafeMembership, seals: SealKeeper,
-        suspension: SuspensionController, duplicates: MemberKeyGuard, walReceiver: WALReceiverMonitor,
+        suspension: SuspensionController, duplicates: MemberKeyGuard, cloneGuard: CloneGuard,
+        walReceiver: WALReceiverMonitor,
         leaseGuard: any LeaseGuard, time: any TimeSource
     ) {
         self.config = config
@@ -40,6 +42,7 @@ final class ObservationBuilder {
         self.seals = seals
         self.suspension = suspension
         self.duplicates = duplicates
+        self.cloneGuard = cloneGuard
         self.walReceiver = walReceiver
         self.leaseGuard = leaseGuard
         self.time = time
@@ -72,6 +75,10 @@ final class ObservationBuilder {
         observation.streamingObstacle = walReceiver.streamingObstacle
         observation.watchdogProblem = leaseGuard.stepDownReason
         observation.sealedFailover = seals.snapshotForRules
+        observation.isUnconfirmedClone = cloneGuard.isListedForPreviousData ? true : nil
+        if case .cluster(let state) = view, let request = state.failover, request != jobs.preparedRequest {
+            observation.needsHandoverPreparation = true
+        }
         observation.nameConflict = duplicates.conflict
         observation.dcsRollback = cluster.rollbackDetector.rollback
         observation.hasPendingPromotionRequest = server.hasPromotionRequest ? true : nil

@@ -47,9 +47,10 @@ final class PostgresObserver {
     /// lease immediately, because a slow DCS can delay the rest of the cycle.
     func query(startedAt start: Moment, isolation: isolated any Actor = #isolation) async -> ServerObservation {
         let deadline = start + Timeouts.query
-        let timedOut = ServerObservation(
+        var timedOut = ServerObservation(
             directory: postgres.latest.directory, status: .unresponsive("the PostgreSQL status check timed out"),
             slotLSNs: postgres.latest.slotLSNs, parametersPendingRestart: postgres.latest.parametersPendingRestart)
+        timedOut.isUnconfirmedClone = postgres.latest.isUnconfirmedClone
         // If a query from an earlier cycle is still running, wait for it to finish. Its result is stale, so a new query
         // follows.
         if let pendingQuery, await pendingQuery.value(by: deadline, time: time) == nil { return timedOut }

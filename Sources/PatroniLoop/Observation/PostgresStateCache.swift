@@ -32,6 +32,7 @@ final class PostgresStateCache {
         if let start { observedAt = start }
     }
 
+    func recordCloneConfirmed() { latest.isUnconfirmedClone = false }
     func recordCloneCapability(withoutLeader isPossible: Bool) { canCloneWithoutLeader = isPossible }
     func markStartCallbackRun() { hasRunStartCallback = true }
 }

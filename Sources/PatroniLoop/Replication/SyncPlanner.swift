@@ -44,8 +44,8 @@ final class SyncPlanner {
         if plan.lacksRequiredStandby, !previous.lacksRequiredStandby {
             log.warning(
                 """
-                No active replication connections from Patroni members that can be synchronous standbys, and \
-                synchronous_mode_strict is on. Commits will be delayed.
+                No active replication connections from Patroni members and synchronous_mode_strict is requested. \
+                Commits will be delayed.
                 """)
         }
         for stream in status.streams where plan.stallDetector.isStalled(stream.name) {

@@ -200,7 +200,9 @@ final class SyncReplicationManager {
     }
 
     private func logChange(to names: SynchronousNames) {
-        if names.isPlaceholder { return log.info("Assigning synchronous_standby_names to \(names.settingValue ?? "")") }
+        if names.isPlaceholder || names.hasWildcard {
+            return log.info("Assigning synchronous_standby_names to \(names.settingValue ?? "")")
+        }
         let list = names.names.map(\.text)
         if settings.synchronousMode == .quorum {
             log.info(
@@ -247,9 +249,13 @@ final class SyncReplicationManager {
     /// Sets `synchronous_standby_names` before a primary starts, so that its first commits meet the guarantee of
     /// `/sync`. In priority mode commits wait for all listed standbys, and in quorum mode for the number of listed
     /// standbys minus the quorum.
+    ///
+    /// During a DCS outage `/sync` is unknown, so the primary keeps the value that it had when it stopped.
     func prepareForPrimaryStart(isolation: isolated any Actor = #isolation) async {
-        guard settings.managesSynchronousStandbys else { return }
-        let names = await rewriteSyncKeyToBlockDelayedWrites().map(requiredStandbyNames) ?? standbyNamesOfAllCandidates
+        guard settings.managesSynchronousStandbys, let state = cluster.current else { return }
+        let names =
+            await rewriteSyncKeyToBlockDelayedWrites(state.sync).map(requiredStandbyNames)
+            ?? standbyNamesOfAllCandidates(in: state)
         do throws(JobFailure) {
             try await synchronous.setSynchronousNames(.managedByAgent(names.settingValue), by: now + Timeouts.query)
         } catch { log.error("could not set synchronous_standby_names before starting as primary: \(error)") }
@@ -258,8 +264,10 @@ final class SyncReplicationManager {
     /// Rewrites `/sync` to change its version, so that any delayed write from this or a previous agent process fails.
     /// Such a write could wrongly list a standby as synchronous. Returns the key's content, or nil if the DCS does not
     /// respond.
-    private func rewriteSyncKeyToBlockDelayedWrites(isolation: isolated any Actor = #isolation) async -> SyncState? {
-        var current = cluster.current?.sync ?? .none
+    private func rewriteSyncKeyToBlockDelayedWrites(_ read: SyncState, isolation: isolated any Actor = #isolation) async
+        -> SyncState?
+    {
+        var current = read
         for _ in 0..<3 {
             // In maintenance mode, a primary without a lease leaves an empty `/sync` unchanged. Its name in the key could prevent
             // the promotion of other members.
@@ -279,22 +287,21 @@ final class SyncReplicationManager {
     private func requiredStandbyNames(for sync: SyncState) -> SynchronousNames {
         let listed = sync.leader?.matches(me) == true ? sync.standbys : []
         return listed.count <= sync.quorum || listed.isEmpty
-            ? standbyNamesWhenNoneIsListed : .first(listed.count - sync.quorum, of: listed)
+            ? .withoutStandby(settings) : .first(listed.count - sync.quorum, of: listed)
     }
 
-    /// A `synchronous_standby_names` value that waits for every member that can be a synchronous standby. It is the
-    /// fallback while `/sync` cannot be read from the DCS.
-    private var standbyNamesOfAllCandidates: SynchronousNames {
-        let others = (cluster.current?.members ?? []).filter { $0.name != me && $0.tags.canBeSynchronous }
+    /// Returns a `synchronous_standby_names` value that waits for every member that `/sync` lists or might list. It is the
+    /// fallback if `/sync` could not be rewritten.
+    private func standbyNamesOfAllCandidates(in state: Cluster) -> SynchronousNames {
+        let others = state.members.filter { $0.name != me && $0.tags.canBeSynchronous }
         let policy = CrossSitePolicy(settings.crossSiteMode, primarySite: config.local.site)
-        if settings.isSynchronousModeStrict, !others.contains(where: { policy.allows($0.site) }) {
-            return .placeholder()
+        if settings.isSynchronousModeStrict, !others.contains(where: { policy.allows($0.site) }),
+            state.sync.standbys.isEmpty
+        {
+            return .withoutStandby(settings)
         }
-        return .waitingForAll(of: others.map(\.name))
-    }
-
-    private var standbyNamesWhenNoneIsListed: SynchronousNames {
-        settings.isSynchronousModeStrict ? .placeholder() : .noStandby
+        let unlisted = others.map(\.name).filter { !state.sync.hasStandby($0) }
+        return .waitingForAll(of: state.sync.standbys.filter { !$0.matches(me) } + unlisted)
     }
 }
 

@@ -112,6 +112,8 @@ package struct AgentBackend: APIBackend {
     package func handleHeartbeat(from leader: MemberName, on version: KeyVersion?) async -> HeartbeatResponse {
         await agent.handleHeartbeat(from: leader, version: version)
     }
-    package func handleStepDown(of leader: MemberName) async { await agent.handleStepDown(of: leader) }
+    package func handleStepDown(of leader: MemberName, leaseID: String?) async {
+        await agent.handleStepDown(of: leader, leaseID: leaseID)
+    }
     package func reachableLeader() async -> MemberName? { await agent.responsiveLeader }
 }

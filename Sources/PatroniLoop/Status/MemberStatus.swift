@@ -34,7 +34,7 @@ final class MemberStatus {
         case .restart, .copySlots, .majorUpgrade, .restore, .activateRestoredData: .restarting
         case .demote: .stopping
         case .start: .starting
-        case nil, .promote, .checkDivergence, .rewind, .follow: serverState
+        case nil, .promote, .prepareHandover, .checkDivergence, .rewind, .follow: serverState
         }
     }
 

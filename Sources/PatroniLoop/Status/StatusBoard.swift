@@ -12,6 +12,7 @@ final class StatusBoard {
     private var sealedFailoverCounts = StatusSnapshot.SealedFailoverCounts()
     /// The most recent WAL that this member had to discard.
     private(set) var lostWAL: DivergedWAL?
+    private var cancelledSwitchover: CancelledSwitchover?
 
     private let config: ActiveConfiguration
     private let cluster: ClusterCache
@@ -23,6 +24,7 @@ final class StatusBoard {
     private let failsafe: FailsafeMembership
     private let heartbeatFailures: HeartbeatFailures
     private let duplicates: MemberKeyGuard
+    private let cloneGuard: CloneGuard
     private let citusCoordinator: CitusCoordinator
     private let statusHolder: StatusHolder
     private let leaseGuard: any LeaseGuard
@@ -31,7 +33,8 @@ final class StatusBoard {
     init(
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, lease: LeaseStatus,
         requests: RequestQueue, memberStatus: MemberStatus, rateLimiter: CycleRateLimiter, failsafe: FailsafeMembership,
-        heartbeatFailures: HeartbeatFailures, duplicates: MemberKeyGuard, citusCoordinator: CitusCoordinator,
+        heartbeatFailures: HeartbeatFailures, duplicates: MemberKeyGuard, cloneGuard: CloneGuard,
+        citusCoordinator: CitusCoordinator,
         statusHolder: StatusHolder, leaseGuard: any LeaseGuard, host: any AgentHost
     ) {
         self.config = config
@@ -44,6 +47,7 @@ final class StatusBoard {
         self.failsafe = failsafe
         self.heartbeatFailures = heartbeatFailures
         self.duplicates = duplicates
+        self.cloneGuard = cloneGuard
         self.citusCoordinator = citusCoordinator
         self.statusHolder = statusHolder
         self.leaseGuard = leaseGuard
@@ -66,6 +70,11 @@ final class StatusBoard {
     func countTakeover() { sealedFailoverCounts.takeovers += 1 }
     func countSuspension() { sealedFailoverCounts.suspensions += 1 }
     func recordLostWAL(_ loss: DivergedWAL?) { lostWAL = loss }
+
+    func recordCancelledSwitchover(_ cancellation: CancelledSwitchover) {
+        cancelledSwitchover = cancellation
+        publishSnapshot()
+    }
 
     private var snapshot: StatusSnapshot {
         let server = postgres.latest
@@ -98,7 +107,13 @@ final class StatusBoard {
         snapshot.otherCitusGroupMembers = citusCoordinator.workerMembers
         snapshot.failsafeLeader = lease.current.failsafePromise?.leader
         snapshot.duplicateMemberNameWarning = duplicates.duplicateAgentWarning
+        snapshot.isUnconfirmedClone = cloneGuard.isListedForPreviousData
+        // Without DCS access, this member would not notice that a leader has rewritten the key.
+        if cluster.current != nil, let sync = cluster.rollbackDetector.rollback?.syncBeforeRollback, !sync.isEmpty {
+            snapshot.syncBeforeDCSRestore = sync
+        }
         snapshot.lastDivergedWAL = lostWAL
+        snapshot.lastCancelledSwitchover = cancelledSwitchover
         snapshot.lastClusterWithLeader = cluster.lastWithLeader
         snapshot.site = config.local.site
         snapshot.virtualIP = config.local.virtualIP

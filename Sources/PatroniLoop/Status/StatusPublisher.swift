@@ -22,6 +22,7 @@ final class StatusPublisher {
     private let memberStatus: MemberStatus
     private let board: StatusBoard
     private let duplicates: MemberKeyGuard
+    private let cloneGuard: CloneGuard
     private let failsafe: FailsafeMembership
     private let seals: SealKeeper
     private let heartbeatFailures: HeartbeatFailures
@@ -37,7 +38,7 @@ final class StatusPublisher {
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
         lease: LeaseStatus, leaseFile: LeaseFile, requests: RequestQueue, memberStatus: MemberStatus,
         board: StatusBoard,
-        duplicates: MemberKeyGuard, failsafe: FailsafeMembership, seals: SealKeeper,
+        duplicates: MemberKeyGuard, cloneGuard: CloneGuard, failsafe: FailsafeMembership, seals: SealKeeper,
         heartbeatFailures: HeartbeatFailures, syncOptOut: SyncStandbyOptOut, citusWorker: CitusWorker,
         dcs: any DCSClient, monitor: any ServerMonitoring, leaseGuard: any LeaseGuard, time: any TimeSource,
         log: Logger
@@ -52,6 +53,7 @@ final class StatusPublisher {
         self.memberStatus = memberStatus
         self.board = board
         self.duplicates = duplicates
+        self.cloneGuard = cloneGuard
         self.failsafe = failsafe
         self.seals = seals
         self.heartbeatFailures = heartbeatFailures
@@ -106,7 +108,8 @@ final class StatusPublisher {
         member.patroniVersion = PatroniVersion.text
         member.site = local.site
         member.awaitsCheckpointAfterPromotion = server.needsCheckpointAfterPromotion && memberStatus.role == .primary
-        member.tags = syncOptOut.isRequested ? local.tags.withNoSyncTag : local.tags
+        member.tags =
+            syncOptOut.isRequested || cloneGuard.isListedForPreviousData ? local.tags.withNoSyncTag : local.tags
         member.isPaused = settings.isPaused
         member.fencingMechanisms = leaseGuard.statusSummary
         member.sealedFailoverStatus = seals.publishedState

@@ -2,6 +2,7 @@
 
 import PatroniClusterModel
 import PatroniConfiguration
+import PatroniSupport
 
 /// Creates the data directory, either for a new cluster or as a replica.
 package protocol Bootstrapping: Sendable {
@@ -15,6 +16,8 @@ package protocol Bootstrapping: Sendable {
     func clone(from remote: StandbyClusterSource) async throws(JobFailure)
     /// Creates a replica of `leader` with a base backup, regardless of the configured methods (HA-159).
     func cloneByBaseBackup(of leader: Member) async throws(JobFailure)
+    /// Clears ``ServerObservation/isUnconfirmedClone``. Returns false if that could not be saved.
+    func confirmClone(by deadline: Moment) async -> Bool
     /// Returns whether a configured replica creation method works from a backup alone (HA-065).
     func canCloneWithoutLeader() async -> Bool
     /// Deletes the data directory of the stopped server.

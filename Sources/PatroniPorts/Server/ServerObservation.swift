@@ -30,6 +30,8 @@ package struct ServerObservation: Sendable {
     package var hasPromotionRequest = false
     /// Whether the postmaster was suspended by this agent or by the previous agent process.
     package var isSuspended = false
+    /// Whether the data directory was cloned or restored, and ``Bootstrapping/confirmClone(by:)`` has not been called since.
+    package var isUnconfirmedClone = false
     package var diagnosticConditions = ServerDiagnosticConditions()
 
     package init(

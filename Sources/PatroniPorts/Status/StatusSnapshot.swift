@@ -76,6 +76,11 @@ package struct StatusSnapshot: Sendable, Hashable {
     /// The last cluster state that had a leader, regardless of its age.
     package var lastClusterWithLeader: Cluster?
     package var virtualIP: VirtualIPSettings?
+    /// Whether `/sync` lists this member for data that has been replaced since.
+    package var isUnconfirmedClone = false
+    /// The `/sync` value from before a DCS restore, until a leader has rewritten the key.
+    package var syncBeforeDCSRestore: SyncState?
+    package var lastCancelledSwitchover: CancelledSwitchover?
 
     /// Sealed failover counters since the agent started.
     package struct SealedFailoverCounts: Sendable, Hashable {
@@ -130,6 +135,17 @@ package struct StatusSnapshot: Sendable, Hashable {
     /// Whether the HA loop is still running. A delay of up to `ttl` is tolerated, because an unreachable DCS can cause
     /// one. The snapshot of a stuck loop must not be trusted.
     package func isHALoopRunning(at now: Moment) -> Bool { now < nextCycleDueAt + settings.ttl }
+}
+
+/// A switchover that this leader has cancelled because it could have lost commits.
+package struct CancelledSwitchover: Sendable, Hashable {
+    package var reason: String
+    package var at: Moment
+
+    package init(reason: String, at: Moment) {
+        self.reason = reason
+        self.at = at
+    }
 }
 
 /// Holds the latest status snapshot. The agent writes it and the REST API reads it, without waiting for each other.

@@ -189,6 +189,16 @@ struct Bootstrapper {
         instance.invalidateVersion()
         writer.forgetWrittenRecoverySettings()
         try await discardRecoveryTarget()
+        let directory = instance.settings.dataDirectory
+        do throws(FileError) {
+            try await offPool { () throws(FileError) in try UnconfirmedCloneMarker.write(in: directory) }
+        } catch { throw JobFailure(error.description) }
+    }
+
+    func confirmClone(by deadline: Moment) async -> Bool {
+        let directory = instance.settings.dataDirectory
+        return await offPool(by: deadline, time: time) { (try? UnconfirmedCloneMarker.remove(in: directory)) != nil }
+            == true
     }
 
     /// Removes a recovery target that a replica creation method has set, because the replica has to follow the leader.

@@ -4,7 +4,7 @@
 package struct ConfigurationLine {
     /// The parameter name in lower case.
     package let name: String
-    /// The value without its quotes. Escape sequences are not interpreted.
+    /// The value without its quotes, in which `''` and `\` escape the next character.
     package let value: String
 
     /// Returns nil for a blank line or a comment.
@@ -13,8 +13,23 @@ package struct ConfigurationLine {
         let name = line.prefix { $0.isLetter || $0.isNumber || $0 == "_" || $0 == "." }
         if name.isEmpty { return nil }
         let rest = line[name.endIndex...].drop { $0.isWhitespace || $0 == "=" }
-        let value =
-            rest.first == "'" ? rest.dropFirst().prefix { $0 != "'" } : rest.prefix { !$0.isWhitespace && $0 != "#" }
-        (self.name, self.value) = (name.lowercased(), String(value))
+        self.name = name.lowercased()
+        value =
+            rest.unicodeScalars.first == "'"
+            ? Self.unquote(rest.unicodeScalars.dropFirst()) : String(rest.prefix { !$0.isWhitespace && $0 != "#" })
+    }
+
+    /// Returns the text up to the closing quote.
+    private static func unquote(_ quoted: Substring.UnicodeScalarView) -> String {
+        let controls: [Unicode.Scalar: Unicode.Scalar] = ["n": "\n", "r": "\r", "t": "\t"]
+        var (rest, value) = (quoted, String.UnicodeScalarView())
+        while let scalar = rest.popFirst(), scalar != "'" || rest.first == "'" {
+            if scalar == "'" || scalar == "\\", let escaped = rest.popFirst() {
+                value.append(controls[escaped] ?? escaped)
+            } else {
+                value.append(scalar)
+            }
+        }
+        return String(value)
     }
 }

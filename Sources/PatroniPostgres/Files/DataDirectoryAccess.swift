@@ -87,7 +87,9 @@ package enum DataDirectoryAccess {
         }
     }
 
-    private static let agentFiles: Set = ["patroni.dynamic.json", "patroni.lease", "patroni.others", "patroni.seal"]
+    private static let agentFiles: Set = [
+        "patroni.dynamic.json", "patroni.dcs", "patroni.lease", "patroni.others", "patroni.seal",
+    ]
 
     private static func ownership(_ path: FilePath) throws(DataDirectoryAccessError) -> FileOwnership? {
         do throws(FileError) { return try FileOwnership.of(path) } catch { throw .unreadable(error) }

@@ -101,7 +101,7 @@ enum RecoveryConfiguration {
         // Remove the default `connect_timeout` that is added for tools, because it has no effect on a WAL receiver.
         // Keep a value that the operator has configured.
         connection["connect_timeout"] = server.settings.replication.connectionOptions["connect_timeout"]
-        connection["application_name"] = server.name.text
+        connection["application_name"] = server.name.asciiName
         connection.setDefault("sslmode", "prefer")
         connection.setDefault("gssencmode", "prefer")
         connection.setDefault("channel_binding", "prefer")

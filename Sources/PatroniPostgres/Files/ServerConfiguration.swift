@@ -14,7 +14,7 @@ package struct DesiredConfiguration: Sendable, Hashable {
         case trust
     }
 
-    /// The parameters from ``ServerParameters/desired(_:synchronous:)``.
+    /// The parameters from ``ServerParameters/desired(_:)``.
     var parameters: Parameters
     /// The recovery settings, or nil on a primary, which has no recovery section and no signal files.
     var recovery: RecoverySettings?

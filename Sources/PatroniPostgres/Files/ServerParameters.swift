@@ -2,7 +2,6 @@
 // cluster state.
 
 import PatroniConfiguration
-import PatroniHA
 import SystemPackage
 
 package enum ServerParameters {
@@ -14,9 +13,7 @@ package enum ServerParameters {
     ]
 
     /// Returns all desired parameters for `server`. They have not yet been validated against the rules for its version.
-    package static func desired(
-        _ server: LocalServer, synchronous: SynchronousStandbyNamesSource = .configuredByOperator
-    ) -> Parameters {
+    package static func desired(_ server: LocalServer) -> Parameters {
         let settings = server.settings
         var result = Parameters(settings.parameters).merging(Parameters(settings.agentControlledParameters))
         result["cluster_name"] = server.scope
@@ -27,7 +24,6 @@ package enum ServerParameters {
             // more strictly and has a higher default.
             result["max_locks_per_transaction"] = server.version >= 190_000 ? "128" : "64"
         }
-        if case .managedByAgent(let names) = synchronous { result["synchronous_standby_names"] = names }
         if settings.citus != nil {
             result = result.adjustedForCitus(
                 localHost: settings.localAddress(usesUnixSocket: settings.usesUnixSocket)["host"])

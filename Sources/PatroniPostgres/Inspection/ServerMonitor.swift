@@ -37,6 +37,7 @@ final class ServerMonitor {
     /// Whether pg_basebackup, pg_rewind or initdb from a previous agent process might still be writing to the data
     /// directory. Stays true until a search finds none of them.
     private var mightHaveOrphanedTools = true
+    private var wasUnconfirmedClone: Bool?
     private var cachedTimelineStart: (timeline: Timeline, postmasterStart: WallTime?, row: TimelineHistory.Row)?
 
     init(
@@ -99,9 +100,21 @@ final class ServerMonitor {
         observation.hasPreUpgradeDataCopy = upgrade.hasOldClusterCopyToDelete
         observation.hasPromotionRequest = await promotion.updatePendingRequest(for: status, by: deadline)
         observation.isSuspended = tracker.postmaster?.isSuspended == true
+        observation.isUnconfirmedClone = await isUnconfirmedClone(by: deadline)
         observation.diagnosticConditions = await conditions(by: deadline)
         if instance.cluster.useSlots, status.running != nil { observation.slotProblems = slots.problemsBySlotName }
         return observation
+    }
+
+    /// Returns the last known value if the disk does not respond in time.
+    private func isUnconfirmedClone(by deadline: Moment) async -> Bool {
+        let directory = instance.settings.dataDirectory
+        if time.now < deadline,
+            let exists = await offPool(by: deadline, time: time, { UnconfirmedCloneMarker.exists(in: directory) })
+        {
+            wasUnconfirmedClone = exists
+        }
+        return wasUnconfirmedClone ?? true
     }
 
     /// Classifies the contents of the data directory. It is reported as inaccessible while a major upgrade, a

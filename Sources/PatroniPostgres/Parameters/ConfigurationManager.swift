@@ -20,9 +20,18 @@ final class ConfigurationManager {
     private let restarts: PendingRestartTracker
     private let apiReader: APIStatusReader
 
-    /// Whether the running server's parameters still have to be read and compared with the desired ones. The comparison
-    /// is deferred if the agent found PostgreSQL already running, or if PostgreSQL rejected the agent's login.
-    private var needsParameterComparison = false
+    private enum DeferredComparison {
+        /// The server's parameters have to be read first, because this agent process did not write or check them.
+        case withNewBaseline
+        /// A comparison has failed or could not be applied, and is repeated at this time.
+        case retry(at: Moment)
+        /// The parameters can be written once the replica's recovery settings are known.
+        case afterRecoverySettings
+    }
+
+    /// Set while the running server's parameters still have to be compared with the desired ones.
+    private var deferredComparison: DeferredComparison?
+    private let comparisons = SerialSection()
     /// Whether `pg_hba.conf` and `pg_ident.conf` have been written since PostgreSQL last accepted the agent's login.
     private var hasRewrittenAuthenticationFiles = false
     /// Whether the current postmaster is a primary or is being promoted. A status from before the promotion must not bring
@@ -59,7 +68,9 @@ final class ConfigurationManager {
         let hasNewAccessRules =
             previous.hbaLines != settings.hbaLines || previous.identLines != settings.identLines
             || previous.hostsLines != settings.hostsLines
-        if !isUnchanged || force { await reconcile(force: force || hasNewAccessRules) }
+        guard !isUnchanged || force else { return }
+        // The caller of a forced reload runs the callback.
+        if await reconcile(force: force || hasNewAccessRules), !force { await runReloadCallback() }
     }
 
     nonisolated func parameter(_ name: String, by deadline: Moment) async -> ParameterReading? {
@@ -67,63 +78,102 @@ final class ConfigurationManager {
     }
 
     /// Brings the running server in line with the desired parameters. If `force` is true, the files are rewritten and reloaded
-    /// even if no parameter differs.
-    func reconcile(force: Bool) async {
+    /// even if no parameter differs. Returns whether the server was reloaded.
+    @discardableResult
+    func reconcile(force: Bool) async -> Bool {
+        await comparisons.run { await compareAndReload(force: force) }
+    }
+
+    private func compareAndReload(force: Bool) async -> Bool {
         guard !writer.isBootstrapping, let postmaster = tracker.runningPostmaster,
             let server = try? await instance.server()
-        else { return }
-        let desired = writer.desiredParameters(server)
+        else { return false }
         do throws(SQLError) {
-            let names = ParameterDifference.namesToQuery(desired: desired, previous: writer.writtenParameters)
+            let names = ParameterDifference.namesToQuery(
+                desired: writer.desiredParameters(server), previous: writer.writtenParameters)
             let deadline = time.now + .seconds(3)
             let connection = try await connections.maintenanceConnection(by: deadline)
-            let running = try await RunningSettings.read(names, connection, by: deadline)
+            let running = try await RunningSettings.read(
+                names + [Parameters.standbyNamesKey, Parameters.standbySlotsKey], connection, by: deadline)
+            let desired = writer.desiredParameters(server)
             let difference = ParameterDifference(desired: desired, previous: writer.writtenParameters, running: running)
-            for message in difference.messages { log.info("\(message)") }
             restarts.replace(with: difference.pendingRestart)
-            guard difference.needsReload || force else { return }
-            await writer.writeAndReload(desired.filter { !difference.unrecognizedNames.contains($0) }, server)
+            let needsReload = difference.needsReload || force
+            if needsReload, await writer.lacksRecoverySettings(server) {
+                await writer.writeAuthenticationFiles()
+                deferredComparison = deferredComparison ?? .afterRecoverySettings
+                return false
+            }
+            for message in difference.messages { log.info("\(message)") }
+            guard needsReload else { return false }
+            guard await writer.writeAndReload(desired.filter { !difference.unrecognizedNames.contains($0) }) else {
+                scheduleRetry()
+                return false
+            }
             log.info("PostgreSQL configuration items changed, reloading configuration.")
             restarts.refreshAfterReload(server, postmaster)
+            return true
         } catch {
-            if LoginRefusal(error) != nil { return await writeWithoutComparison(desired, server) }
-            // A server must not keep the parameters of its previous role until the next start.
-            guard server.settings.roleOverrides.isEmpty else { return await writeWithoutComparison(desired, server) }
-            log.warning(
-                """
-                could not compare the new parameters with those of the running server, so the new parameters take \
-                effect at the next PostgreSQL start: \(error)
-                """
-            )
+            // A server must not keep the parameters of its previous role until it responds again.
+            if LoginRefusal(error) != nil || !server.settings.roleOverrides.isEmpty {
+                return await writeWithoutComparison(server)
+            }
+            log.warning("could not compare the new parameters with those of the running server, will retry: \(error)")
+            await writer.writeAuthenticationFiles()
+            scheduleRetry()
+            return false
         }
     }
 
-    /// Runs the parameter comparison that was deferred until PostgreSQL accepted the agent's login. The running
-    /// parameters are read first as the baseline, because an earlier agent process might have written them (HA-018).
+    private func scheduleRetry() {
+        deferredComparison = deferredComparison ?? .retry(at: time.now + instance.cluster.loopWait)
+    }
+
+    private func runReloadCallback() async { await scripts.didReload(as: instance.memberRole) }
+
+    /// Runs a deferred parameter comparison, if it is due. Call it when PostgreSQL accepts the agent's login.
     func reconcileIfDeferred(by deadline: Moment) async {
-        guard needsParameterComparison else { return }
-        needsParameterComparison = false
+        switch deferredComparison {
+        case nil: return
+        case .retry(let due) where time.now < due: return
+        case .afterRecoverySettings where writer.writtenRecoverySettings == nil && !isPrimary: return
+        case .retry, .afterRecoverySettings:
+            deferredComparison = nil
+            // A comparison that keeps timing out must not make the server appear unresponsive.
+            Task { if await reconcile(force: false) { await runReloadCallback() } }
+        case .withNewBaseline:
+            deferredComparison = nil
+            await readBaseline(by: deadline)
+            if await reconcile(force: false) { await runReloadCallback() }
+        }
+    }
+
+    /// Reads the running parameters, because an earlier agent process might have written them (HA-018).
+    private func readBaseline(by deadline: Moment) async {
         guard let server = try? await instance.server() else { return }
         do throws(SQLError) {
+            let revision = writer.revision
             let running = try await RunningSettings.readConfiguredParameters(
                 server, try await connections.maintenanceConnection(by: deadline), by: deadline)
-            writer.recordRunningParameters(running, of: server)
+            writer.recordRunningParameters(running, queriedAt: revision)
         } catch { log.warning("could not read the parameters of the running server: \(error)") }
         // The role might have changed while no agent was running.
         if !server.settings.roleOverrides.isEmpty { await writer.writeAuthenticationFiles() }
-        await reconcile(force: false)
     }
 
     /// Records that the agent has started PostgreSQL with freshly written configuration files.
     func recordLaunch() {
         writer.recordLaunch()
-        (needsParameterComparison, hasRewrittenAuthenticationFiles) = (false, true)
+        (deferredComparison, hasRewrittenAuthenticationFiles) = (nil, true)
     }
+
+    /// Records that the settings have changed after the parameters for the last start were computed.
+    func recordSettingsChangeDuringStart() { deferredComparison = deferredComparison ?? .retry(at: time.now) }
 
     /// Records that PostgreSQL was already running and was not started by this agent process.
     func recordServerFoundRunning() {
         writer.recordServerFoundRunning()
-        (needsParameterComparison, hasRewrittenAuthenticationFiles) = (true, false)
+        (deferredComparison, hasRewrittenAuthenticationFiles) = (.withNewBaseline, false)
     }
 
     // MARK: settings by role
@@ -172,21 +222,21 @@ final class ConfigurationManager {
         await writer.writeAuthenticationFiles()
     }
 
-    /// Writes new parameters while the agent cannot query PostgreSQL. If the server's synchronous standbys or
-    /// upstream are unknown because it was already running, only `pg_hba.conf` and `pg_ident.conf` are written.
-    private func writeWithoutComparison(_ desired: Parameters, _ server: LocalServer) async {
-        let isReplica = await ServerConfiguration(server).hasStandbySignal()
-        if writer.writtenParameters.isEmpty || isReplica && writer.writtenRecoverySettings == nil {
-            return await writer.writeAuthenticationFiles()
+    /// Writes new parameters while the agent cannot query PostgreSQL, and returns whether it has done so. If the server's
+    /// parameters or upstream are unknown because it was already running, only `pg_hba.conf` and `pg_ident.conf` are written.
+    private func writeWithoutComparison(_ server: LocalServer) async -> Bool {
+        defer { deferredComparison = .withNewBaseline }
+        guard !writer.writtenParameters.isEmpty, await writer.writeAndReload(writer.desiredParameters(server)) else {
+            await writer.writeAuthenticationFiles()
+            return false
         }
-        await writer.writeAndReload(desired, server)
-        needsParameterComparison = true
         log.info(
             """
             wrote and reloaded the PostgreSQL configuration without checking which parameters changed, because \
             the agent could not query PostgreSQL
             """
         )
+        return true
     }
 }
 

@@ -9,11 +9,11 @@ import PatroniPorts
 import PatroniSupport
 
 /// Computes and writes PostgreSQL's configuration files, and keeps the settings that were last written.
+///
+/// Writes are serialized. Each takes the synchronous settings from ``SynchronousStandbySettings`` at the last moment, so
+/// a caller's outdated parameters cannot turn synchronous replication off.
 @PostgresActor
 package final class ConfigurationWriter {
-    static let synchronousNamesParameter = "synchronous_standby_names"
-    static let synchronizedSlotsParameter = "synchronized_standby_slots"
-
     private let instance: LocalInstance
     private let tracker: PostmasterTracker
     private let time: any TimeSource
@@ -23,15 +23,16 @@ package final class ConfigurationWriter {
     private(set) var writtenParameters = Parameters() { didSet { writeCount += 1 } }
     /// The recovery settings that the configuration files currently contain, or nil if they are unknown or the server
     /// is a primary.
-    private(set) var writtenRecoverySettings: RecoverySettings?
+    private(set) var writtenRecoverySettings: RecoverySettings? { didSet { recoveryRevision += 1 } }
+    private var recoveryRevision = 0
     /// Whether the agent found the server running and has not rewritten its recovery settings since.
     private(set) var wasServerFoundRunning = false
     /// Whether a bootstrap is in progress. During a bootstrap, only the bootstrap code writes the configuration files,
     /// and the agent connects without a password (CFG-276).
     private(set) var isBootstrapping = false
     private var writeCount = 0
-    /// Determines whether the agent or the operator sets `synchronous_standby_names`.
-    private var synchronousNames = SynchronousStandbyNamesSource.configuredByOperator
+    private var synchronousSettings = SynchronousStandbySettings()
+    private let writes = SerialSection()
     /// Whether `hot_standby_feedback` is forced on, so that vacuum on the primary cannot invalidate logical slots (HA-276).
     private var enforcesHotStandbyFeedback = false
     /// The remote host to list first in `primary_conninfo` if a standby cluster has several upstream hosts.
@@ -51,14 +52,18 @@ package final class ConfigurationWriter {
 
     // MARK: desired contents
 
+    /// Returns the desired parameters. While the synchronous settings are unknown, they equal the written ones.
     func desiredParameters(_ server: LocalServer) -> Parameters {
-        var parameters = ServerParameters.desired(server, synchronous: synchronousNames)
-        if case .managedByAgent(let names) = synchronousNames, instance.cluster.managesSynchronizedStandbySlots,
-            instance.cluster.useSlots, server.version >= 170_000
-        {
-            parameters[Self.synchronizedSlotsParameter] = names.flatMap(SynchronousNames.init(parsing:))?.slotList
-        }
+        var parameters = ServerParameters.desired(server)
+        parameters.synchronousValues = synchronousValues(server) ?? writtenParameters.synchronousValues
         return parameters
+    }
+
+    private func synchronousValues(_ server: LocalServer) -> SynchronousStandbySettings.Values? {
+        let configured = ServerParameters.desired(server).synchronousValues
+        var values = synchronousSettings.values(configured: configured, instance.cluster)
+        if server.version < 170_000 { values?.standbySlots = nil }
+        return values
     }
 
     /// Returns the parameters in the configuration files. If those are unknown, returns the desired parameters, raised
@@ -90,14 +95,10 @@ package final class ConfigurationWriter {
         await offPool { RecoveryTarget.pending(in: server.files) }
     }
 
-    /// Sets the `synchronous_standby_names` value that later writes of the configuration files use.
-    func setSynchronousNamesForNextWrite(_ names: SynchronousStandbyNamesSource) { synchronousNames = names }
+    /// Passes the planner's order to the synchronous settings. It takes effect with the next write.
+    func orderSynchronousNames(_ names: SynchronousStandbyNamesSource) { synchronousSettings.order(names) }
 
-    /// Clears the agent's list of synchronous standbys before a replica starts. Otherwise the replica would wait for
-    /// outdated standbys after a promotion (HA-197).
-    func resetSynchronousNames() {
-        synchronousNames = instance.cluster.managesSynchronousStandbys ? .managedByAgent(nil) : .configuredByOperator
-    }
+    func recordReplicaStart() { synchronousSettings.recordReplicaStart(instance.cluster) }
 
     /// Makes later writes of the configuration files list `host` first in `primary_conninfo`.
     func prefer(host: ServerAddress) { preferredUpstreamHost = host }
@@ -106,67 +107,119 @@ package final class ConfigurationWriter {
 
     /// Writes the files without reloading the server.
     func write(_ configuration: DesiredConfiguration, _ server: LocalServer) async throws(JobFailure) {
-        var desired = configuration
-        desired.enforcesHotStandbyFeedback = enforcesHotStandbyFeedback
-        // Keep the existing recovery settings if a recovery target is pending, so that a point-in-time recovery that an
-        // operator started manually can finish.
-        if !isBootstrapping, await pendingRecoveryTarget(server) != nil { desired.keepsExistingRecoverySettings = true }
-        do throws(FileError) {
-            let change = try await ServerConfiguration(
-                server, serverSupportedSettingNames: await supportedParameterNames()
-            ).apply(desired)
-            for warning in change.warnings { log.warning("\(warning)") }
-        } catch { throw JobFailure(error.description) }
-        writtenRecoverySettings = desired.recovery
-        writtenParameters = desired.parameters
+        try await writes.run { () async throws(JobFailure) in try await writeFiles(configuration, server) }
     }
 
-    /// Writes `parameters` with the current recovery settings and reloads the server. Failures are logged.
-    func writeAndReload(_ parameters: Parameters, _ server: LocalServer) async {
-        // Write nothing if this replica's recovery settings are still unknown, as happens when the agent finds
-        // PostgreSQL already running. The next HA cycle compares and writes those settings.
-        if await ServerConfiguration(server).hasStandbySignal(), writtenRecoverySettings == nil { return }
-        let desired = DesiredConfiguration(parameters: parameters, recovery: writtenRecoverySettings)
-        do throws(JobFailure) { try await write(desired, server) } catch {
+    /// Writes `parameters` with the current recovery settings and reloads the server. If `parameters` is nil, the written
+    /// ones are kept. Returns whether the server was reloaded. Failures are logged.
+    @discardableResult
+    func writeAndReload(_ parameters: Parameters? = nil) async -> Bool {
+        do throws(JobFailure) {
+            return try await writes.run { () async throws(JobFailure) in try await rewriteAndReload(parameters) }
+        } catch {
             log.error("could not write the PostgreSQL configuration: \(error)")
-            return
+            return false
         }
-        do throws(JobFailure) { try tracker.reload() } catch { log.error("\(error)") }
+    }
+
+    /// Writes the synchronous settings and reloads the server, unless they are in effect already. Returns whether they
+    /// have changed. Both settings change in one reload (NEXT-050).
+    func applySynchronousSettings() async throws(JobFailure) -> Bool {
+        try await writes.run { () async throws(JobFailure) in
+            let server = try await instance.server()
+            let inFile = try await readSynchronousValues(server)
+            // The server's values differ from the file if the previous agent process exited before the reload.
+            let inEffect = writtenParameters.isEmpty ? inFile : writtenParameters.synchronousValues
+            if inFile == inEffect, inFile == synchronousValues(server) { return false }
+            guard try await rewriteAndReload(nil) else {
+                throw JobFailure("the PostgreSQL configuration has not been written yet")
+            }
+            return true
+        }
     }
 
     /// Writes the recovery settings for `upstream` and reloads the server.
     func changeUpstream(to upstream: Upstream) async throws(JobFailure) {
-        let server = try await instance.server()
-        let recovery = recoverySettings(for: upstream, server)
-        // If the agent found PostgreSQL already running, discard the parameters that were read from the server. Writing
-        // them back would lose the changes that are pending a restart.
-        if wasServerFoundRunning { writtenParameters = Parameters() }
-        var desired = DesiredConfiguration(parameters: await effectiveParameters(server), recovery: recovery)
-        desired.keepsExistingRecoverySettings = false
-        try await write(desired, server)
-        try tracker.reload()
-        wasServerFoundRunning = false
+        try await writes.run { () async throws(JobFailure) in
+            let server = try await instance.server()
+            // If the agent found PostgreSQL already running, discard the parameters that were read from the server.
+            // Writing them back would lose the changes that are pending a restart.
+            if wasServerFoundRunning { writtenParameters = Parameters() }
+            let parameters = await effectiveParameters(server)
+            try await writeFiles(
+                DesiredConfiguration(parameters: parameters, recovery: recoverySettings(for: upstream, server)), server)
+            try tracker.reload()
+            wasServerFoundRunning = false
+        }
     }
 
     /// Writes only `pg_hba.conf` and `pg_ident.conf`, which requires no connection, and reloads the server if they have changed.
     func writeAuthenticationFiles() async {
-        guard !isBootstrapping, let postmaster = tracker.postmaster, let server = try? await instance.server() else {
-            return
+        await writes.run {
+            guard !isBootstrapping, tracker.postmaster != nil, let server = try? await instance.server() else { return }
+            do throws(FileError) {
+                guard try await ServerConfiguration(server).applyAuthenticationFiles(desiredParameters(server)) else {
+                    return
+                }
+            } catch { return log.error("could not write pg_hba.conf or pg_ident.conf: \(error)") }
+            do throws(JobFailure) { try tracker.reload() } catch { return log.error("\(error)") }
+            log.info(
+                "rewrote and reloaded pg_hba.conf and pg_ident.conf because they differed from the configured rules")
         }
-        do throws(FileError) {
-            guard try await ServerConfiguration(server).applyAuthenticationFiles(desiredParameters(server)) else {
-                return
-            }
-        } catch { return log.error("could not write pg_hba.conf or pg_ident.conf: \(error)") }
-        do throws(PostmasterError) { try postmaster.reload() } catch { return log.error("\(error)") }
-        log.info("rewrote and reloaded pg_hba.conf and pg_ident.conf because they differed from the configured rules")
     }
 
-    /// Forces `hot_standby_feedback` on or returns it to its configured value, and reloads the server if that is a change.
-    func setHotStandbyFeedback(isEnforced: Bool) async {
-        guard isEnforced != enforcesHotStandbyFeedback, let server = try? await instance.server() else { return }
+    /// Forces `hot_standby_feedback` on or returns it to its configured value. Returns whether the server was reloaded.
+    func setHotStandbyFeedback(isEnforced: Bool) async -> Bool {
+        guard isEnforced != enforcesHotStandbyFeedback else { return false }
         enforcesHotStandbyFeedback = isEnforced
-        await writeAndReload(await effectiveParameters(server), server)
+        let isReloaded = await writeAndReload()
+        // Without a reload, the next call has to try again.
+        if !isReloaded { enforcesHotStandbyFeedback = !isEnforced }
+        return isReloaded
+    }
+
+    /// Whether the server is a replica whose recovery settings are unknown, as happens when the agent finds PostgreSQL
+    /// already running. Its configuration cannot be rewritten until an HA cycle has compared or written those settings.
+    func lacksRecoverySettings(_ server: LocalServer) async -> Bool {
+        await ServerConfiguration(server).hasStandbySignal() && writtenRecoverySettings == nil
+    }
+
+    /// Must run in `writes`. Returns false if nothing can be written yet.
+    private func rewriteAndReload(_ new: Parameters?) async throws(JobFailure) -> Bool {
+        let server = try await instance.server()
+        let parameters = if let new { new } else { await effectiveParameters(server) }
+        if await lacksRecoverySettings(server) { return false }
+        try await writeFiles(DesiredConfiguration(parameters: parameters, recovery: writtenRecoverySettings), server)
+        try tracker.reload()
+        return true
+    }
+
+    /// Must run in `writes`.
+    private func writeFiles(_ configuration: DesiredConfiguration, _ server: LocalServer) async throws(JobFailure) {
+        var desired = configuration
+        let initialRecoveryRevision = recoveryRevision
+        // Keep the existing recovery settings if a recovery target is pending, so that a point-in-time recovery that an
+        // operator started manually can finish.
+        if !isBootstrapping, await pendingRecoveryTarget(server) != nil { desired.keepsExistingRecoverySettings = true }
+        if !synchronousSettings.isKnown { synchronousSettings.inherit(try await readSynchronousValues(server)) }
+        let files = ServerConfiguration(server, serverSupportedSettingNames: await supportedParameterNames())
+        guard let values = synchronousValues(server) else { throw JobFailure("synchronous_standby_names is unknown") }
+        desired.parameters.synchronousValues = values
+        desired.enforcesHotStandbyFeedback = enforcesHotStandbyFeedback
+        do throws(FileError) {
+            for warning in try await files.apply(desired).warnings { log.warning("\(warning)") }
+        } catch { throw JobFailure(error.description) }
+        // A promotion during the write has made the recovery settings obsolete.
+        if recoveryRevision == initialRecoveryRevision { writtenRecoverySettings = desired.recovery }
+        writtenParameters = desired.parameters
+    }
+
+    private func readSynchronousValues(_ server: LocalServer) async throws(JobFailure)
+        -> SynchronousStandbySettings.Values
+    {
+        do throws(FileError) { return try await ServerConfiguration(server).readSynchronousValues() } catch {
+            throw JobFailure(error.description)
+        }
     }
 
     /// Clears `restore_command` on the running replica, and returns the parameters for ``enableRestoreCommand(_:)``. Returns nil
@@ -240,13 +293,10 @@ package final class ConfigurationWriter {
         writtenRecoverySettings = nil
     }
 
-    /// Records the parameters of a server that the agent found already running. The server's synchronous standbys
-    /// remain in effect until the HA loop changes them.
-    func recordRunningParameters(_ parameters: Parameters, of server: LocalServer) {
-        writtenParameters = parameters
-        let key = Self.synchronousNamesParameter
-        guard let names = parameters[key], !names.isEmpty else { return }
-        if names != ServerParameters.desired(server)[key] { synchronousNames = .managedByAgent(names) }
+    /// Records the parameters of a server that the agent found already running. They are ignored if the files have been
+    /// written since `revision`, at which the query began.
+    func recordRunningParameters(_ parameters: Parameters, queriedAt revision: Int) {
+        if revision == self.revision || writtenParameters.isEmpty { writtenParameters = parameters }
     }
 
     /// Records that the running server already uses `settings`.

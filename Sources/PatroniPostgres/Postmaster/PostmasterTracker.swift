@@ -28,6 +28,9 @@ package final class PostmasterTracker {
     /// The last postmaster that the agent stopped. Its exit can be reported after ``recordStop()``.
     private var stoppedPID: Int32?
     private var isDiscoverySuspended = false
+    /// The postmaster that was just started and might have no signal handlers yet. SIGHUP would terminate it.
+    private var unreadyPID: Int32?
+    private var isReloadDeferred = false
 
     init(
         instance: LocalInstance, fencer: FencerGuard?, changes: AsyncStream<Void>.Continuation, time: any TimeSource,
@@ -82,7 +85,9 @@ package final class PostmasterTracker {
             started = try await Postmaster.start(launch, asPrimary: asPrimary, binaries: instance.binaries, time: time)
         } catch { throw JobFailure(error.description) }
         (postmaster, postmasterLookupError) = (started, nil)
+        (unreadyPID, isReloadDeferred) = (started.pid, false)
         watchForExit(of: started)
+        Task { await reloadWhenSignalsAreHandled(by: started) }
         return started
     }
 
@@ -93,9 +98,22 @@ package final class PostmasterTracker {
         lastExitTime = nil
     }
 
-    /// Signals the postmaster, if there is one, to reload its configuration files.
+    /// Signals the postmaster, if there is one, to reload its configuration files. If it has just been started, the
+    /// signal is sent as soon as that is safe.
     func reload() throws(JobFailure) {
-        do throws(PostmasterError) { try postmaster?.reload() } catch { throw JobFailure(error.description) }
+        guard let postmaster else { return }
+        if postmaster.pid == unreadyPID { return isReloadDeferred = true }
+        do throws(PostmasterError) { try postmaster.reload() } catch { throw JobFailure(error.description) }
+    }
+
+    /// PostgreSQL installs its signal handlers before it writes postmaster.pid.
+    private func reloadWhenSignalsAreHandled(by started: Postmaster) async {
+        while !started.hasExited, await started.pidFile(by: time.now + .seconds(1)) == nil {
+            _ = await started.process.waitForExit(by: time.now + .milliseconds(10), time: time)
+        }
+        guard unreadyPID == started.pid else { return }
+        unreadyPID = nil
+        if isReloadDeferred { try? reload() }
     }
 
     /// Terminates processes that a previous postmaster left behind. Returns whether all of them have exited.

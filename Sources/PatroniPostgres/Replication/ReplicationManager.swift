@@ -98,7 +98,8 @@ struct ReplicationManager {
 
     // MARK: the WAL receiver
 
-    func reconnectWALReceiverNow() async { try? tracker.postmaster?.wakeStartupProcess() }
+    /// A reload wakes the startup process, which otherwise waits for `wal_retrieve_retry_interval`.
+    func reconnectWALReceiverNow() async { try? tracker.reload() }
 
     /// PostgreSQL keeps its WAL receiver if `primary_conninfo` changes during a timeline switch, so the replica would
     /// continue to stream from its former upstream server. Does nothing if the setting has changed again.
@@ -124,7 +125,7 @@ struct ReplicationManager {
         while time.now < deadline {
             guard let postmaster = tracker.postmaster else { throw JobFailure("PostgreSQL is not running") }
             if await postmaster.terminateReceivers() == 0 { return }
-            try? postmaster.wakeStartupProcess()
+            try? tracker.reload()
             await time.sleep(until: time.now + .milliseconds(10))
         }
         throw JobFailure("timed out waiting for the WAL receiver to exit")

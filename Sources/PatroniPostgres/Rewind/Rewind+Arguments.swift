@@ -20,6 +20,27 @@ extension Rewind {
         return "invalid value for setting \"postgresql.rewind\": \(result.errorOutput.prefix { !$0.isNewline })"
     }
 
+    /// Returns the `restore_command` that pg_rewind will find, or an empty string. A former primary's configuration lacks
+    /// the recovery settings, so the command from `recovery_conf` is appended to it. The next start rewrites the file.
+    func prepareRestoreCommand(by deadline: Moment) async -> String {
+        let found = await settingsReader.value("restore_command", by: deadline) ?? ""
+        guard found.isEmpty, let command = ServerParameters.recoveryConfiguration(server)["restore_command"] else {
+            return found
+        }
+        let files = server.files
+        do throws(FileError) {
+            _ = try await changeFileUnlessJobCancelled(files.mainConfigurationFile) { () throws(FileError) -> Bool in
+                let text = try FileReading.text(files.mainConfigurationFile, limit: ServerFileWriter.maximumFileSize)
+                return try ServerFileWriter(files: files).writeIfChanged(
+                    files.mainConfigurationFile, text + "\n" + ConfigurationText.setting("restore_command", command))
+            }
+        } catch {
+            logger.warning("could not make restore_command available to pg_rewind: \(error)")
+            return ""
+        }
+        return await settingsReader.value("restore_command", by: deadline) ?? ""
+    }
+
     private var configuredOptions: ToolOptions {
         ToolOptions(server.settings.rewindOptions, forbidden: ToolOptions.forbiddenForRewind)
     }

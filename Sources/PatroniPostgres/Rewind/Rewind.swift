@@ -23,7 +23,7 @@ package struct Rewind: Sendable {
         self.time = time
     }
 
-    private var settingsReader: OfflineSettingsReader { OfflineSettingsReader(files: server.files, binaries: binaries) }
+    var settingsReader: OfflineSettingsReader { OfflineSettingsReader(files: server.files, binaries: binaries) }
     private var offlineArchiver: OfflineWALArchiver {
         OfflineWALArchiver(files: server.files, binaries: binaries, logger: logger, time: time)
     }
@@ -254,7 +254,7 @@ package struct Rewind: Sendable {
         logger.info("running pg_rewind from \(Redaction.redactText(text))")
         // Allow a long timeout for reading `restore_command`, which can be slow on a busy host. Without that setting,
         // pg_rewind might fail permanently.
-        let restore = await settingsReader.value("restore_command", by: time.now + .seconds(60)) ?? ""
+        let restore = await prepareRestoreCommand(by: time.now + .seconds(60))
         let failure: String
         var wasKilled = false
         do throws(ProgramError) {

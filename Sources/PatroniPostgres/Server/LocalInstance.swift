@@ -43,6 +43,9 @@ package final class LocalInstance {
         self.time = time
     }
 
+    /// The role that callbacks receive.
+    var memberRole: MemberRole { role.flatMap { MemberRole(rawValue: $0.rawValue) } ?? .replica }
+
     package func blockDataDirectory(because reason: String) { dataDirectoryObstacle = reason }
     package func unblockDataDirectory() { dataDirectoryObstacle = nil }
 

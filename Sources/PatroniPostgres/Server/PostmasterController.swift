@@ -22,6 +22,7 @@ struct PostmasterController {
     private let launcher: ServerLauncher
     private let promotion: PromotionManager
     private let shutdown: ShutdownSupervisor
+    private let senders: MemberWALSenders
     private let virtualIP: VirtualIPGuard?
 
     init(
@@ -39,6 +40,7 @@ struct PostmasterController {
         self.launcher = launcher
         self.promotion = promotion
         shutdown = ShutdownSupervisor(base)
+        senders = MemberWALSenders(base)
         virtualIP = base.virtualIP
     }
 
@@ -68,18 +70,29 @@ struct PostmasterController {
     }
 
     func stop(_ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {
+        try await stop(mode, by: deadline, keepsWALSenders: false)
+    }
+
+    func stopKeepingWALSenders() async throws(JobFailure) { try await stop(.fast, by: nil, keepsWALSenders: true) }
+
+    func terminateWALSenders(of members: [MemberName]) async {
+        if let postmaster = tracker.runningPostmaster { await senders.terminate(of: members, in: postmaster) }
+    }
+
+    private func stop(_ mode: StopMode, by deadline: Moment?, keepsWALSenders: Bool) async throws(JobFailure) {
         await adoptRunningServer(by: time.now + .seconds(2))
         guard let postmaster = tracker.postmaster else {
             if let error = tracker.postmasterLookupError { throw JobFailure("could not stop PostgreSQL: \(error)") }
             return
         }
         if mode != .immediate { await scripts.runBeforeStop(stopDeadline: deadline) }
+        if keepsWALSenders { await senders.refresh() }
         if let refusal = JobToken.current.reasonToAbort(at: time.now) {
             throw JobFailure("not stopping PostgreSQL: \(refusal)")
         }
         virtualIP?.serverWillStop()
         await connections.closeAll()
-        try await shutdown.shutDown(postmaster, mode, by: deadline)
+        try await shutdown.shutDown(postmaster, mode, by: deadline, keepsWALSenders: keepsWALSenders)
         tracker.recordStop()
         writer.forgetWrittenRecoverySettings()
     }

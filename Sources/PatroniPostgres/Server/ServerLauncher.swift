@@ -58,7 +58,11 @@ struct ServerLauncher {
             if case .standby(let upstream) = role {
                 writer.recoverySettings(for: upstream, server)
             } else { nil }
-        if recovery != nil { writer.resetSynchronousNames() }
+        if recovery != nil {
+            try await markIfRestoredFromBackup()
+            writer.recordReplicaStart()
+        }
+        let settingsRevision = instance.settingsRevision
         var parameters = writer.desiredParameters(server)
         var pending = PendingRestart()
         let report = (try? await instance.controlDataReader.pgControldataOutput(by: time.now + .seconds(5))) ?? []
@@ -73,6 +77,7 @@ struct ServerLauncher {
         if recovery == nil { await raiseLimitForPreparedTransactions(in: &parameters, pendingRestart: &pending) }
         try await launch(server, DesiredConfiguration(parameters: parameters, recovery: recovery), timeout: timeout)
         restarts.replace(with: pending)
+        if instance.settingsRevision != settingsRevision { configuration.recordSettingsChangeDuringStart() }
     }
 
     /// Writes `desired` to the configuration files, launches the postmaster and waits until it accepts connections.
@@ -215,6 +220,18 @@ struct ServerLauncher {
             // also remove them, but with a misleading warning.
             _ = await offPool { try? ServerFileWriter(files: server.files).removeRecoverySettingsFromAutoConf() }
         }
+    }
+
+    /// Marks data that an operator has restored, before PostgreSQL removes its `backup_label`.
+    private func markIfRestoredFromBackup() async throws(JobFailure) {
+        let directory = instance.settings.dataDirectory
+        do throws(FileError) {
+            try await offPool { () throws(FileError) in
+                if UnconfirmedCloneMarker.hasBackupLabel(in: directory) {
+                    try UnconfirmedCloneMarker.write(in: directory)
+                }
+            }
+        } catch { throw JobFailure(error.description) }
     }
 
     /// Removes the history files of an abandoned promotion. A replica does not start if it cannot follow the newest timeline.

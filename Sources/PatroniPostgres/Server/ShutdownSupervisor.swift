@@ -27,9 +27,13 @@ struct ShutdownSupervisor {
     }
 
     /// Shuts PostgreSQL down. Returns when the server has exited or has been sent SIGKILL.
-    func shutDown(_ server: Postmaster, _ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {
+    func shutDown(_ server: Postmaster, _ mode: StopMode, by deadline: Moment?, keepsWALSenders: Bool = false)
+        async throws(JobFailure)
+    {
         if try signal(server, mode) { return }
-        guard mode == .immediate else { return try await waitForExit(of: server, mode, by: deadline) }
+        guard mode == .immediate else {
+            return try await waitForExit(of: server, mode, by: deadline, keepsWALSenders: keepsWALSenders)
+        }
         // The wait runs in a separate task, because the server must exit even if the job is cancelled. In a cancelled task every
         // wait returns at once, so the server would be killed without a chance to exit.
         let wait = Task {
@@ -63,16 +67,30 @@ struct ShutdownSupervisor {
         throw JobFailure("PostgreSQL was stopped right after it became the primary: \(reason)")
     }
 
-    private func waitForExit(of server: Postmaster, _ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {
+    private func waitForExit(
+        of server: Postmaster, _ mode: StopMode, by deadline: Moment?, keepsWALSenders: Bool = false
+    )
+        async throws(JobFailure)
+    {
         // Read the role from pg_control, because the recovery settings might be unknown if the agent found PostgreSQL
         // already running.
         let isPrimary = (try? await instance.controlDataReader.read(by: time.now + .seconds(1)))?.state == .inProduction
         var supervision = StopSupervision(mode, requestedAt: time.now, settings: instance.cluster, isPrimary: isPrimary)
+        supervision.keepsWALSenders = keepsWALSenders
+        var senderWarningDue: Moment? = keepsWALSenders ? time.now + StopSupervision.stallTimeout : nil
         while !Task.isCancelled, deadline.map({ time.now < $0 }) ?? true {
             let next = time.now + Self.pollInterval
             if await server.process.waitForExit(by: min(deadline ?? next, next), time: time) { return }
             let control = try? await instance.controlDataReader.read(by: time.now + .seconds(1))
-            switch supervision.nextStep(for: await server.observeShutdown(control?.state), at: time.now) {
+            let snapshot = await server.observeShutdown(control?.state)
+            if let due = senderWarningDue, time.now >= due, control?.state != .shuttingDown,
+                !snapshot.walSenders.isEmpty
+            {
+                senderWarningDue = nil
+                let titles = await server.children().filter(\.isWALSender).map { "PID \($0.pid) (\($0.title.trimmed))" }
+                log.warning("the shutdown is waiting for replication clients: \(titles.joined(separator: ", "))")
+            }
+            switch supervision.nextStep(for: snapshot, at: time.now) {
             case .wait: break
             case .terminateWALSenders(let senders):
                 log.warning(

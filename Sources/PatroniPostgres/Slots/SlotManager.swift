@@ -14,6 +14,7 @@ final class SlotManager {
     private let tracker: PostmasterTracker
     private let connections: ServerConnections
     private let writer: ConfigurationWriter
+    private let scripts: ScriptRunner
     private let changes: AsyncStream<Void>.Continuation
     private let time: any TimeSource
     private let log: Logger
@@ -41,6 +42,7 @@ final class SlotManager {
         tracker = base.tracker
         connections = base.connections
         writer = base.writer
+        scripts = base.scripts
         changes = base.cycleTrigger
         time = base.time
         log = base.log
@@ -84,7 +86,9 @@ final class SlotManager {
             failoverSlots =
                 desired.settings.managesSynchronizedStandbySlots ? try await readFailoverSlots(by: deadline) : []
         } catch { log.warning("could not synchronize replication slots: \(error)") }
-        await writer.setHotStandbyFeedback(isEnforced: plan.needsHotStandbyFeedback)
+        if await writer.setHotStandbyFeedback(isEnforced: plan.needsHotStandbyFeedback) {
+            await scripts.didReload(as: instance.memberRole)
+        }
     }
 
     /// A promotion drops a synchronized slot that is still temporary. The JSON columns exist since PostgreSQL 17.
@@ -113,7 +117,8 @@ final class SlotManager {
         let leaderRole = desired.cluster.leaderMember?.role
         let server = UnmanagedSlots.Server(
             postmasterPID: postmaster.pid, version: instance.version ?? 0,
-            isFollower: !desired.isLeader && (leaderRole == .primary || leaderRole == .standbyLeader))
+            isFollower: !desired.isLeader && (leaderRole == .primary || leaderRole == .standbyLeader),
+            isNewStandbyLeader: desired.isLeader && desired.settings.isStandbyCluster && !writer.wasServerFoundRunning)
         let review = unmanagedSlots.review(slots, desired: plan, on: server, grace: desired.settings.ttl, at: time.now)
         for warning in review.warnings { log.warning("\(warning)") }
         // After a warning about an unmanaged slot, start a new HA cycle immediately, because that cycle might drop the
@@ -219,6 +224,7 @@ final class SlotManager {
             throw JobFailure("none of the logical slots to copy is available on \"\(leader.name)\"")
         }
         try await controller.stop(.fast, by: nil)
+        await scripts.didStop(as: .replica)
         let (directory, slots) = (instance.settings.dataDirectory, copy)
         do throws(FileError) {
             try await offPool { () throws(FileError) in try slots.write(dataDirectory: directory) }

@@ -1,6 +1,7 @@
 // Sets `synchronous_standby_names` and verifies that the new value is in effect.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
 import PatroniHA
 import PatroniPlatform
@@ -13,6 +14,7 @@ final class SynchronousCommitManager {
     private let tracker: PostmasterTracker
     private let connections: ServerConnections
     private let writer: ConfigurationWriter
+    private let scripts: ScriptRunner
     private let log: Logger
     private let verifier: CommitWaitVerifier
 
@@ -28,6 +30,7 @@ final class SynchronousCommitManager {
         tracker = base.tracker
         connections = base.connections
         writer = base.writer
+        scripts = base.scripts
         log = base.log
         verifier = CommitWaitVerifier(base)
     }
@@ -37,25 +40,18 @@ final class SynchronousCommitManager {
     }
 
     func setSynchronousNames(_ names: SynchronousStandbyNamesSource, by deadline: Moment) async throws(JobFailure) {
-        writer.setSynchronousNamesForNextWrite(names)
+        writer.orderSynchronousNames(names)
         if let lastAppliedNames, lastAppliedNames == (names, writer.revision) { return }
         guard let postmaster = tracker.runningPostmaster else { return }
-        let server = try await instance.server()
-        let key = ConfigurationWriter.synchronousNamesParameter
-        var parameters = await writer.effectiveParameters(server)
-        let slotsKey = ConfigurationWriter.synchronizedSlotsParameter
-        let all = writer.desiredParameters(server)
-        let (desired, slots) = (all[key], server.version >= 170_000 ? all[slotsKey] : parameters[slotsKey])
-        let isChanged = parameters[key] != desired || parameters[slotsKey] != slots
+        lastAppliedNames = nil
+        let isChanged = try await writer.applySynchronousSettings()
+        let revision = writer.revision
         if isChanged {
-            // Both parameters change in one reload (NEXT-050).
-            (parameters[key], parameters[slotsKey]) = (desired, slots)
-            await writer.writeAndReload(parameters, server)
-            guard writer.writtenParameters[key] == desired else {
-                throw JobFailure("the PostgreSQL configuration has not been written yet")
-            }
-            log.info("set synchronous_standby_names to '\(desired ?? "")'")
-            await verifier.waitForReload(names: desired, by: deadline)
+            let value = writer.writtenParameters.synchronousValues.standbyNames
+            log.info("set synchronous_standby_names to '\(value ?? "")'")
+            // On a replica the setting has no effect yet, and Patroni runs no callback there.
+            if instance.memberRole == .primary { await scripts.didReload(as: .primary) }
+            await verifier.waitForReload(names: value, by: deadline)
         }
         if !names.requiresStandby {
             commitWaitVerifiedPID = nil
@@ -63,7 +59,7 @@ final class SynchronousCommitManager {
             try await verifier.verifyCommitsWait(by: deadline)
             commitWaitVerifiedPID = postmaster.pid
         }
-        lastAppliedNames = (names, writer.revision)
+        lastAppliedNames = (names, revision)
         if isChanged { await emitWALRecord(by: deadline) }
     }
 

@@ -12,6 +12,7 @@ enum DecisionInvariants {
             checkBoundedLoss(world, agentProcess, cycle.observation)
         }
         checkMaintenanceMode(world, verdict, cycle)
+        world.invariantChecker.switchoverCheck.recordDecision(verdict.decision, of: agentProcess, world)
     }
 
     /// Invariant 10: if an asynchronous replica takes over before the leader lock expires, its lag is within
@@ -46,6 +47,7 @@ enum DecisionInvariants {
             // These jobs are part of an operator's request. A switchover ends with the old primary as a replica,
             // rewound if necessary (HA-032). A reinitialization ends with a running replica, and demote-cluster with a
             // standby leader.
+            case .start(.primary): cycle.ruleState.isSwitchoverCancelled == true
             case .start(.standbyLeader): cycle.ruleState.role == .demoted
             case .start(.standby): cycle.ruleState.role == .demoted || cycle.ruleState.cloneJobAwaitingFirstStart != nil
             case .rewind: cycle.ruleState.role == .demoted

@@ -20,6 +20,7 @@ struct InvariantChecker {
     private var promotionRequestTimes: [Int: Moment] = [:]
     private var unleasedPrimaryCheck: UnleasedPrimaryCheck
     private var frozenLeaderCheck = FrozenLeaderCheck()
+    var switchoverCheck = SwitchoverCheck()
     private var clusterPromotionCheck = ClusterPromotionCheck()
     /// The version that the `/sync` key had when the cluster was demoted to a standby cluster.
     private var syncVersionAtClusterDemotion: KeyVersion?
@@ -190,6 +191,10 @@ struct InvariantChecker {
             clusterPromotionCheck.configurationChanged(world)
         case ClusterKey.leader:
             clusterPromotionCheck.leaderChanged(world, world.dcs.cluster.leader?.name)
+            if let leader = world.dcs.cluster.leaderName, let problem = switchoverCheck.leaderChanged(to: leader, world)
+            {
+                world.recordViolation(.switchoverLosesNoCommit, problem)
+            }
             if let clone = world.members.last, clone.isReservedForClone, !world.plan.keepsClonedHostRunning,
                 clone.name != world.dcs.cluster.leaderName
             {
@@ -299,6 +304,7 @@ struct InvariantChecker {
     mutating func recordManualFailover(to member: Int) { manualFailover = ManualFailover(candidateIndex: member) }
 
     private mutating func failoverRequestChanged(_ world: SimulationWorld, _ request: FailoverRequest?) {
+        switchoverCheck.failoverRequestChanged(request)
         guard let manual = manualFailover, manual.promotionDeadline == nil else { return }
         let isPending =
             request?.isSwitchover == false && request?.candidate == world.members[manual.candidateIndex].name

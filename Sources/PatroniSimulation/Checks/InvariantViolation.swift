@@ -14,6 +14,7 @@ enum Invariant: Int, CaseIterable {
     case boundedDataLoss
     case primarySurvivesDCSRestore
     case commitsSurviveSiteLoss
+    case switchoverLosesNoCommit
 }
 
 struct InvariantViolation {

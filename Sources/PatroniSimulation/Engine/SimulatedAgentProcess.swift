@@ -1,5 +1,6 @@
 // One run of a member's agent, from its start to its crash or exit.
 
+import PatroniClusterModel
 import PatroniHA
 import PatroniLoop
 import PatroniPorts
@@ -43,9 +44,10 @@ final class SimulatedAgentProcess {
     var firstDecisionTime: Moment?
     /// Whether the operator is stopping the agent.
     var isShutdownRequested = false
-    /// Whether the agent has set `synchronous_standby_names` or read it from a running server. While this is false,
-    /// starting PostgreSQL writes the value that the operator configured.
-    var knowsSynchronousStandbyNames = false
+    /// The owner of `synchronous_standby_names`, as in the real configuration writer.
+    var synchronousSettings = SynchronousStandbySettings()
+    /// The cluster settings that the agent has last applied to PostgreSQL.
+    var clusterSettings = ClusterSettings()
     /// Whether this agent started PostgreSQL, as opposed to finding it running.
     var hasStartedServer = false
     /// The number of operator requests that this agent is executing.

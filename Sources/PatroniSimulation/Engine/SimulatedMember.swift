@@ -24,6 +24,14 @@ struct SimulatedMember {
     /// Whether the cluster has ever had a member other than this one. The real agent stores this flag in the data
     /// directory.
     var hasHadOtherMembers = false
+    /// The last seen DCS state, as saved in the data directory.
+    var lastSeenDCSState: String?
+    /// Whether the data directory has the marker of an unconfirmed clone.
+    var isUnconfirmedClone = false
+    /// The copy of the data directory that a fault will restore.
+    var backup: ModelDataDirectory?
+    /// The number of active faults that stall or slow down the WAL receiver.
+    var receptionFaultCount = 0
     /// The lease that the previous agent process saved, so that a restarted agent can load it.
     var persistedLease: PersistedLease?
     /// The number of active faults that make PostgreSQL reject the agent's credentials.

@@ -18,6 +18,7 @@ extension SimulationWorld {
         agentProcess.isFrozen = members[index].agentFreezeCount > 0
         agentProcess.isInMaintenanceMode = members[index].wasInMaintenanceMode
         let settings = keeper.cluster
+        agentProcess.clusterSettings = settings
         let time = SimulatedTime(world: self, agentProcessID: agentProcess.number)
         let first = StatusSnapshot(
             name: members[index].name, scope: "model", patroniVersion: "0", serverObservedAt: time.now,

@@ -90,6 +90,9 @@ enum SimulationMode: String, CaseIterable {
     case operationalIncidents = "incidents"
     /// Like `mixedInShorterTime`, but the members and DCS servers are in sites, which fail as a whole.
     case sites
+    /// Like `mixedInShorterTime`, but each run also has a situation in which commits depend on the code around the
+    /// rules, such as a switchover to a slow replica.
+    case commits
     /// There are no faults.
     case noFaults = "calm"
 }
@@ -151,6 +154,14 @@ enum Fault: Hashable {
     case dcsRestore(DCSRestore)
     /// The replica receives WAL but does not replay it, even after a restart.
     case stalledReplay(Int)
+    /// The replica receives this many bytes of WAL per second. Zero stalls its WAL receiver.
+    case slowReception(Int, bytesPerSecond: UInt64)
+    /// The replica's data directory is copied when the fault begins, and restored from that copy when the fault ends.
+    case restoredReplica(Int)
+    /// An operator requests a switchover to the member, at a moment that other faults determine.
+    case switchoverRequest(to: Int?)
+    /// An operator restarts the member's PostgreSQL, at a moment that other faults determine.
+    case restartRequest(Int)
     /// No member can reach the other site.
     case remoteSitePartition
     /// All nodes and DCS servers in this member's site lose power.

@@ -86,6 +86,13 @@ extension SimulationWorld {
             setUnreachable(member, isOn)
         case .dcsRestore(let restore): if isOn { dcsFaults.backup = dcs } else { restoreDCS(restore) }
         case .stalledReplay(let member): postgresServers.setReplayStalled(isOn, ServerID(member), at: now)
+        case .slowReception(let member, let rate):
+            members[member].receptionFaultCount += isOn ? 1 : -1
+            postgresServers.setReceptionRate(
+                members[member].receptionFaultCount > 0 ? rate : nil, on: ServerID(member), at: now)
+        case .restoredReplica(let member): if isOn { backUpReplica(member) } else { restoreReplica(member) }
+        case .switchoverRequest(let member): if isOn, dcs.cluster.leader != nil { execute(.switchover(to: member)) }
+        case .restartRequest(let member): if isOn { execute(.restart(member)) }
         case .remoteSitePartition: setBlocked(members.indices.flatMap(remoteLinks), isOn)
         case .siteLoss(let member): setSiteDown(of: member, isPoweredOff: true, isOn)
         case .sitePartition(let member): setSiteDown(of: member, isPoweredOff: false, isOn)
@@ -159,6 +166,27 @@ extension SimulationWorld {
             members[member].baseBackupID = nil
             try? postgresServers.removeData(on: ServerID(member), at: now)
         }
+    }
+
+    private func backUpReplica(_ member: Int) {
+        postgresServers.advance(to: now)
+        let server = postgresServers[ServerID(member)]
+        members[member].backup = server.phase == .standby ? server.files : nil
+    }
+
+    /// Rebuilds the node from its backup, unless it has become the leader, whose commits might have no second copy.
+    private func restoreReplica(_ member: Int) {
+        postgresServers.advance(to: now)
+        let name = members[member].name
+        guard let backup = members[member].backup, postgresServers[ServerID(member)].phase == .standby,
+            dcs.cluster.leaderName != name, dcs.cluster.sync.leader != name
+        else { return }
+        set(.nodeCrash(member), isOn: true)
+        if !postgresServers[ServerID(member)].hasPostmaster {
+            postgresServers.restore(backup, on: ServerID(member))
+            (members[member].seal, members[member].lastSeenDCSState) = (nil, nil)
+        }
+        set(.nodeCrash(member), isOn: false)
     }
 
     // MARK: Network

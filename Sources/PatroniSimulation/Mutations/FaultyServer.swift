@@ -50,7 +50,22 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
         try await inner.stop(mode, by: deadline)
     }
 
+    func stopKeepingWALSenders() async throws(JobFailure) {
+        let (world, id) = (inner.world, inner.id)
+        if bug == .handsOverWithoutCheckpoint {
+            world.schedule(after: StopSupervision.stallTimeout) {
+                for member in world.members {
+                    world.postgresServers.terminateSenders(to: member.name, on: id, at: world.now)
+                }
+            }
+        }
+        try await stop(.fast, by: nil)
+    }
+
     func shutdownCheckpoint(by deadline: Moment) async -> ShutdownCheckpoint? {
+        if bug == .handsOverWithoutCheckpoint {
+            return await inner.shutdownCheckpoint(by: deadline).map { _ in ShutdownCheckpoint(location: LSN(1)) }
+        }
         if bug == .releasesLockBeforeStop, inner.world.postgresServers.acceptsWrites(on: inner.id) {
             return ShutdownCheckpoint(location: LSN(1))
         }
@@ -77,6 +92,9 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
     }
 
     func start(_ start: StartupRole, timeout: Duration) async throws(JobFailure) {
+        if bug == .startsAsynchronouslyWithoutDCS, inner.world.dcsFaults.isDown {
+            inner.agentProcess.synchronousSettings.order(.managedByAgent(nil))
+        }
         guard bug == .ignoresCancellation else { return try await inner.start(start, timeout: timeout) }
         try await withUncancellableJobToken { () throws(JobFailure) in try await inner.start(start, timeout: timeout) }
     }
@@ -101,6 +119,12 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
 
     func observe(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerObservation {
         var observation = await inner.observe(leaderTimeline: leaderTimeline, by: deadline)
+        if bug == .forgetsStandbyNamesAtAgentStart, observation.status.isPrimary,
+            !inner.agentProcess.synchronousSettings.isKnown
+        {
+            inner.agentProcess.synchronousSettings.order(.configuredByOperator)
+            try? await inner.write(names: nil)
+        }
         if bug == .missesRunningServer, !inner.agentProcess.hasStartedServer { observation.status = .stopped }
         return observation
     }
@@ -121,6 +145,7 @@ struct FaultyServer: ServerMonitoring, PostmasterControl, ReplicationControl, Sy
         await inner.history(of: timeline, by: deadline)
     }
     func checkpoint(by deadline: Moment) async throws(JobFailure) { try await inner.checkpoint(by: deadline) }
+    func terminateWALSenders(of members: [MemberName]) async { await inner.terminateWALSenders(of: members) }
     func hasRunningProcesses() async -> Bool { await inner.hasRunningProcesses() }
     func compareRecoverySettings(with upstream: Upstream, by deadline: Moment) async -> RecoverySettingsStatus {
         await inner.compareRecoverySettings(with: upstream, by: deadline)

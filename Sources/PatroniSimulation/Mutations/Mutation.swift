@@ -131,13 +131,19 @@ enum InjectedBug: Sendable, Equatable {
     case votesWithReplayedLSN
     /// The first commits of a new primary wait for `*`, which also matches a replica in the same site.
     case promotesWithWildcard
+    /// A stopping primary terminates its WAL senders after 5 s, and every replica counts as having the shutdown checkpoint.
+    case handsOverWithoutCheckpoint
+    /// A new agent rewrites the configuration of a running server without `synchronous_standby_names`.
+    case forgetsStandbyNamesAtAgentStart
+    /// A primary that starts during a DCS outage waits for no standby.
+    case startsAsynchronouslyWithoutDCS
 }
 
 extension Mutation {
     package static let all: [Mutation] =
         leaderRaceMutations + leadershipMutations + synchronousReplicationMutations + sealedFailoverMutations
         + asyncSealedFailoverMutations + maintenanceModeMutations + rejoinMutations + dcsServerMutations
-        + incidentMutations
+        + incidentMutations + commitMutations
 
     /// The names of the mutations that the simulator does not detect. Either another safeguard masks the bug, or no
     /// known run has the required timing. They do not count towards the simulator's coverage.

@@ -39,6 +39,16 @@ struct SimulatedHost: AgentHost {
         world.members[world.agentProcesses[agentProcessID].memberIndex].seal
     }
 
+    func saveLastSeenDCSState(_ text: String, in directory: FilePath, by deadline: Moment, time: any TimeSource) async
+        -> String?
+    {
+        await write { $0.lastSeenDCSState = text }
+    }
+
+    func loadLastSeenDCSState(in directory: FilePath) async -> String? {
+        world.members[world.agentProcesses[agentProcessID].memberIndex].lastSeenDCSState
+    }
+
     func recordClusterHasHadOtherMembers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async
         -> String?
     {

@@ -103,6 +103,9 @@ struct SimulatedKeyServer: KeyServer {
             dcs, _ in
             let old = dcs.cluster.sync
             let written = dcs.write(write)
+            if case .applied = written, write.operations.last == .delete(ClusterKey.leader) {
+                world.invariantChecker.switchoverCheck.recordRelease(by: member, world)
+            }
             if write.conditionKey == ClusterKey.sync, !dcs.cluster.sync.standbys.allSatisfy(old.hasStandby) {
                 world.fireTriggers(.syncStandbyAdded(member))
             }

@@ -113,8 +113,10 @@ struct SimulatedPeers: PeerClient {
         }
     }
 
-    func announceStepDown(of leader: MemberName, to members: [Member], by deadline: Moment) async {
-        for member in members { world.sendStepDownNotice(from: agentProcess.memberIndex, to: member.name, of: leader) }
+    func announceStepDown(of leader: MemberName, leaseID: String, to members: [Member], by deadline: Moment) async {
+        for member in members {
+            world.sendStepDownNotice(from: agentProcess.memberIndex, to: member.name, of: leader, leaseID: leaseID)
+        }
     }
 
     func isAlive(_ member: Member, by deadline: Moment) async -> Bool { false }
@@ -247,7 +249,7 @@ extension SimulationWorld {
         }
     }
 
-    func sendStepDownNotice(from: Int, to name: MemberName, of leader: MemberName) {
+    func sendStepDownNotice(from: Int, to name: MemberName, of leader: MemberName, leaseID: String) {
         guard let to = members.firstIndex(where: { $0.name == name }) else { return }
         // The connection belongs to the recipient's current agent process, so the message is lost if that agent
         // restarts.
@@ -257,7 +259,7 @@ extension SimulationWorld {
             else {
                 return
             }
-            Task { @Sendable in await agent.handleStepDown(of: leader) }
+            Task { @Sendable in await agent.handleStepDown(of: leader, leaseID: leaseID) }
         }
     }
 

@@ -27,6 +27,7 @@ extension SimulatedServer {
         try? world.postgresServers.removeData(on: id, at: world.now)
         world.members[member].savedConfiguration = nil
         world.members[member].seal = nil
+        world.members[member].lastSeenDCSState = nil
     }
 
     func removeDataDirectory() async throws(JobFailure) {
@@ -34,6 +35,13 @@ extension SimulatedServer {
         try checkJobToken()
         try withPostgresServers { fleet throws(ModelFailure) in try fleet.removeData(on: id, at: world.now) }
         world.members[member].savedConfiguration = nil
+        world.members[member].lastSeenDCSState = nil
+    }
+
+    func confirmClone(by deadline: Moment) async -> Bool {
+        if agentProcess.isDead || isDiskStalled { return false }
+        world.members[member].isUnconfirmedClone = false
+        return true
     }
 
     func clone(from source: Member?) async throws(JobFailure) {

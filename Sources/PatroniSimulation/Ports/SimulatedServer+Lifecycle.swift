@@ -36,10 +36,15 @@ extension SimulatedServer {
     private func launch(_ role: ServerRole, timeout: Duration) async throws(JobFailure) {
         let isCrashed = world.postgresServers[id].files?.state.isUnclean ?? false
         let takes = world.randomStartDuration(afterCrash: isCrashed)
-        if role != .primary || !agentProcess.knowsSynchronousStandbyNames {
-            try withPostgresServers { fleet throws(ModelFailure) in
-                try fleet.setSynchronousNames(nil, on: id, at: world.now)
+        if role != .primary {
+            agentProcess.synchronousSettings.recordReplicaStart(agentProcess.clusterSettings)
+            if world.postgresServers[id].files?.hasBackupLabel == true {
+                world.members[member].isUnconfirmedClone = true
             }
+        }
+        let names = standbyNamesToWrite()
+        try withPostgresServers { fleet throws(ModelFailure) in
+            try fleet.setSynchronousNames(names, on: id, at: world.now)
         }
         try withPostgresServers { fleet throws(ModelFailure) in
             try fleet.start(id, as: role, takes: takes, at: world.now)
@@ -99,6 +104,14 @@ extension SimulatedServer {
         }
         log("PostgreSQL is killed")
         world.sendSIGKILL(member)
+    }
+
+    /// The model's regular shutdown terminates no WAL sender either.
+    func stopKeepingWALSenders() async throws(JobFailure) { try await stop(.fast, by: nil) }
+
+    func terminateWALSenders(of members: [MemberName]) async {
+        if agentProcess.isDead { return }
+        for name in members { world.postgresServers.terminateSenders(to: name, on: id, at: world.now) }
     }
 
     private func recordStop() { world.trace.addToHash(world.now, .member(member), "stopped") }

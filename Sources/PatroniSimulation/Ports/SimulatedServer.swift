@@ -75,7 +75,6 @@ struct SimulatedServer: AllServerCapabilities {
         await uninterruptibleDelay(.microseconds(300)...(.milliseconds(3)))
         await waitForDisk()
         world.postgresServers.advance(to: world.now)
-        if world.postgresServers[id].hasPostmaster { agentProcess.knowsSynchronousStandbyNames = true }
         if world.postgresServers[id].isFrozen, world.postgresServers[id].hasPostmaster {
             let rest = globalTime(deadline) - world.now
             if rest > .zero { await world.suspend(agentProcess, rest) }
@@ -93,6 +92,7 @@ struct SimulatedServer: AllServerCapabilities {
             slotLSNs: status.loginRefusal == nil ? world.postgresServers.slotPositions(of: id) : [:],
             timelineOrigin: world.postgresServers.timelineStart(of: id))
         (look.hasPromotionRequest, look.isSuspended) = (isPromoting, world.members[member].isSuspended)
+        look.isUnconfirmedClone = world.members[member].isUnconfirmedClone
         return look
     }
 
@@ -141,10 +141,10 @@ struct SimulatedServer: AllServerCapabilities {
     // MARK: Synchronous standbys
 
     func setSynchronousNames(_ names: SynchronousStandbyNamesSource, by deadline: Moment) async throws(JobFailure) {
-        let text: String? = if case .managedByAgent(let text) = names { text } else { nil }
         world.postgresServers.advance(to: world.now)
         if agentProcess.isDead { throw JobFailure("the agent is gone") }
-        agentProcess.knowsSynchronousStandbyNames = true
+        agentProcess.synchronousSettings.order(names)
+        let text = standbyNamesToWrite()
         if world.postgresServers[id].synchronousStandbyNames != text { try await write(names: text) }
         guard text?.isEmpty == false, world.postgresServers[id].hasPostmaster,
             world.plan.injectedBug != .trustsStandbyNamesTooEarly
@@ -155,7 +155,14 @@ struct SimulatedServer: AllServerCapabilities {
         }
     }
 
-    private func write(names text: String?) async throws(JobFailure) {
+    /// Returns the value that a write of the configuration files gives `synchronous_standby_names`.
+    func standbyNamesToWrite() -> String? {
+        let inFile = SynchronousStandbySettings.Values(standbyNames: world.postgresServers[id].synchronousStandbyNames)
+        agentProcess.synchronousSettings.inherit(inFile)
+        return agentProcess.synchronousSettings.values(configured: .init(), agentProcess.clusterSettings)?.standbyNames
+    }
+
+    func write(names text: String?) async throws(JobFailure) {
         let before = world.postgresServers[id].synchronousStandbyNames
         if isDiskStalled { throw JobFailure("the configuration can't be written") }
         // Queries report the new names immediately, but each server process applies them only when it rereads its
@@ -195,8 +202,12 @@ struct SimulatedServer: AllServerCapabilities {
                 true, true
             )
         }
+        agentProcess.clusterSettings = cluster
         await world.suspend(agentProcess, .milliseconds(5))
         await waitForDisk()
+        guard world.postgresServers[id].hasPostmaster, !agentProcess.isDead else { return }
+        let names = standbyNamesToWrite()
+        if names != world.postgresServers[id].synchronousStandbyNames { try? await write(names: names) }
     }
 
     func reconcileSlots(_ desired: SlotRequirements, by deadline: Moment) async {}

@@ -48,7 +48,8 @@ extension ModelPostgresServers {
     private func acknowledgeableLSN(_ index: Int) -> LSN? {
         if !servers[index].commitsWaitForStandbys { return LSN(.max) }
         let found = confirmedLSN(index) { sender in
-            isWALReceivedAndConfirmed(sender, from: index) ? LSN(.max) : sender.flushed
+            isWALReceivedAndConfirmed(sender, from: index) && servers[sender.replicaIndex].receptionRate == nil
+                ? LSN(.max) : sender.flushed
         }
         return max(found ?? .zero, acknowledgedLSN(on: index))
     }
@@ -91,6 +92,10 @@ extension ModelPostgresServers {
         if !servers[source].senders[place].isStreaming {
             let reach = LSN(own.rawValue + Self.byteCount(atRate: settings.catchUpRate, nanoseconds: passed))
             if reach < target { end = reach } else { servers[source].senders[place].isStreaming = true }
+        }
+        if let rate = servers[index].receptionRate {
+            end = min(end, LSN(own.rawValue + Self.byteCount(atRate: rate, nanoseconds: passed)))
+            if end == own { return }
         }
         servers[index].lsnHistory.keepLSNConstant(until: now - passed)
         copyWAL(index, from: source, upTo: end)

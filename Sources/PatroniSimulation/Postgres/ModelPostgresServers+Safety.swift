@@ -42,6 +42,12 @@ extension ModelPostgresServers {
         return lost
     }
 
+    /// Returns whether server `id` has every commit that the primary `writer` has acknowledged, in any replication mode.
+    func hasAcknowledgedCommits(of writer: ModelPromotionID, on id: ServerID) -> Bool {
+        let end = commitProgressByPromotion[writer.number].acknowledgedLSN
+        return end == .zero || servers[id.index].files?.wal.contains(writer, upTo: end) == true
+    }
+
     /// Stops requiring that the commits acknowledged so far survive a failover, for example after the operator disables
     /// synchronous mode.
     package mutating func withdrawDurabilityGuarantees() {

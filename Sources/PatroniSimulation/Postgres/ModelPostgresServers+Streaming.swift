@@ -18,6 +18,7 @@ extension ModelPostgresServers {
         let standby = sender.replicaIndex
         return servers[standby].receiver.connectionNumber == sender.connectionNumber
             && servers[standby].phase.hasReceiver
+            && servers[standby].receptionRate != 0
             && !servers[standby].isFrozen && !servers[index].isFrozen && link(from: standby, to: index).isOpen
     }
 
@@ -140,6 +141,26 @@ extension ModelPostgresServers {
         disconnect(id.index, firstTry: now)
         servers[id.index].upstream = upstream
         updateUpstreamFirstOrder()
+    }
+
+    package mutating func terminateSenders(to member: MemberName, on id: ServerID, at moment: Moment) {
+        advance(to: moment)
+        for sender in servers[id.index].senders where servers[sender.replicaIndex].name == member {
+            dropSender(sender.connectionNumber, of: id.index)
+        }
+        dropClosedConnections()
+    }
+
+    /// Limits how fast the replica receives WAL. See ``ModelServer/receptionRate``.
+    mutating func setReceptionRate(_ rate: UInt64?, on id: ServerID, at moment: Moment) {
+        advance(to: moment)
+        servers[id.index].receptionRate = rate
+    }
+
+    /// Replaces the data directory of a stopped replica, as an operator who restores a backup does.
+    mutating func restore(_ backup: ModelDataDirectory, on id: ServerID) {
+        servers[id.index].files = backup
+        servers[id.index].files?.hasBackupLabel = true
     }
 
     /// Makes a waiting WAL receiver try to connect immediately.

@@ -144,7 +144,8 @@ package struct ModelPostgresServers: Sendable {
             guard let slowest = late.map({ roundTripNanoseconds(between: index, and: $0.replicaIndex) }).max() else {
                 return nil
             }
-            return (now + max(slowest, 1_000_000), .recheckReplicasBeforeExit)
+            let isThrottled = late.contains { servers[$0.replicaIndex].receptionRate != nil }
+            return (now + max(slowest, isThrottled ? 100_000_000 : 1_000_000), .recheckReplicasBeforeExit)
         case .stopped, .recoveringUntilConsistent, .standby, .primary: return nil
         }
     }

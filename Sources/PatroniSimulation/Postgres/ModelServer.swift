@@ -148,6 +148,8 @@ package struct ModelServer: Sendable {
     package internal(set) var isFrozen = false
     /// Whether the disk is stalled, so that nothing can be written.
     package internal(set) var isDiskStalled = false
+    /// The bytes per second that the WAL receiver can write, or nil for no limit. At zero it also sends no feedback.
+    var receptionRate: UInt64?
     /// The LSN that the replica reports as replayed while replay is stalled.
     var replayStalledAt: LSN?
     /// The timeline ID that the agent reserved for the promotion in progress.

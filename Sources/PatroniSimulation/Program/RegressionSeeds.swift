@@ -170,6 +170,10 @@ enum RegressionSeeds {
         // mode ends is not a new lease. A manual failover takes effect before its timeline is recorded.
         SimulationID(seed: 10_101_989, mode: .mixedInShorterTime),
         SimulationID(seed: 10_130_938, mode: .mixedInShorterTime),
+        // A former leader waited indefinitely for a candidate that had already been promoted.
+        SimulationID(seed: 80, mode: .commits),
+        // A partitioned primary was not suspended while it waited for the candidate of a switchover.
+        SimulationID(seed: 930, mode: .commits),
     ]
 
     /// Seeds that still violate an invariant because their bug is not fixed. The simulator prints these violations but

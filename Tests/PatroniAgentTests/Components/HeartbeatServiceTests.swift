@@ -29,7 +29,7 @@ private final class PromisingPeers: PeerClient {
     func membersReaching(_ leader: MemberName, among members: [Member], by deadline: Moment) async -> [MemberName] {
         []
     }
-    func announceStepDown(of leader: MemberName, to members: [Member], by deadline: Moment) async {}
+    func announceStepDown(of leader: MemberName, leaseID: String, to members: [Member], by deadline: Moment) async {}
     func fetchJSON(_ path: String, from member: Member, by deadline: Moment) async -> JSON? { nil }
     func send(_ notice: CitusWorkerNotification, to coordinator: Member, by deadline: Moment) async -> Bool { false }
     func requestFailsafeConsent(_ notice: FailsafeRequest, to members: [MemberName: String], by deadline: Moment) async

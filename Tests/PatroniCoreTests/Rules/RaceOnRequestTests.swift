@@ -41,11 +41,6 @@ import Testing
             "another member is the candidate, and able: it shall have it", beta.asked(.switchover(to: "gamma")),
             fires: "leader-race/yield-to-the-candidate", then: .settles(.yieldingToCandidate("gamma"))),
         Row(
-            "the same is asked even of one that seems too far behind to win",
-            beta.server(.standby(at: 1)).cluster { $0.status.leaderLSN = LSN(9_000_000) }.asked(
-                .switchover(to: "gamma")),
-            fires: "leader-race/yield-to-the-candidate", then: .settles(.yieldingToCandidate("gamma"))),
-        Row(
             "the candidate does not answer: an ordinary race", beta.asked(.switchover(to: "gamma")),
             world: { $0.peers = [.silent("gamma")] }, fires: "leader-race/healthiest",
             doing: [.acquireLeaderLock, .clearFailoverRequest], then: .begins(.promote)),
@@ -54,11 +49,12 @@ import Testing
             memory: { $0.leaderLockFreeSince = .start - .seconds(30) }, fires: "leader-race/healthiest",
             doing: [.acquireLeaderLock, .clearFailoverRequest], then: .begins(.promote)),
         Row(
-            "a switchover forgives the lag",
-            beta.cluster { $0.status.leaderLSN = LSN(9_000_000) }.asked(.switchover()), fires: "leader-race/healthiest",
-            doing: [.acquireLeaderLock, .clearFailoverRequest], then: .begins(.promote)),
+            "maximum_lag_on_failover applies to a switchover that has waited for ttl",
+            beta.cluster { $0.status.leaderLSN = LSN(9_000_000) }.asked(.switchover()),
+            memory: { $0.leaderLockFreeSince = .start - .seconds(30) }, fires: "leader-race/too-far-behind",
+            then: .settles(.tooFarBehind(ByteCount(8_999_900)))),
         Row(
-            "one that is planned for later does not",
+            "and to one that is scheduled for later",
             beta.cluster { $0.status.leaderLSN = LSN(9_000_000) }.asked(.switchover(at: later)),
             fires: "leader-race/too-far-behind", then: .settles(.tooFarBehind(ByteCount(8_999_900)))),
         Row(

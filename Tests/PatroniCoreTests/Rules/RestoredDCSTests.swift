@@ -27,6 +27,12 @@ extension Observation {
     private static let holder = Observation.standby.ledBy("beta")
     private static let newer = PeerStatus.standby("gamma", at: 200, timeline: 2).with { $0.systemIdentifier = .ours }
 
+    private static func witness(at position: UInt64) -> PeerStatus {
+        .standby("gamma", at: position).with {
+            $0.syncBeforeDCSRestore = SyncState(leader: "alpha", standbys: ["gamma"])
+        }
+    }
+
     static let rows: [Row] = leaderRows + electionRows + lockRows
 
     private static let leaderRows: [Row] = [
@@ -70,7 +76,15 @@ extension Observation {
             world: { $0.peers = [.silent("alpha"), .silent("gamma")] }, fires: "leader-race/unconfirmed-after-restore",
             then: .settles(.mightLackCommitsAfterDCSRestore(["alpha", "gamma"]))),
         Row(
-            "unless it has all WAL of the synchronous standby", election.restored(),
+            "a member that was down learns the lost /sync from another member", election.listing("alpha", "beta"),
+            world: { $0.peers = [.silent("alpha"), witness(at: 200)] }, fires: "leader-race/restore-reported-by-peer",
+            then: .settles(.mightLackCommitsAfterDCSRestore(["alpha", "gamma"]))),
+        Row(
+            "and is promoted if that member has no more WAL", election.listing("alpha", "beta"),
+            world: { $0.peers = [.silent("alpha"), witness(at: 100)] }, fires: "leader-race/healthiest",
+            doing: [.acquireLeaderLock], then: .begins(.promote)),
+        Row(
+            "an asynchronous replica is promoted if it has all WAL of the synchronous standby", election.restored(),
             fires: "leader-race/ask-after-restore", doing: [.acquireLeaderLock, .rewriteKeysAfterDCSRestore],
             then: .settles(.rewritingKeysAfterDCSRestore)),
         Row(
@@ -118,29 +132,66 @@ extension Observation {
         return cluster
     }
 
+    private static let settings = {
+        var settings = ClusterSettings()
+        settings.synchronousMode = .on
+        return settings
+    }()
+
     private static let current = view(leader: "alpha", sync: "gamma", version: 50, timeline: 2)
 
     private func detector(after view: Cluster? = nil) -> DCSRollbackDetector {
         var detector = DCSRollbackDetector()
-        detector.observe(Self.current, me: "beta", at: .start, ttl: .seconds(30))
+        detector.observe(Self.current, me: "beta", at: .start, Self.settings)
         guard let view else { return detector }
         detector.recordRollback(to: view, at: .start, ttl: .seconds(30), reclaimDeadline: nil)
-        detector.observe(view, me: "beta", at: .start, ttl: .seconds(30))
+        detector.observe(view, me: "beta", at: .start, Self.settings)
         return detector
     }
 
     @Test func `an older version, a vanished key and an older timeline are rollbacks`() {
         #expect(
-            detector().hasSeenNewerState(than: Self.view(leader: "alpha", sync: "beta", version: 49, timeline: 2)))
-        #expect(detector().hasSeenNewerState(than: Self.view(leader: "alpha", sync: nil, version: 0, timeline: 2)))
-        #expect(detector().hasSeenNewerState(than: Self.view(leader: "alpha", sync: "gamma", version: 50)))
-        #expect(detector().hasSeenNewerState(than: Cluster()))
+            detector().hasSeenNewerState(
+                than: Self.view(leader: "alpha", sync: "beta", version: 49, timeline: 2), Self.settings))
+        #expect(
+            detector().hasSeenNewerState(
+                than: Self.view(leader: "alpha", sync: nil, version: 0, timeline: 2), Self.settings))
+        #expect(
+            detector().hasSeenNewerState(than: Self.view(leader: "alpha", sync: "gamma", version: 50), Self.settings))
+        #expect(detector().hasSeenNewerState(than: Cluster(), Self.settings))
         var withoutConfiguration = Self.current
         withoutConfiguration.configuration = nil
-        #expect(detector().hasSeenNewerState(than: withoutConfiguration))
-        #expect(!detector().hasSeenNewerState(than: Self.current))
+        #expect(detector().hasSeenNewerState(than: withoutConfiguration, Self.settings))
+        #expect(!detector().hasSeenNewerState(than: Self.current, Self.settings))
         #expect(
-            !detector().hasSeenNewerState(than: Self.view(leader: "gamma", sync: "beta", version: 51, timeline: 3)))
+            !detector().hasSeenNewerState(
+                than: Self.view(leader: "gamma", sync: "beta", version: 51, timeline: 3), Self.settings))
+    }
+
+    @Test func `a leader that deletes /sync when synchronous mode is turned off is not a rollback`() {
+        var off = Self.view(leader: "alpha", sync: nil, version: 0, timeline: 2)
+        #expect(!detector().hasSeenNewerState(than: off, ClusterSettings()))
+        off.configuration?.version = KeyVersion(60)
+        #expect(!detector().hasSeenNewerState(than: off, Self.settings))
+    }
+
+    @Test func `the next agent process detects a rollback from the saved state`() throws {
+        let text = detector().lastSeen.serialized(for: "shop/beta")
+        let restarted = DCSRollbackDetector(lastSeen: try #require(LastSeenDCSState(text, of: "shop/beta")))
+        #expect(restarted.lastSeen == detector().lastSeen)
+        let stale = Self.view(leader: "alpha", sync: "beta", version: 49, timeline: 2)
+        #expect(restarted.hasSeenNewerState(than: stale, Self.settings))
+        #expect(LastSeenDCSState(text, of: "shop/gamma") == nil, "a base backup copies the file")
+        #expect(LastSeenDCSState(String(text.dropLast(5)), of: "shop/beta") == nil)
+    }
+
+    @Test func `the format of the saved state is stable`() throws {
+        let text = #"""
+            {"owner":"shop/beta","sync":{"leader":"alpha","quorum":0,"sync_standby":"gamma"},"sync_version":"45",\#
+            "config_version":"6","history_timeline":2,"newest_timeline":3,"system_identifier":"7723945336033991697",\#
+            "leader":"alpha"}
+            """#
+        #expect(try #require(LastSeenDCSState(text, of: "shop/beta")).serialized(for: "shop/beta") == text)
     }
 
     @Test func `a rollback lasts until a leader has rewritten /sync`() {
@@ -148,26 +199,26 @@ extension Observation {
         var detector = detector(after: stale)
         #expect(detector.rollback?.syncBeforeRollback == Self.current.sync)
         #expect(detector.rollback?.formerLeaderLeaseEnd == .start + .seconds(30))
-        #expect(!detector.hasSeenNewerState(than: stale))
+        #expect(!detector.hasSeenNewerState(than: stale, Self.settings))
         detector.observe(
-            Self.view(leader: "alpha", sync: "beta", version: 21), me: "beta", at: .start, ttl: .seconds(30))
+            Self.view(leader: "alpha", sync: "beta", version: 21), me: "beta", at: .start, Self.settings)
         #expect(detector.rollback == nil)
     }
 
     @Test func `a new cluster under the same name ends a rollback`() {
         var detector = detector(after: Cluster())
         var new = Self.view(leader: nil, sync: nil, version: 0)
-        detector.observe(new, me: "beta", at: .start, ttl: .seconds(30))
+        detector.observe(new, me: "beta", at: .start, Self.settings)
         #expect(detector.rollback != nil)
         new.initialize = .done(.foreign)
-        detector.observe(new, me: "beta", at: .start, ttl: .seconds(30))
+        detector.observe(new, me: "beta", at: .start, Self.settings)
         #expect(detector.rollback == nil)
     }
 
     @Test func `without a leader a vanished /sync is never forgotten`() {
         let empty = Self.view(leader: nil, sync: nil, version: 0, timeline: 2)
         var detector = detector(after: empty)
-        detector.observe(empty, me: "beta", at: .start + .seconds(3600), ttl: .seconds(30))
+        detector.observe(empty, me: "beta", at: .start + .seconds(3600), Self.settings)
         #expect(detector.rollback?.syncBeforeRollback == Self.current.sync)
     }
 }

@@ -47,6 +47,25 @@ import Testing
             world: { $0.peers = [.standby("gamma", at: 200)] },
             fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
         Row(
+            "a new clone is not promoted on the strength of its previous data's entry in /sync",
+            beta(.on, SyncState(leader: "alpha", standbys: ["beta"])).with { $0.isUnconfirmedClone = true },
+            fires: "leader-race/unconfirmed-clone", then: .settles(.unconfirmedClone)),
+        Row(
+            "quorum commit: a new clone does not vote", beta(.quorum, quorum),
+            world: { $0.peers = [.silent("alpha"), .standby("gamma", at: 50).with { $0.isUnconfirmedClone = true }] },
+            fires: "leader-race/too-few-votes", then: .settles(.tooFewVotes(0, quorum: 1))),
+        Row(
+            "quorum commit: a nofailover voter that is ahead does not block a member with enough votes",
+            beta(.quorum, SyncState(leader: "alpha", quorum: 0, standbys: ["beta", "gamma"]))
+                .cluster { $0.change("gamma") { $0 = $0.tagged("nofailover") } },
+            world: { $0.peers = [.silent("alpha"), .standby("gamma", at: 200)] },
+            fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)),
+        Row(
+            "quorum commit: it does if it might be the only one to have confirmed a commit",
+            beta(.quorum, quorum).cluster { $0.change("gamma") { $0 = $0.tagged("nofailover") } },
+            world: { $0.peers = [.silent("alpha"), .standby("gamma", at: 200)] },
+            fires: "leader-race/too-few-votes", then: .settles(.tooFewVotes(0, quorum: 1))),
+        Row(
             "quorum commit: enough voters are not ahead",
             beta(.quorum, quorum), fires: "leader-race/healthiest", doing: [.acquireLeaderLock], then: .begins(.promote)
         ),

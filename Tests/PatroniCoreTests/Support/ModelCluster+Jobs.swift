@@ -22,7 +22,7 @@ extension ModelCluster {
         switch job {
         case .bootstrap, .bootstrapStandbyLeader, .clone, .reinitialize, .reinitializeFromLeader: .seconds(2)
         case .start, .restart: .milliseconds(600)
-        case .promote: .milliseconds(300)
+        case .promote, .prepareHandover: .milliseconds(300)
         case .demote(.graceful), .demote(.withoutDCS): .milliseconds(500)
         case .demote: .milliseconds(100)
         case .checkDivergence, .follow, .copySlots, .majorUpgrade, .restore, .activateRestoredData: .milliseconds(200)
@@ -44,6 +44,7 @@ extension ModelCluster {
         let name = members[index].name
         switch job.job {
         case .bootstrapStandbyLeader: return .failed("this model has no other cluster")
+        case .prepareHandover: break
         case .bootstrap:
             members[index].log = ModelLog()
             members[index].log.begin(writer: newWriter())

@@ -93,25 +93,11 @@ extension Member {
     }
 
     @Test(arguments: [SynchronousMode.on, .quorum])
-    func `strict mode keeps a failed standby only while it is eligible`(mode: SynchronousMode) throws {
+    func `strict mode replaces a failed standby with the placeholder`(mode: SynchronousMode) throws {
         func names(_ name: MemberName) -> String { mode == .on ? name.text : "ANY 1 (\(name))" }
         var failed = input(.remoteOnly, streaming: "c", listed: ["d"], names: names("d"))
         failed.settings.synchronousMode = mode
-        #expect(try settle(failed) == (["d"], names("d")))
-
-        var expired = failed
-        expired.members.remove(at: 3)
-        #expect(try settle(expired, after: failed) == (["d"], names("d")))
-        #expect(try settle(expired) == ([], names(.strictModePlaceholder)))
-
-        let changes: [(inout Member) -> Void] = [
-            { $0.site = "dc2" }, { $0.state = .creatingReplica }, { $0 = $0.tagged("nosync") },
-        ]
-        for change in changes {
-            var changed = failed
-            change(&changed.members[3])
-            #expect(try settle(changed) == ([], names(.strictModePlaceholder)))
-        }
+        #expect(try settle(failed) == ([], names(.strictModePlaceholder)))
     }
 
     @Test func `the first commits after a promotion wait for another site`() {

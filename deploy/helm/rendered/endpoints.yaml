@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 982b981a175eced4
+# Rendered by scripts/render-charts from chart 5849331751377a46
 ---
 # Source: patroni/templates/policies.yaml
 # policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.

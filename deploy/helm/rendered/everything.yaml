@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 982b981a175eced4
+# Rendered by scripts/render-charts from chart 5849331751377a46
 ---
 # Source: patroni/templates/policies.yaml
 apiVersion: networking.k8s.io/v1

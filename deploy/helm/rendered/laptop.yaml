@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 982b981a175eced4
+# Rendered by scripts/render-charts from chart 5849331751377a46
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1

@@ -1,0 +1,45 @@
+// The newest DCS state that a member has seen, as saved on disk.
+
+import PatroniClusterModel
+import PatroniSupport
+
+/// The facts from which ``DCSRollbackDetector`` recognizes a restored DCS. They are saved so that a restore is also
+/// detected if the agents were stopped for it.
+package struct LastSeenDCSState: Sendable, Hashable {
+    package var sync = SyncState.none
+    /// A missing `config` key is evidence of a rollback until a leader re-creates it. The `initialize` key is less
+    /// reliable, because any member can re-create it.
+    package var configurationVersion: KeyVersion?
+    /// The timeline that the `history` key records.
+    package var historyTimeline: Timeline?
+    /// The newest timeline that was recorded, or reserved for a promotion.
+    package var newestTimeline: Timeline?
+    package var systemIdentifier: SystemIdentifier?
+    package var leader: MemberName?
+
+    package init() {}
+
+    /// Serializes the state. `owner` identifies the member, because a base backup copies the file to other members and
+    /// clusters.
+    package func serialized(for owner: String) -> String {
+        var object: JSONObject = ["owner": .string(owner), "sync": .object(sync.json)]
+        object["sync_version"] = sync.version.map { .string($0.text) }
+        object["config_version"] = configurationVersion.map { .string($0.text) }
+        object["history_timeline"] = historyTimeline.map { .int(Int64($0.rawValue)) }
+        object["newest_timeline"] = newestTimeline.map { .int(Int64($0.rawValue)) }
+        object["system_identifier"] = systemIdentifier.map { .string($0.text) }
+        object["leader"] = leader.map { .string($0.text) }
+        return object.text()
+    }
+
+    /// Returns nil if the text is malformed or belongs to another owner.
+    package init?(_ text: String, of owner: String) {
+        guard let object = (try? JSON.parse(text))?.object, object["owner"]?.string == owner else { return nil }
+        sync = SyncState(stored: object["sync"]?.text(), version: object["sync_version"]?.string.map { KeyVersion($0) })
+        configurationVersion = object["config_version"]?.string.map { KeyVersion($0) }
+        historyTimeline = object["history_timeline"]?.int.flatMap(Timeline.init(number:))
+        newestTimeline = object["newest_timeline"]?.int.flatMap(Timeline.init(number:))
+        systemIdentifier = object["system_identifier"]?.string.flatMap(SystemIdentifier.init)
+        leader = object["leader"]?.string.map { MemberName($0) }
+    }
+}

@@ -1,0 +1,65 @@
+// Follows the WAL reception of the other members before and during a planned stop of the primary.
+
+import PatroniClusterModel
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class HandoverMonitor {
+    private let config: ActiveConfiguration
+    private let postgres: PostgresStateCache
+    private let peers: any PeerClient
+    private let postmaster: any PostmasterControl
+    private let time: any TimeSource
+
+    init(
+        config: ActiveConfiguration, postgres: PostgresStateCache, peers: any PeerClient,
+        postmaster: any PostmasterControl, time: any TimeSource
+    ) {
+        self.config = config
+        self.postgres = postgres
+        self.peers = peers
+        self.postmaster = postmaster
+        self.time = time
+    }
+
+    private var now: Moment { time.now }
+
+    /// Waits until a candidate has received the WAL up to `target`, while the primary keeps accepting writes. Returns
+    /// the reason for giving up if no candidate receives any WAL for `retry_timeout`. Returns nil early if the task is
+    /// cancelled or the switchover is no longer requested.
+    func waitForCandidate(in cluster: Cluster, toReach target: LSN, while isRequested: () -> Bool) async -> String? {
+        var candidates = HandoverCandidates(leader: config.memberName, cluster: cluster, settings: config.settings)
+        while isRequested(), !Task.isCancelled {
+            if postgres.status == .stopped { return "PostgreSQL has stopped on the leader" }
+            let statuses = await peers.status(of: candidates.members, by: now + .seconds(2))
+            if candidates.first(among: statuses, where: { $0 >= target }) != nil { break }
+            candidates.record(statuses, at: now)
+            if candidates.areAllStalled(for: config.settings.retryTimeout, at: now) {
+                return candidates.shortfall(upTo: target)
+            }
+            await time.sleep(until: now + .milliseconds(50))
+        }
+        return nil
+    }
+
+    /// Until the returned task is cancelled, terminates the WAL senders of members that receive no WAL and are not needed
+    /// for the handover. Such a sender could otherwise delay the shutdown checkpoint for `wal_sender_timeout`.
+    func startTerminatingStalledSenders(in cluster: Cluster, isolation: isolated any Actor = #isolation)
+        -> Task<Void, Never>
+    {
+        Task {
+            _ = isolation
+            var candidates = HandoverCandidates(leader: config.memberName, cluster: cluster, settings: config.settings)
+            while true {
+                await time.sleep(until: now + StopSupervision.resignalInterval)
+                if Task.isCancelled { return }
+                candidates.record(await peers.status(of: candidates.replicas, by: now + .seconds(1)), at: now)
+                if Task.isCancelled { return }
+                await postmaster.terminateWALSenders(
+                    of: candidates.expendableReplicas(stalledFor: StopSupervision.stallTimeout, at: now))
+            }
+        }
+    }
+}

@@ -1,0 +1,90 @@
+// Executes a switchover or manual failover on the leader, and cancels a switchover that would lose commits.
+
+import Logging
+import PatroniClusterModel
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class SwitchoverCoordinator {
+    private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
+    private let ruleState: RuleStateHolder
+    private let jobs: JobStatus
+    private let lease: LeaseStatus
+    private let leaseKeeper: LeaseKeeper
+    private let board: StatusBoard
+    private let checkpointer: Checkpointer
+    private let handover: HandoverMonitor
+    private let shutdown: ShutdownCoordinator
+    private let dcs: any DCSClient
+    private let callbacks: any RoleCallbacks
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder, jobs: JobStatus,
+        lease: LeaseStatus,
+        leaseKeeper: LeaseKeeper, board: StatusBoard, checkpointer: Checkpointer, handover: HandoverMonitor,
+        shutdown: ShutdownCoordinator, dcs: any DCSClient, callbacks: any RoleCallbacks, time: any TimeSource,
+        log: Logger
+    ) {
+        self.cluster = cluster
+        self.postgres = postgres
+        self.ruleState = ruleState
+        self.jobs = jobs
+        self.lease = lease
+        self.leaseKeeper = leaseKeeper
+        self.board = board
+        self.checkpointer = checkpointer
+        self.handover = handover
+        self.shutdown = shutdown
+        self.dcs = dcs
+        self.callbacks = callbacks
+        self.time = time
+        self.log = log
+    }
+
+    /// Stops PostgreSQL and releases the leader lock. After a cancelled switchover, the rules start PostgreSQL again.
+    func handOver(for request: FailoverRequest, isolation: isolated any Actor = #isolation) async throws(JobFailure)
+        -> JobOutcome
+    {
+        jobs.recordPreparedRequest(nil)
+        let failure = try await shutdown.stopForDemotion(.agentExitOrSwitchover)
+        leaseKeeper.record(.writesStopped)
+        await callbacks.didStop(as: failure == nil && ruleState.role == .primary ? .demoted : ruleState.role)
+        if let failure { return await cancel(request, because: failure) }
+        return .succeeded
+    }
+
+    /// Runs a checkpoint and, for a switchover of a primary, waits until a candidate has received it. A stalled candidate
+    /// thus causes no write downtime.
+    func prepare(for request: FailoverRequest, isolation: isolated any Actor = #isolation) async -> JobOutcome {
+        let position = postgres.primaryLSN
+        let hasWrittenRecord = await checkpointer.checkpointBeforeStop()
+        if request.isSwitchover, ruleState.role == .primary, let state = cluster.lastKnown {
+            guard let position else { return await cancel(request, because: "PostgreSQL is not running on the leader") }
+            // The checkpoint record shows whether a candidate of an idle primary still receives WAL.
+            let obstacle = await handover.waitForCandidate(
+                in: state, toReach: hasWrittenRecord ? LSN(position.rawValue + 1) : position,
+                while: { self.cluster.lastKnown?.failover == request })
+            if let obstacle { return await cancel(request, because: obstacle) }
+        }
+        if Task.isCancelled { return .cancelled }
+        jobs.recordPreparedRequest(request)
+        return .succeeded
+    }
+
+    private func cancel(_ request: FailoverRequest, because reason: String) async -> JobOutcome {
+        log.warning("cancelling the switchover, because it could lose commits: \(reason)")
+        board.recordCancelledSwitchover(CancelledSwitchover(reason: reason, at: time.now))
+        // If the request remains in the DCS, the rules attempt the switchover again.
+        if case .unknown(let failure) = await dcs.writeFailover(
+            nil, ifVersion: request.version, by: lease.dcsRequestDeadline())
+        {
+            log.warning("could not remove the switchover request from the DCS: \(failure)")
+        }
+        return .switchoverCancelled(reason)
+    }
+}

@@ -1,0 +1,63 @@
+// Switchovers to a candidate that receives no WAL, with real agents and model servers.
+
+import PatroniClusterModel
+import PatroniHA
+import PatroniPorts
+import PatroniSupport
+import TestSupport
+import Testing
+
+@testable import PatroniLoop
+
+@Suite(.fewAtATime) struct HandoverTests {
+    private func withStalledCandidate(_ body: (Rig, RigMember, RigMember) async throws -> Void) async throws {
+        let rig = try await Rig()
+        let (alpha, beta) = (try await rig.member("alpha"), try await rig.member("beta"))
+        await alpha.server.place(.primary, control: .inProduction)
+        try await rig.running(alpha, beta) {
+            try await rig.settled(alpha, beta)
+            await beta.server.trouble { $0.isCutOff = true }
+            await rig.ask(FailoverRequest(leader: "alpha", candidate: "beta"))
+            try await body(rig, alpha, beta)
+        }
+    }
+
+    @Test func `the primary keeps running until the candidate has caught up`() async throws {
+        try await withStalledCandidate { rig, alpha, beta in
+            try await rig.eventually("the checkpoint has run") { await alpha.server.did.contains("checkpoint") }
+            #expect(await alpha.server.primaryUntil == nil)
+            await beta.server.trouble { $0.isCutOff = false }
+            try await rig.eventually("the roles have changed") {
+                alpha.callbacks.heard.count >= 3 && beta.callbacks.heard.contains("on_role_change primary")
+            }
+            #expect(await beta.server.position >= 110)
+            #expect(alpha.callbacks.heard == ["on_start primary", "on_stop demoted", "on_role_change replica"])
+        }
+    }
+
+    @Test func `an agent that exits keeps the lock if its replica lacks WAL`() async throws {
+        let rig = try await Rig()
+        let (alpha, beta) = (try await rig.member("alpha"), try await rig.member("beta"))
+        await alpha.server.place(.primary, control: .inProduction)
+        try await rig.running(alpha, beta) {
+            try await rig.settled(alpha, beta)
+            await beta.server.trouble { $0.isCutOff = true }
+            await alpha.agent.requestShutdown()
+            try await rig.eventually("the checkpoint is written") { await alpha.server.primaryUntil != nil }
+            await alpha.server.crash()
+            try await rig.eventually("the agent has finished") { alpha.callbacks.heard.last == "on_stop primary" }
+            #expect(try await rig.leader == "alpha")
+        }
+    }
+
+    @Test func `the switchover is cancelled without stopping the primary if the candidate stays stalled`() async throws
+    {
+        try await withStalledCandidate { rig, alpha, _ in
+            try await rig.eventually("the request is withdrawn") { try await rig.cluster().failover == nil }
+            let cancellation = try #require(alpha.status.current.lastCancelledSwitchover)
+            #expect(cancellation.reason.contains("\"beta\" has stopped receiving WAL"))
+            #expect(await alpha.server.primaryUntil == nil)
+            #expect(try await rig.leader == "alpha")
+        }
+    }
+}

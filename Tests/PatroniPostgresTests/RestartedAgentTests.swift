@@ -1,0 +1,103 @@
+// An agent that finds PostgreSQL running, or reloads it at a bad moment, preserves what the server relies on.
+
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import SystemPackage
+import TestSupport
+import Testing
+
+@testable import PatroniPostgres
+@testable import PatroniSupport
+
+@Suite(.fewAtATime) struct RestartedAgentTests {
+    private var synchronous: ClusterSettings {
+        var settings = ClusterSettings()
+        settings.synchronousMode = .on
+        return settings
+    }
+
+    private func settings(of member: TestMember, with name: String, _ value: JSON) -> PostgresSettings {
+        var settings = member.server.settings
+        settings.parameters[name] = value
+        return settings
+    }
+
+    @Test func `parameter changes neither clear nor revert synchronous_standby_names`() async throws {
+        let member = try TestMember("alpha")
+        try await withMembers(member) {
+            try await member.bootstrap()
+            var parameters = member.parameters
+            parameters["synchronous_standby_names"] = "beta"
+            _ = try await member.configuration.apply(DesiredConfiguration(parameters: parameters))
+            try await member.value("SELECT pg_reload_conf()")
+            let query = "SELECT current_setting('work_mem') || ' ' || current_setting('synchronous_standby_names')"
+
+            let server = try await member.database().server
+            await server.configuration.apply(
+                settings(of: member, with: "work_mem", "5MB"), cluster: synchronous, force: false)
+            try await eventually("the inherited list") { try await member.value(query) == "5MB beta" }
+
+            for size in 6...8 {
+                async let change: Void = server.configuration.apply(
+                    settings(of: member, with: "work_mem", .string("\(size)MB")), cluster: synchronous, force: false)
+                try await server.synchronousCommit.setSynchronousNames(.managedByAgent("s\(size)"), by: soon())
+                await change
+                try await eventually("both changes") { try await member.value(query) == "\(size)MB s\(size)" }
+            }
+        }
+    }
+
+    @Test func `a replica's pending restart is reported after the agent has restarted`() async throws {
+        let (primary, replica) = (try TestMember("alpha"), try TestMember("düs1"))
+        try await withMembers(primary, replica) {
+            try await primary.bootstrap()
+            try await replica.clone(from: primary)
+            try await replica.startFollowing(primary)
+            try await replica.catchUp(with: primary)
+            #expect(
+                try await primary.value("SELECT application_name FROM pg_stat_replication")
+                    == replica.server.name.applicationName)
+
+            var changed = replica.server.settings
+            changed.agentControlledParameters["max_connections"] = 40
+            let server = try await replica.database().server
+            await server.configuration.apply(changed, cluster: ClusterSettings(), force: false)
+            let observation = await server.monitor.observe(leaderTimeline: nil, by: soon())
+            #expect("\(observation.parametersPendingRestart)".contains("max_connections"))
+        }
+    }
+
+    @Test func `a clone is unconfirmed until the agent confirms it, even across an agent restart`() async throws {
+        let (primary, replica) = (try TestMember("alpha"), try TestMember("beta"))
+        try await withMembers(primary, replica) {
+            try await primary.bootstrap()
+            try await replica.clone(from: primary)
+            try await replica.database().server.postmaster.start(.standby(.nobody), timeout: .seconds(60))
+            let server = try await replica.database().server
+            #expect(await server.monitor.observe(leaderTimeline: nil, by: soon()).isUnconfirmedClone)
+            #expect(await server.bootstrapper.confirmClone(by: soon()))
+            #expect(await !server.monitor.observe(leaderTimeline: nil, by: soon()).isUnconfirmedClone)
+        }
+    }
+
+    @Test func `a reload does not terminate a postmaster that has no signal handlers yet`() async throws {
+        let member = try TestMember("alpha")
+        try await withMembers(member) {
+            try await member.bootstrap()
+            try await member.stop()
+            let database = try await member.database()
+            let reloads = Task { @PostgresActor in
+                while !Task.isCancelled {
+                    try? database.base.tracker.reload()
+                    await time.sleep(until: time.now + .milliseconds(1))
+                }
+            }
+            defer { reloads.cancel() }
+            try await database.server.postmaster.start(.primary, timeout: .seconds(60))
+            #expect(try await member.value("SELECT pg_is_in_recovery()") == "f")
+        }
+    }
+}
