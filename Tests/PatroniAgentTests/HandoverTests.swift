@@ -35,6 +35,16 @@ import Testing
         }
     }
 
+    @Test func `a switchover to a member beyond maximum_lag_on_failover reports the lag`() async throws {
+        let rig = try await Rig()
+        let alpha = try await rig.member("alpha")
+        let request = FailoverRequest(leader: "alpha", candidate: "beta")
+        _ = await alpha.probe.perform(
+            .clearFailoverRequest, because: .noHealthyCandidate(request, ["beta": .tooFarBehind(ByteCount(5 << 20))]))
+        #expect(alpha.status.current.lastCancelledSwitchover?.reason.contains("maximum_lag_on_failover") == true)
+        await alpha.store.close()
+    }
+
     @Test func `an agent that exits keeps the lock if its replica lacks WAL`() async throws {
         let rig = try await Rig()
         let (alpha, beta) = (try await rig.member("alpha"), try await rig.member("beta"))

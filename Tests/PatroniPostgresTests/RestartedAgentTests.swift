@@ -83,6 +83,19 @@ import Testing
         }
     }
 
+    @Test func `a read that times out does not report a stopped server without data`() async throws {
+        let member = try TestMember("alpha")
+        try await withMembers(member) {
+            try await member.bootstrap()
+            try await member.stop()
+            let monitor = try await member.database().server.monitor
+            for microseconds in stride(from: 0, to: 5000, by: 50) {
+                let seen = await monitor.observe(leaderTimeline: nil, by: time.now + .microseconds(microseconds))
+                if case .inaccessible = seen.directory { #expect(seen.status != .stopped) }
+            }
+        }
+    }
+
     @Test func `a reload does not terminate a postmaster that has no signal handlers yet`() async throws {
         let member = try TestMember("alpha")
         try await withMembers(member) {

@@ -76,6 +76,9 @@ package struct HandoverCandidates: Sendable, Hashable {
         return members.map { member in
             guard let reception = receptions[member.name], reception.isResponding, let position = reception.position
             else { return "member \"\(member.name)\" does not report its LSN" }
+            if reception.isReady, position == target {
+                return "member \"\(member.name)\" has not received the checkpoint record at \(target)"
+            }
             return !reception.isReady
                 ? "member \"\(member.name)\" cannot be promoted"
                 : "member \"\(member.name)\" has stopped receiving WAL at \(position), but the primary has reached \(target)"

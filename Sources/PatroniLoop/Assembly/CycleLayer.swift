@@ -38,7 +38,8 @@ struct CycleLayer {
             config: state.config, cluster: state.cluster, postgres: state.postgres, lease: state.lease,
             leaseKeeper: leadership.leaseKeeper, jobRunner: services.jobRunner, jobDispatcher: operations.jobDispatcher,
             seals: status.sealKeeper, syncReplication: leadership.syncReplication, publisher: status.publisher,
-            dcs: ports.dcs, replication: ports.server.replication, bootstrapper: ports.server.bootstrapper,
+            board: status.statusBoard, dcs: ports.dcs, replication: ports.server.replication,
+            bootstrapper: ports.server.bootstrapper,
             callbacks: ports.callbacks, time: ports.time, log: ports.logger)
         cycleReporter = CycleReporter(
             config: state.config, cluster: state.cluster, flightRecord: state.flightRecord,

@@ -19,6 +19,7 @@ final class ActionExecutor {
     private let seals: SealKeeper
     private let syncReplication: SyncReplicationManager
     private let publisher: StatusPublisher
+    private let board: StatusBoard
     private let dcs: any DCSClient
     private let replication: any ReplicationControl
     private let bootstrapper: any Bootstrapping
@@ -29,7 +30,7 @@ final class ActionExecutor {
     init(
         config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, lease: LeaseStatus,
         leaseKeeper: LeaseKeeper, jobRunner: JobRunner, jobDispatcher: JobDispatcher, seals: SealKeeper,
-        syncReplication: SyncReplicationManager, publisher: StatusPublisher, dcs: any DCSClient,
+        syncReplication: SyncReplicationManager, publisher: StatusPublisher, board: StatusBoard, dcs: any DCSClient,
         replication: any ReplicationControl, bootstrapper: any Bootstrapping, callbacks: any RoleCallbacks,
         time: any TimeSource, log: Logger
     ) {
@@ -43,6 +44,7 @@ final class ActionExecutor {
         self.seals = seals
         self.syncReplication = syncReplication
         self.publisher = publisher
+        self.board = board
         self.dcs = dcs
         self.replication = replication
         self.bootstrapper = bootstrapper
@@ -71,6 +73,7 @@ final class ActionExecutor {
             return .dcsWriteOutcome(action, await leaseKeeper.release(lastLSN: postgres.primaryLSN))
         case .rewriteKeysAfterDCSRestore: return .dcsWriteOutcome(action, await repairKeysAfterDCSRollback())
         case .clearFailoverRequest:
+            reportIfCandidatesLag(reason)
             let version = cluster.current?.failover?.version
             return .dcsWriteOutcome(
                 action, await dcs.writeFailover(nil, ifVersion: version, by: lease.dcsRequestDeadline()))
@@ -126,6 +129,15 @@ final class ActionExecutor {
             .resumeReplay:
             nil
         }
+    }
+
+    /// Passes the reason to the operator's request if a switchover is discarded because the candidates lag.
+    private func reportIfCandidatesLag(_ reason: Reason) {
+        guard case .noHealthyCandidate(let request, let obstacles) = reason, request.isSwitchover,
+            obstacles.values.contains(where: { if case .tooFarBehind = $0 { true } else { false } })
+        else { return }
+        let text = obstacles.sorted { $0.key < $1.key }.map { "member \"\($0.key)\" \($0.value)" }
+        board.recordCancelledSwitchover(CancelledSwitchover(reason: text.joined(separator: "; "), at: now))
     }
 
     private func requestLock(_ kind: LockRequest, for action: Action, isolation: isolated any Actor = #isolation) async

@@ -70,11 +70,15 @@ final class ServerMonitor {
         let directory = await inspectDataDirectory(by: deadline)
         let observedPID = tracker.postmaster?.pid
         // A server that might be running is never reported as stopped.
-        let response =
+        var response =
             if let error = tracker.postmasterLookupError { ServerStatus.unresponsive(error) } else {
                 await connections.statusInspector.status(
                     of: tracker.postmaster, leaderTimeline: leaderTimeline, by: deadline)
             }
+        // A timeout does not prove that the data is lost, and a stopped leader without data would release the lock.
+        if response == .stopped, case .inaccessible(let reason) = directory, time.now >= deadline {
+            response = .unresponsive(reason)
+        }
         let status = await apiReader.unreplayedWAL.addingEndOfLocalWAL(
             to: recoverStatusIfLoginRejected(response, by: deadline), by: deadline)
         await recordLiveness(after: status)

@@ -38,7 +38,7 @@ enum DecisionInvariants {
         let isAllowed =
             switch job {
             case .promote: request?.candidate == cycle.observation.me
-            case .demote(.graceful): true
+            case .prepareHandover, .demote(.graceful): true
             // These demotions are allowed because neither affects a primary that serves clients. The first cancels a
             // pending promotion without the leader lock, and the second stops a suspended server.
             case .demote(.withoutDCS):
