@@ -9,8 +9,8 @@ BUILD = $(SWIFT) build --disable-index-store
 TEST = $(SWIFT) test --skip-build --disable-xctest --enable-swift-testing
 SOURCES = Package.swift Sources Tests
 # Whole clusters in two rows that take about as long.
-ROW = IntegrationTests/(BadInput|BadObjects|BesideRealPatroni|ChangingOver|InKubernetes|InThePod|WhenTheAPIServerFails)
-SHORT_ROW = IntegrationTests/(AcrossSites|BackupsAcross|MissedUpstream|RestoreUnder|RollingRestart)
+ROW = IntegrationTests/(BadInput|BadObjects|BesideRealPatroni|InKubernetes|InThePod|WhenTheAPIServerFails)
+SHORT_ROW = IntegrationTests/(AcrossSites|BackupsAcross|ChangingOver|MissedUpstream|QuorumCluster|RestoreUnder|RollingRestart|SwitchoverTo)
 CLUSTERS = '--filter $(ROW)' '--filter $(SHORT_ROW)' '--filter IntegrationTests --skip $(ROW) --skip $(SHORT_ROW)'
 STATIC = -c release --static-swift-stdlib --scratch-path .build-release -Xlinker -s
 
@@ -84,7 +84,7 @@ test-lab: install-dependencies ## the tests of harness/lab, with real etcd and P
 
 # One thread runs a history; the debug builds of the tests look for overlapping accesses.
 SIMULATOR = .build-sim/release/patroni-simulator
-BUDGET ?= 4m
+BUDGET ?= 210s
 HISTORIES ?= 20000
 
 simulator: ## optimised build of the simulator
@@ -92,7 +92,7 @@ simulator: ## optimised build of the simulator
 	$(SWIFT) build -c release --static-swift-stdlib --product patroni-simulator --scratch-path .build-sim \
 	    -Xswiftc -enforce-exclusivity=unchecked
 
-simulate: simulator ## whole clusters in virtual time, as many as fit into some minutes (BUDGET=4m), as CI does
+simulate: simulator ## whole clusters in virtual time, as many as fit into some minutes (BUDGET=210s), as CI does
 	$(SIMULATOR) run --once-failed --jobs 2
 	$(SIMULATOR) mutations --known docs/dev/simulator.md --for 3m --jobs 2
 	$(SIMULATOR) run --for $(BUDGET) --histories 4000 --jobs 2

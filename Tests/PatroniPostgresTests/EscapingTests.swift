@@ -35,7 +35,7 @@ import Testing
                     SynchronousNames.waitingForAll(of: [MemberName(text), MemberName("z")]).settingValue)
                 #expect(
                     Set(SynchronousNames(parsing: names)?.names.map { bytes($0.text) } ?? []) == [
-                        bytes(text), bytes("z"),
+                        bytes(MemberName(text).asciiName), bytes("z"),
                     ])
                 // The server rejects a list that it cannot parse.
                 try await member.value(

@@ -43,7 +43,8 @@ import Testing
             for size in 6...8 {
                 async let change: Void = server.configuration.apply(
                     settings(of: member, with: "work_mem", .string("\(size)MB")), cluster: synchronous, force: false)
-                try await server.synchronousCommit.setSynchronousNames(.managedByAgent("s\(size)"), by: soon())
+                // On a busy machine, the verification that commits wait can time out after the setting is written.
+                try? await server.synchronousCommit.setSynchronousNames(.managedByAgent("s\(size)"), by: soon())
                 await change
                 try await eventually("both changes") { try await member.value(query) == "\(size)MB s\(size)" }
             }

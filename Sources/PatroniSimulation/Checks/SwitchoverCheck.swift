@@ -30,9 +30,7 @@ struct SwitchoverCheck {
     }
 
     mutating func recordRelease(by member: Int, _ world: SimulationWorld) {
-        guard let agent = switchover?.agent, agent === world.members[member].agentProcess,
-            world.dcs.cluster.failover?.isSwitchover == true
-        else { return }
+        guard let agent = switchover?.agent, agent === world.members[member].agentProcess else { return }
         switchover?.deadline = world.now + agent.dcsTimings.ttl * 9 / 10
     }
 

@@ -62,10 +62,11 @@ struct FaultyDCS: DCSClient {
             return await inner.releaseLeader(position: position, by: deadline)
         }
         let (world, name) = (world, name)
-        world.schedule(after: world.random.duration(.milliseconds(5)...(.seconds(4)))) {
+        world.schedule(after: world.random.duration(.milliseconds(5)...(.seconds(40)))) {
             world.mutateDCS { $0.deleteLeaderKey(ifHeldBy: name) }
         }
-        return .unknown(SimulatedKeyServer.timeoutFailure)
+        // The delayed request was abandoned, and this retry succeeds.
+        return await inner.releaseLeader(position: position, by: deadline)
     }
 
     func takeOver(_ sync: SyncState, ifVersion: KeyVersion, by deadline: Moment) async -> LeaderLockResponse {

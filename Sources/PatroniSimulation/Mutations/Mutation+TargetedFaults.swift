@@ -8,6 +8,12 @@ extension Mutation {
         typealias Link = FaultChain.Link
         let long = Duration.seconds(100)
         return [
+            // The lock returns to the member that has released it, which is then isolated while its lease is valid.
+            "stray-release": [
+                Link(.switchoverRequest(to: 1), for: .seconds(1)),
+                Link(.switchoverRequest(to: 0), after: .seconds(15), for: .seconds(1)),
+                Link(.networkIsolation(0), after: .seconds(5), for: .seconds(40)),
+            ],
             // In this fault chain, the election winner's agent freezes until another member is the leader. It then
             // starts its late promotion and freezes again before it can undo it.
             "promotes-late": [

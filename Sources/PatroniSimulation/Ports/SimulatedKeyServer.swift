@@ -103,7 +103,9 @@ struct SimulatedKeyServer: KeyServer {
             dcs, _ in
             let old = dcs.cluster.sync
             let written = dcs.write(write)
-            if case .applied = written, write.operations.last == .delete(ClusterKey.leader) {
+            if case .applied = written, write.operations.last == .delete(ClusterKey.leader),
+                dcs.cluster.failover?.isSwitchover == true
+            {
                 world.invariantChecker.switchoverCheck.recordRelease(by: member, world)
             }
             if write.conditionKey == ClusterKey.sync, !dcs.cluster.sync.standbys.allSatisfy(old.hasStandby) {
