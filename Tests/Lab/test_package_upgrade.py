@@ -27,7 +27,8 @@ esac
 class PackageUpgradeTests(unittest.TestCase):
     def state_after(self, path, *arguments):
         """Runs the part of the script that restarts the units."""
-        script = re.search(r"^systemctl daemon-reload.*?try-restart.*?$", (DEPLOY / path).read_text(), re.M | re.S)
+        text = (DEPLOY / path).read_text()
+        script = re.search(r"^systemctl daemon-reload.*?try-restart.*?$", text, re.MULTILINE | re.DOTALL)
         with tempfile.TemporaryDirectory() as directory:
             systemctl, state = Path(directory, "systemctl"), Path(directory, "state")
             systemctl.write_text(SYSTEMCTL)

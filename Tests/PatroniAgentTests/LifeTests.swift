@@ -233,7 +233,7 @@ import Testing
             try await rig.eventually("beta was copied anew") {
                 await beta.server.did.filter { $0 == "clone from alpha" }.count == 2
             }
-            try await rig.settled(alpha, beta)
+            try await rig.eventually("beta has started again") { beta.callbacks.heard.count >= 3 }
         }
         #expect(alpha.callbacks.heard.prefix(2) == ["on_start primary", "on_restart primary"])
         #expect(beta.callbacks.heard.prefix(3) == ["on_start replica", "on_stop replica", "on_start replica"])
