@@ -97,7 +97,11 @@ extension Member {
         func names(_ name: MemberName) -> String { mode == .on ? name.text : "ANY 1 (\(name))" }
         var failed = input(.remoteOnly, streaming: "c", listed: ["d"], names: names("d"))
         failed.settings.synchronousMode = mode
-        #expect(try settle(failed) == ([], names(.strictModePlaceholder)))
+        var healthy = failed
+        healthy.status.streams.append(.of("d"))
+        #expect(try settle(failed, after: healthy) == ([], names(.strictModePlaceholder)))
+        // A restarted agent can keep waiting for that member, but must also remove it from /sync.
+        #expect(try settle(failed).0.isEmpty)
     }
 
     @Test func `the first commits after a promotion wait for another site`() {
