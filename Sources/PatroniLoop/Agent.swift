@@ -1,5 +1,6 @@
 // The agent of one cluster member, which runs HA cycles until it is shut down.
 
+import Logging
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniDiagnostics
@@ -35,10 +36,17 @@ package actor Agent {
 
     /// Runs HA cycles until a shutdown is requested or the rules halt the agent.
     package func run() async -> AgentExit {
+        do throws(StartFailure) { return try await runCycles() } catch {
+            ports.logger.critical("\(error)")
+            return .halted(error.description)
+        }
+    }
+
+    private func runCycles() async throws(StartFailure) -> AgentExit {
         let (requests, control) = (loop.state.requests, loop.control)
         let watchers = control.eventWatcher.start()
         defer { for watcher in watchers { watcher.cancel() } }
-        await control.startup.restoreState()
+        try await control.startup.restoreState()
         while !requests.isShuttingDown {
             await control.failoverDrill.waitUntilFinished()
             let start = ports.time.now
@@ -48,6 +56,7 @@ package actor Agent {
             case .completed(let delay):
                 await control.requestExecutor.handlePending()
                 await control.scheduler.waitForNextCycle(lastStart: start, delay: delay)
+                try await control.startup.retryStateOfInaccessibleDirectory()
             case .halt(let reason, let purpose):
                 await shutDown(purpose, isHalted: true)
                 return .halted(reason.logLine(for: loop.state.config.memberName))

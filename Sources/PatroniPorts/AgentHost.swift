@@ -19,7 +19,8 @@ package protocol AgentHost: Sendable {
     func save(_ seal: Seal, of member: MemberName, in directory: FilePath, by deadline: Moment, time: any TimeSource)
         async
         -> String?
-    func loadSeal(of member: MemberName, in directory: FilePath) async -> Seal?
+    /// Waits for the disk without a timeout, and throws if a saved seal cannot be read.
+    func loadSeal(of member: MemberName, in directory: FilePath) async throws(FileError) -> Seal?
     /// Saves the lease so that it survives an agent restart, or removes the saved lease if `lease` is nil. Returns
     /// false if that fails.
     func save(_ lease: PersistedLease?, in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> Bool
@@ -27,7 +28,8 @@ package protocol AgentHost: Sendable {
     /// Saves the text of the last seen DCS state next to the data. Returns an error message if that fails.
     func saveLastSeenDCSState(_ text: String, in directory: FilePath, by deadline: Moment, time: any TimeSource) async
         -> String?
-    func loadLastSeenDCSState(in directory: FilePath) async -> String?
+    /// Waits for the disk without a timeout, and throws if a saved state cannot be read.
+    func loadLastSeenDCSState(in directory: FilePath) async throws(FileError) -> String?
     /// Records on disk, next to the data, that the cluster has had other members. Returns an error message if that
     /// fails.
     func recordClusterHasHadOtherMembers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async

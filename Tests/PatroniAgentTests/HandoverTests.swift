@@ -35,6 +35,26 @@ import Testing
         }
     }
 
+    @Test(arguments: [true, false])
+    func `a switchover waits for a checkpoint that takes longer than ttl, but a manual failover does not`(
+        isSwitchover: Bool
+    ) async throws {
+        let rig = try await Rig()
+        let (alpha, beta) = (try await rig.member("alpha"), try await rig.member("beta"))
+        await alpha.server.place(.primary, control: .inProduction)
+        try await rig.running(alpha, beta) {
+            try await rig.settled(alpha, beta)
+            await alpha.server.trouble { $0.checkpointHangs = true }
+            await rig.ask(FailoverRequest(leader: isSwitchover ? "alpha" : nil, candidate: "beta"))
+            if isSwitchover {
+                await rig.time.sleep(until: rig.time.now + .seconds(28))
+                #expect(await alpha.server.primaryUntil == nil)
+                await alpha.server.trouble { $0.checkpointHangs = false }
+            }
+            try await rig.eventually("beta is promoted") { await beta.server.kind == .primary }
+        }
+    }
+
     @Test func `a switchover to a member beyond maximum_lag_on_failover reports the lag`() async throws {
         let rig = try await Rig()
         let alpha = try await rig.member("alpha")

@@ -153,7 +153,7 @@ import Testing
             try await rig.settled(alpha, beta)
             await alpha.server.trouble { $0.checkpointHangs = true }
             await rig.ask(FailoverRequest(leader: "alpha", candidate: "beta"))
-            try await rig.eventually("the switchover begins") { await alpha.probe.job?.job.isDemotion == true }
+            try await rig.eventually("the switchover begins") { await alpha.probe.job != nil }
             alpha.store.line = .silent
             try await rig.eventually("beta leads") { await beta.server.kind == .primary }
             let stopped = try #require(await alpha.server.primaryUntil)

@@ -13,14 +13,22 @@ extension Preflight {
         guard settings.isSynchronous, settings.isSynchronousModeStrict, !settings.usesWildcardInStrictMode else {
             return nil
         }
-        let rows = try? await SQLConnection.queryOnce(
-            postgresSettings.agentConnection,
-            """
-            SELECT w.application_name FROM pg_catalog.pg_stat_replication AS w JOIN pg_catalog.pg_stat_activity AS a USING (pid)
-             WHERE a.datid IS NULL AND w.state = 'streaming' ORDER BY 1
-            """, by: time.now + .seconds(5), time: time)
-        let clients = (rows?.compactMap { $0[0] } ?? []).filter { name in
-            !cluster.members.contains { $0.name.matches(MemberName(name)) }
+        let clients: [String]
+        do throws(SQLError) {
+            let rows = try await SQLConnection.queryOnce(
+                postgresSettings.agentConnection,
+                """
+                SELECT w.application_name FROM pg_catalog.pg_stat_replication AS w JOIN pg_catalog.pg_stat_activity AS a USING (pid)
+                 WHERE a.datid IS NULL AND w.state = 'streaming' ORDER BY 1
+                """, by: time.now + .seconds(5), time: time)
+            clients = rows.compactMap { $0[0] }.filter { name in
+                !cluster.members.contains { $0.name.matches(MemberName(name)) }
+            }
+        } catch {
+            if case .cannotConnect(.noServerListening, _) = error { return nil }
+            return PreflightFinding(
+                "strict mode", .warning, "could not check for replication clients that are not members: \(error)",
+                remedy: "Repeat the check when PostgreSQL accepts the agent's connection.")
         }
         guard !clients.isEmpty else { return nil }
         return PreflightFinding(

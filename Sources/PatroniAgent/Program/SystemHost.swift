@@ -43,6 +43,11 @@ struct SystemHost: AgentHost {
         return result ?? "the disk write timed out"
     }
 
+    /// Returns nil if the file is missing or its directory is inaccessible.
+    private func readIfPresent(_ path: FilePath) async throws(FileError) -> String? {
+        try await offPool { () throws(FileError) in FileReading.exists(path) ? try FileReading.text(path) : nil }
+    }
+
     func saveDynamicConfiguration(
         _ copy: LayeredConfiguration.DynamicConfigurationCopy, by deadline: Moment, time: any TimeSource
     ) async -> String? {
@@ -57,11 +62,8 @@ struct SystemHost: AgentHost {
         await write(Self.sealFile(directory), seal.serialized(for: member), by: deadline, time: time)
     }
 
-    func loadSeal(of member: MemberName, in directory: FilePath) async -> Seal? {
-        let text = await offPool(by: SystemClock().now + .seconds(1)) {
-            try? FileReading.text(Self.sealFile(directory))
-        }
-        return (text ?? nil).flatMap { Seal($0, of: member) }
+    func loadSeal(of member: MemberName, in directory: FilePath) async throws(FileError) -> Seal? {
+        try await readIfPresent(Self.sealFile(directory)).flatMap { Seal($0, of: member) }
     }
 
     private static func lastSeenDCSStateFile(_ directory: FilePath) -> FilePath { directory.appending("patroni.dcs") }
@@ -72,11 +74,8 @@ struct SystemHost: AgentHost {
         await write(Self.lastSeenDCSStateFile(directory), text, by: deadline, time: time)
     }
 
-    /// Waits longer than the other reads, because a slow disk must not disable the detection of a restored DCS.
-    func loadLastSeenDCSState(in directory: FilePath) async -> String? {
-        await offPool(by: SystemClock().now + .seconds(10)) {
-            try? FileReading.text(Self.lastSeenDCSStateFile(directory))
-        } ?? nil
+    func loadLastSeenDCSState(in directory: FilePath) async throws(FileError) -> String? {
+        try await readIfPresent(Self.lastSeenDCSStateFile(directory))
     }
 
     private static func otherMembersMarkerFile(_ directory: FilePath) -> FilePath {

@@ -11,10 +11,14 @@ extension Assessment {
         HeadlineRule("leader-is-silent") { assessment in
             guard let leader = assessment.leader, leader.isUnreachable else { return nil }
             let waits = !assessment.settings.isPaused && !assessment.failoverCandidates.isEmpty
+            let loss = """
+                Replication is asynchronous, so a failover loses the commits that no replica has received. To keep \
+                them, bring \(leader.name) back online first.
+                """
             return Headline(
                 .bad, "Writes might be unavailable. The leader \(leader.name) is not responding.",
                 assessment.failoverAdvice(for: leader),
-                adviceNeedsLeaseCountdown: waits)
+                details: waits && !assessment.settings.isSynchronous ? [loss] : [], adviceNeedsLeaseCountdown: waits)
         },
         HeadlineRule("leader-is-being-asked") { assessment in
             guard let leader = assessment.leader, assessment.facts.responses[leader.name] == nil else { return nil }

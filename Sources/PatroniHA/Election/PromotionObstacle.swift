@@ -183,6 +183,7 @@ extension Reason {
             .mightLackCommitsAfterDCSRestore,
             .lockHeldByOtherAgent:
             .other("is not eligible: \(logLine(for: situation.me))")
+        case .waitingForNewLeaderAfterDemotion: .other("has just stepped down")
         case .lostRace: .lostRace
         case .lockAcquisitionOutcomeUnknown: .lockOutcomeUnknown
         case .waitingForLeaderToBootstrap, .cloneFailed, .releasedLockDataDirectoryEmpty: .withoutData

@@ -37,8 +37,8 @@ struct OperationLayer {
             dcs: ports.dcs, postmaster: ports.server.postmaster, replication: ports.server.replication,
             leaseGuard: ports.leaseGuard, callbacks: ports.callbacks, time: ports.time, log: ports.logger)
         switchover = SwitchoverCoordinator(
-            cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState, jobs: state.jobs,
-            lease: state.lease,
+            config: state.config, cluster: state.cluster, postgres: state.postgres, ruleState: state.ruleState,
+            jobs: state.jobs, lease: state.lease,
             leaseKeeper: leadership.leaseKeeper, board: status.statusBoard, checkpointer: services.checkpointer,
             handover: services.handover, shutdown: services.shutdown, dcs: ports.dcs, callbacks: ports.callbacks,
             time: ports.time, log: ports.logger)

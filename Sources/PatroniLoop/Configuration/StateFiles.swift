@@ -46,8 +46,8 @@ final class StateFiles {
     private var owner: String { "\(config.local.scope)/\(config.memberName)" }
 
     /// Restores the DCS state that the previous agent process has seen last.
-    func loadLastSeenDCSState() async {
-        guard let text = await host.loadLastSeenDCSState(in: config.local.postgres.dataDirectory),
+    func loadLastSeenDCSState() async throws(FileError) {
+        guard let text = try await host.loadLastSeenDCSState(in: config.local.postgres.dataDirectory),
             let state = LastSeenDCSState(text, of: owner)
         else { return }
         savedDCSState = state

@@ -15,6 +15,8 @@ package struct StartFailure: Error, Sendable, CustomStringConvertible {
 }
 
 final class Startup {
+    private var hasAccessedDataDirectory = false
+
     private let config: ActiveConfiguration
     private let postgres: PostgresStateCache
     private let ruleState: RuleStateHolder
@@ -98,15 +100,32 @@ final class Startup {
     }
 
     /// Loads the state that previous agent processes have left on disk.
-    func restoreState(isolation: isolated any Actor = #isolation) async {
+    func restoreState(isolation: isolated any Actor = #isolation) async throws(StartFailure) {
         flightRecord.record(.agentStarted(version: PatroniVersion.text))
         do throws(JobFailure) { try await restorer?.completeInterruptedActivation() } catch { log.error("\(error)") }
-        await seals.load()
-        await stateFiles.loadLastSeenDCSState()
+        try await loadFailoverState()
         await upgrader.recoverInterruptedUpgrade()
         if await stateFiles.loadOtherMembersMarker() { leaseKeeper.record(.clusterHasHadOtherMembers) }
         flightRecord.loadInBackground()
         lostWALReporter.loadInBackground()
+    }
+
+    /// Tries to load the state again if the data directory has been inaccessible in every cycle so far. Call it between
+    /// two cycles.
+    func retryStateOfInaccessibleDirectory() async throws(StartFailure) {
+        guard !hasAccessedDataDirectory, case .inaccessible = postgres.latest.directory, postgres.status == .stopped
+        else { return hasAccessedDataDirectory = true }
+        try await loadFailoverState()
+    }
+
+    /// An unreadable file is an error, because a member without this state could win an election and lose commits.
+    private func loadFailoverState() async throws(StartFailure) {
+        do throws(FileError) {
+            try await seals.load()
+            try await stateFiles.loadLastSeenDCSState()
+        } catch {
+            throw StartFailure("\(error). HINT: Make the file readable for the user that runs the agent.")
+        }
     }
 
     /// Continues the previous agent process's lease if PostgreSQL is still running as a primary.

@@ -78,8 +78,8 @@ final class SealKeeper {
     }
 
     /// Loads the seal that a previous agent process saved. A seal remains in force across agent restarts.
-    func load() async {
-        guard let seal = await host.loadSeal(of: me, in: config.local.postgres.dataDirectory) else { return }
+    func load() async throws(FileError) {
+        guard let seal = try await host.loadSeal(of: me, in: config.local.postgres.dataDirectory) else { return }
         (current, completedAt) = (seal, nil)
     }
 

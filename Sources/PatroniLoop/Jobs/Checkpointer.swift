@@ -7,6 +7,8 @@ import PatroniPorts
 import PatroniSupport
 
 final class Checkpointer {
+    private static let timeoutBeforeStop: Duration = .seconds(3600)
+
     private var isCheckpointing = false
 
     private let config: ActiveConfiguration
@@ -61,17 +63,23 @@ final class Checkpointer {
         }
     }
 
-    /// Runs a checkpoint to shorten the shutdown that follows. Stops waiting for the checkpoint when the lease is about
-    /// to expire, because clients can still write. Returns whether the checkpoint has completed.
+    /// Runs a checkpoint to shorten the shutdown that follows, and returns whether it has completed.
+    ///
+    /// A checkpoint of a large database can take many minutes, during which clients can still write. The wait ends early
+    /// if `isNeeded` becomes false, if the lease is about to expire, or if PostgreSQL has not responded for `ttl`,
+    /// because the rules do not replace a hung primary during a job.
     @discardableResult
-    func checkpointBeforeStop() async -> Bool {
-        let deadline = now + settings.ttl
+    func checkpointBeforeStop(while isNeeded: () -> Bool = { true }) async -> Bool {
+        let deadline = now + Self.timeoutBeforeStop
+        var lastResponse = now
         let checkpoint = Task { [postmaster] () -> JobFailure? in
             do throws(JobFailure) { try await postmaster.checkpoint(by: deadline) } catch { return error }
             return nil
         }
         defer { checkpoint.cancel() }
-        while now < deadline, !lease.isAboutToExpire, !Task.isCancelled {
+        while now < deadline, now - lastResponse < settings.ttl, !lease.isAboutToExpire {
+            guard isNeeded(), !Task.isCancelled else { return false }
+            if postgres.status.running != nil { lastResponse = now }
             let nextCheck = now + .milliseconds(250)
             guard let failure = await withDeadline(nextCheck, time: time, { await checkpoint.value }) else {
                 continue
@@ -81,7 +89,7 @@ final class Checkpointer {
             }
             return failure == nil
         }
-        log.warning("timed out waiting for the checkpoint before shutdown, stopping PostgreSQL anyway")
+        log.warning("timed out waiting for the checkpoint before shutdown")
         return false
     }
 }

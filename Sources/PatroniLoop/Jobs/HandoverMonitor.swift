@@ -55,7 +55,7 @@ final class HandoverMonitor {
             while true {
                 await time.sleep(until: now + StopSupervision.resignalInterval)
                 if Task.isCancelled { return }
-                candidates.record(await peers.status(of: candidates.replicas, by: now + .seconds(1)), at: now)
+                candidates.record(await peers.status(of: candidates.replicas, by: now + .seconds(2)), at: now)
                 if Task.isCancelled { return }
                 await postmaster.terminateWALSenders(
                     of: candidates.expendableReplicas(stalledFor: StopSupervision.stallTimeout, at: now))

@@ -8,6 +8,7 @@ import PatroniPorts
 import PatroniSupport
 
 final class SwitchoverCoordinator {
+    private let config: ActiveConfiguration
     private let cluster: ClusterCache
     private let postgres: PostgresStateCache
     private let ruleState: RuleStateHolder
@@ -24,12 +25,13 @@ final class SwitchoverCoordinator {
     private let log: Logger
 
     init(
-        cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder, jobs: JobStatus,
-        lease: LeaseStatus,
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, ruleState: RuleStateHolder,
+        jobs: JobStatus, lease: LeaseStatus,
         leaseKeeper: LeaseKeeper, board: StatusBoard, checkpointer: Checkpointer, handover: HandoverMonitor,
         shutdown: ShutdownCoordinator, dcs: any DCSClient, callbacks: any RoleCallbacks, time: any TimeSource,
         log: Logger
     ) {
+        self.config = config
         self.cluster = cluster
         self.postgres = postgres
         self.ruleState = ruleState
@@ -62,13 +64,18 @@ final class SwitchoverCoordinator {
     /// thus causes no write downtime.
     func prepare(for request: FailoverRequest, isolation: isolated any Actor = #isolation) async -> JobOutcome {
         let position = postgres.primaryLSN
-        let hasWrittenRecord = await checkpointer.checkpointBeforeStop()
+        let isRequested = { self.cluster.lastKnown?.failover == request }
+        // A manual failover does not wait long, because the reason for it might be a failing disk.
+        let failoverDeadline = time.now + config.settings.ttl
+        let hasWrittenRecord = await checkpointer.checkpointBeforeStop {
+            isRequested() && (request.isSwitchover || time.now < failoverDeadline)
+        }
         if request.isSwitchover, ruleState.role == .primary, let state = cluster.lastKnown {
             guard let position else { return await cancel(request, because: "PostgreSQL is not running on the leader") }
             // The checkpoint record shows whether a candidate of an idle primary still receives WAL.
             let obstacle = await handover.waitForCandidate(
                 in: state, toReach: hasWrittenRecord ? LSN(position.rawValue + 1) : position,
-                while: { self.cluster.lastKnown?.failover == request })
+                while: isRequested)
             if let obstacle { return await cancel(request, because: obstacle) }
         }
         if Task.isCancelled { return .cancelled }
