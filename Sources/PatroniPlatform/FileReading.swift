@@ -129,9 +129,11 @@ package enum FileReading {
     package static func linkTarget(_ path: FilePath) -> FilePath? { rawLinkTarget(path).map { FilePath($0) } }
 
     /// Returns the target of a symbolic link exactly as it is stored, including repeated and trailing separators.
-    package static func rawLinkTarget(_ path: FilePath) -> String? {
+    package static func rawLinkTarget(_ path: FilePath) -> String? { rawLinkTarget(at: path.string) }
+
+    static func rawLinkTarget(at path: String) -> String? {
         var buffer = [CChar](repeating: 0, count: Int(PATH_MAX) + 1)
-        return readlink(path.string, &buffer, buffer.count - 1) < 0 ? nil : String(cString: buffer)
+        return readlink(path, &buffer, buffer.count - 1) < 0 ? nil : String(cString: buffer)
     }
 
     /// Returns the path with all symbolic links resolved, or nil if it does not exist.

@@ -26,17 +26,16 @@ package struct ProcessEntry: Sendable, Hashable {
 
 /// The processes on this host.
 package enum ProcessTable {
+    private static let root: FilePath = "/proc"
+
     /// Returns nil if the process does not exist.
     package static func entry(_ pid: Int32) -> ProcessEntry? {
-        guard pid > 0, let bytes = try? FileReading.bytes(FilePath("/proc/\(pid)/stat"), limit: 4096) else {
-            return nil
-        }
-        return parse(bytes)
+        pid > 0 ? read("stat", of: pid, limit: 4096).flatMap(parse) : nil
     }
 
     /// Returns all processes except zombies.
     package static func all() -> [ProcessEntry] {
-        guard let names = try? FileReading.entryNames(in: "/proc") else { return [] }
+        guard let names = try? FileReading.entryNames(in: root) else { return [] }
         return names.compactMap { Int32($0) }.compactMap(entry).filter(\.isAlive)
     }
 
@@ -61,12 +60,12 @@ package enum ProcessTable {
 
     /// Returns the working directory, or nil if the process has exited or belongs to another user.
     package static func workingDirectory(of pid: Int32) -> FilePath? {
-        FileReading.linkTarget(FilePath("/proc/\(pid)/cwd"))
+        FileReading.rawLinkTarget(at: "/proc/\(pid)/cwd").map { FilePath($0) }
     }
 
     /// Returns the path of the executable, or nil if the process has exited or belongs to another user.
     package static func executable(of pid: Int32) -> FilePath? {
-        guard let path = FileReading.rawLinkTarget(FilePath("/proc/\(pid)/exe")) else { return nil }
+        guard let path = FileReading.rawLinkTarget(at: "/proc/\(pid)/exe") else { return nil }
         // The kernel appends this suffix if the executable was replaced, for example by a package upgrade.
         let mark = " (deleted)"
         return FilePath(path.hasSuffix(mark) ? String(path.dropLast(mark.count)) : path)
@@ -74,8 +73,32 @@ package enum ProcessTable {
 
     /// Returns the command line. PostgreSQL backends write their title into the first argument.
     package static func commandLine(of pid: Int32) -> [String] {
-        guard let bytes = try? FileReading.bytes(FilePath("/proc/\(pid)/cmdline"), limit: 65536) else { return [] }
+        guard let bytes = read("cmdline", of: pid, limit: 65536) else { return [] }
         return bytes.split(separator: 0, omittingEmptySubsequences: true).map { String(decoding: $0, as: UTF8.self) }
+    }
+
+    /// Returns whether the process has opened one of the directories, or a file below them, for writing.
+    package static func isWriting(_ pid: Int32, below directories: [String]) -> Bool {
+        ((try? FileReading.entryNames(in: FilePath("/proc/\(pid)/fd"))) ?? []).contains { number in
+            guard let file = FileReading.rawLinkTarget(at: "/proc/\(pid)/fd/\(number)"),
+                directories.contains(where: { "\(file)/".utf8.starts(with: "\($0)/".utf8) }),
+                let information = read("fdinfo/\(number)", of: pid, limit: 65536)
+            else { return false }
+            // The flags are octal. The lowest two bits are the access mode, and zero means read-only.
+            let flags = String(decoding: information, as: UTF8.self).split(separator: "\n").first {
+                $0.hasPrefix("flags:")
+            }
+            return flags?.last?.wholeNumberValue.map { $0 & 3 != 0 } ?? false
+        }
+    }
+
+    /// Reads a file of the process. The path is a string, because a scan reads thousands of files, and parsing a
+    /// `FilePath` takes longer than the read.
+    private static func read(_ name: String, of pid: Int32, limit: Int) -> [UInt8]? {
+        let descriptor = open("/proc/\(pid)/\(name)", O_RDONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { return nil }
+        defer { close(descriptor) }
+        return try? FileReading.bytes(of: descriptor, named: root, limit: limit)
     }
 
     /// Returns the wall-clock time at which the process started.

@@ -76,6 +76,10 @@ extension FilePath {
     /// The path without `.` components and redundant separators. Unlike `lexicallyNormalized()`, this keeps `..`, whose
     /// meaning depends on symbolic links.
     var normalized: FilePath {
+        // Iterating over `components` is slow, and most paths have no `.` component.
+        guard string.utf8.split(separator: UInt8(ascii: "/")).contains(where: { $0.elementsEqual(".".utf8) }) else {
+            return self
+        }
         let kept = FilePath(root: root, components.filter { $0.kind != .currentDirectory })
         return kept.isEmpty && !isEmpty ? "." : kept
     }

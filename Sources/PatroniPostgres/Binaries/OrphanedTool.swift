@@ -30,7 +30,8 @@ struct OrphanedTool: Sendable, Hashable, CustomStringConvertible {
         return await offPool(by: deadline) { () -> OrphanedTool? in
             for process in ProcessTable.all() where process.pid != SystemInfo.processID {
                 let words = ProcessTable.commandLine(of: process.pid)
-                guard let name = words.first.map({ FilePath($0).fileName }), names.contains(name) else { continue }
+                guard let program = words.first, let name = names.first(where: { "/\(program)".hasSuffix("/\($0)") })
+                else { continue }
                 guard words.contains(where: { $0 == dataDirectory.string || $0.hasSuffix("=\(dataDirectory)") }) else {
                     continue
                 }

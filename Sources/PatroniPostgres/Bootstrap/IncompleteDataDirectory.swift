@@ -29,28 +29,13 @@ enum IncompleteDataDirectory {
     /// Returns whether another process is using the directory. For example, a restore tool can keep running after the
     /// agent that started it has exited, or an operator can be running a restore.
     private static func isInUse(_ data: FilePath) -> Bool {
-        let paths = Set([data, FileReading.realPath(data) ?? data])
+        let paths = [data.string, (FileReading.realPath(data) ?? data).string]
         return ProcessTable.all().contains { process in
             guard process.pid != SystemInfo.processID else { return false }
             let words = ProcessTable.commandLine(of: process.pid)
-            if words.contains(where: { word in paths.contains { word == $0.string || word.hasSuffix("=\($0)") } }) {
-                return true
-            }
-            return hasFileOpenForWriting(process.pid, below: paths)
+            return words.contains { word in paths.contains { word == $0 || word.hasSuffix("=\($0)") } }
+                || ProcessTable.isWriting(process.pid, below: paths)
         }
-    }
-
-    private static func hasFileOpenForWriting(_ pid: Int32, below paths: Set<FilePath>) -> Bool {
-        for number in (try? FileReading.entryNames(in: FilePath("/proc/\(pid)/fd"))) ?? [] {
-            guard let file = FileReading.linkTarget(FilePath("/proc/\(pid)/fd/\(number)")),
-                paths.contains(where: { file.starts(with: $0) }),
-                let information = try? FileReading.text(FilePath("/proc/\(pid)/fdinfo/\(number)"))
-            else { continue }
-            // The flags are octal. The lowest two bits are the access mode, and zero means read-only.
-            let flags = information.split(separator: "\n").first { $0.hasPrefix("flags:") }
-            if let last = flags?.last?.wholeNumberValue, last & 3 != 0 { return true }
-        }
-        return false
     }
 
     private static func hasFiles(_ data: FilePath) -> Bool { (try? FileReading.entryNames(in: data))?.isEmpty == false }

@@ -30,33 +30,26 @@ package struct LocalServer: Sendable, Equatable {
 
 /// The paths of a server's files.
 package struct ServerFiles: Sendable, Equatable {
-    package var dataDirectory: FilePath
-    package var configurationDirectory: FilePath
-    var mainConfigurationFile: FilePath
-    package var baseConfigurationFile: FilePath
-    package var hbaFile: FilePath
-    package var identFile: FilePath
-    var hostsFile: FilePath
-    var autoConfFile: FilePath
-    var standbySignal: FilePath
-    var recoverySignal: FilePath
-    package var walDirectory: FilePath
-    var archiveStatusDirectory: FilePath
+    package let dataDirectory: FilePath
+    package let configurationDirectory: FilePath
+    private let baseName: String
 
     init(_ settings: PostgresSettings) {
         dataDirectory = settings.dataDirectory
         configurationDirectory = settings.configDirectory.isEmpty ? dataDirectory : settings.configDirectory
-        mainConfigurationFile = configurationDirectory.appending("\(settings.configBaseName).conf")
-        baseConfigurationFile = configurationDirectory.appending("\(settings.configBaseName).base.conf")
-        hbaFile = configurationDirectory.appending("pg_hba.conf")
-        identFile = configurationDirectory.appending("pg_ident.conf")
-        hostsFile = configurationDirectory.appending("pg_hosts.conf")
-        autoConfFile = dataDirectory.appending("postgresql.auto.conf")
-        standbySignal = dataDirectory.appending("standby.signal")
-        recoverySignal = dataDirectory.appending("recovery.signal")
-        walDirectory = dataDirectory.appending("pg_wal")
-        archiveStatusDirectory = walDirectory.appending("archive_status")
+        baseName = settings.configBaseName
     }
+
+    var mainConfigurationFile: FilePath { configurationDirectory.appending("\(baseName).conf") }
+    package var baseConfigurationFile: FilePath { configurationDirectory.appending("\(baseName).base.conf") }
+    package var hbaFile: FilePath { configurationDirectory.appending("pg_hba.conf") }
+    package var identFile: FilePath { configurationDirectory.appending("pg_ident.conf") }
+    var hostsFile: FilePath { configurationDirectory.appending("pg_hosts.conf") }
+    var autoConfFile: FilePath { dataDirectory.appending("postgresql.auto.conf") }
+    var standbySignal: FilePath { dataDirectory.appending("standby.signal") }
+    var recoverySignal: FilePath { dataDirectory.appending("recovery.signal") }
+    package var walDirectory: FilePath { dataDirectory.appending("pg_wal") }
+    var archiveStatusDirectory: FilePath { walDirectory.appending("archive_status") }
 
     /// Returns the path of a configuration file's backup copy in the data directory. A cloned replica restores the file
     /// from this copy (CFG-257).
