@@ -21,17 +21,12 @@ import Testing
             let answer = try await real.take(step)
             #expect(answer == (try model.take(step)), "step \(number + 1), \(step)")
             let wanted = model.seen
-            var seen = try? await real.seen()
-            let end = soon()
-            while seen != wanted, time.now < end {
-                await time.sleep(until: time.now + .milliseconds(100))
-                seen = try? await real.seen()
-            }
+            var seen = await real.seen(waitingFor: wanted)
             // What must not happen gets a moment to happen.
             if case .commit(let name) = step, seen == wanted {
                 await time.sleep(until: time.now + .milliseconds(500))
                 await real.waitUntilSent(from: name)
-                seen = try? await real.seen()
+                seen = await real.seen(waitingFor: wanted)
             }
             guard seen == wanted else {
                 Issue.record(

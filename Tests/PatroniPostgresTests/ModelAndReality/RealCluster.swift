@@ -47,7 +47,9 @@ final class RealCluster: Sendable {
             let postmaster = try await member(name).postmaster()
             let task = Task { _ = await postmaster.stop(.fast, by: soon(120)) }
             waiting.withLock { $0.append(task) }
-        case .kill(let name): try await member(name).crash()
+        case .kill(let name):
+            await waitUntilSent(from: name)
+            try await member(name).crash()
         case .promote(let name): try await promote(try member(name))
         case .promoteTo(let name, let timeline):
             let (member, own) = (try member(name), Timeline(1))
@@ -64,6 +66,11 @@ final class RealCluster: Sendable {
         case .names(let names, let name):
             try await member(name).value("ALTER SYSTEM SET synchronous_standby_names = '\(names)'")
             try await member(name).value("SELECT pg_reload_conf()")
+            try await eventually("the reload") {
+                try await member(name).value("SHOW synchronous_standby_names") == names
+            }
+            // Commits start to wait only after the checkpointer has processed the reload.
+            try await member(name).value("CHECKPOINT")
         case .commit(let name): try commit(on: try member(name))
         case .freeze(let name): try await freeze(name)
         case .thaw(let name): thaw(name)
@@ -104,9 +111,14 @@ final class RealCluster: Sendable {
         waiting.withLock { $0.append(task) }
     }
 
-    /// What a standby that stands still gets when it wakes was sent before: on a busy machine that takes its time.
+    /// Waits until all WAL, including that of background processes, is sent to the frozen standbys and flushed by the others.
     func waitUntilSent(from name: String) async {
-        let question = "SELECT bool_and(sent_lsn >= pg_current_wal_flush_lsn()) IS NOT FALSE FROM pg_stat_replication"
+        let question = """
+            SELECT bool_and(pg_current_wal_flush_lsn() <= CASE
+                WHEN application_name = ANY ('{\(frozen.withLock { $0.keys.joined(separator: ",") })}') THEN sent_lsn
+                ELSE flush_lsn END) IS NOT FALSE
+              FROM pg_stat_replication
+            """
         let end = soon()
         while let answer = try? await members[name]?.value(question), answer != "t", time.now < end {
             await time.sleep(until: time.now + .milliseconds(50))
@@ -141,7 +153,7 @@ final class RealCluster: Sendable {
 
     private func position(of member: TestMember) async throws -> LocalWALEnd? {
         let inspection = ServerInspector(member.server.settings, .heartbeat)
-        if let running = try? await inspection.queryRunningServer(by: soon(2)) { return LocalWALEnd(running) }
+        if let running = try? await inspection.queryRunningServer(by: soon()) { return LocalWALEnd(running) }
         let control = try await member.control.read(by: soon())
         if let position = LocalWALEnd(control) { return position }
         #expect(await member.rewind.recoverInSingleUserMode(by: soon(60)) == nil)
@@ -150,7 +162,17 @@ final class RealCluster: Sendable {
 
     // MARK: looking
 
-    func seen() async throws -> SeenCluster {
+    /// Returns the state as soon as it equals `wanted`, or else the last one. A single observation can time out.
+    func seen(waitingFor wanted: SeenCluster) async -> SeenCluster? {
+        let end = soon()
+        while true {
+            let seen = try? await seen()
+            if seen == wanted || time.now >= end { return seen }
+            await time.sleep(until: time.now + .milliseconds(100))
+        }
+    }
+
+    private func seen() async throws -> SeenCluster {
         var cluster = SeenCluster(acknowledged: acknowledged.withLock { $0 })
         for (name, member) in members { cluster.servers[name] = try await seen(member) }
         return cluster
