@@ -4,7 +4,7 @@
 
 SWIFT ?= swift
 # The index is for editors, which make their own. The flag has to be the same everywhere: another one compiles all anew.
-BUILD = $(SWIFT) build --disable-index-store
+BUILD = $(SWIFT) build --disable-index-store $(BUILD_FLAGS)
 # Beside Tests/XCTMain.swift SwiftPM runs Swift Testing only when it is told to; otherwise it runs nothing, and succeeds.
 TEST = $(SWIFT) test --skip-build --disable-xctest --enable-swift-testing
 SOURCES = Package.swift Sources Tests

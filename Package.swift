@@ -31,6 +31,12 @@ func module(_ name: String, _ dependencies: [Target.Dependency] = [], _ resource
     .target(name: name, dependencies: dependencies, resources: resources, swiftSettings: settings)
 }
 
+/// A small module that is optimized in debug builds too, because the tests spend much of their time in its loops over bytes.
+func optimizedModule(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target {
+    let flags = SwiftSetting.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))
+    return .target(name: name, dependencies: dependencies, swiftSettings: settings + [flags])
+}
+
 func executable(_ name: String, _ modules: Target.Dependency...) -> Target {
     .executableTarget(name: name, dependencies: modules, swiftSettings: settings)
 }
@@ -93,13 +99,13 @@ let package = Package(
             ["PatroniPorts", "PatroniPlatform", "PatroniConfiguration", "PatroniWAL", "CLibpq", logging]),
         module("PatroniHTTP", ["PatroniPlatform", "PatroniConfiguration", logging] + http),
         module("PatroniConfiguration", ["PatroniPlatform", "PatroniHA", "CYAML"]),
-        module("PatroniPlatform", ["PatroniClusterModel", "CPlatform", "CFencer", logging, systemPackage]),
+        optimizedModule("PatroniPlatform", ["PatroniClusterModel", "CPlatform", "CFencer", logging, systemPackage]),
         module("PatroniPorts", ["PatroniConfiguration", "PatroniDiagnostics"]),
-        module("PatroniWAL", ["PatroniClusterModel"]),
-        module("PatroniDiagnostics", ["PatroniHA"]),
+        optimizedModule("PatroniWAL", ["PatroniClusterModel"]),
+        optimizedModule("PatroniDiagnostics", ["PatroniHA"]),
         module("PatroniHA", ["PatroniClusterModel"]),
-        module("PatroniClusterModel", ["PatroniSupport"]),
-        module("PatroniSupport"),
+        optimizedModule("PatroniClusterModel", ["PatroniSupport"]),
+        optimizedModule("PatroniSupport"),
 
         .target(name: "CPlatform", cSettings: build, linkerSettings: [.linkedLibrary("resolv")]),
         .target(name: "CFencer"),
