@@ -71,6 +71,8 @@ package enum PIDStatus: Sendable, Hashable {
             if workingDirectory == dataDirectory || dataDirectoryArgument(words) == dataDirectory.string {
                 return .postmaster(pid)
             }
+            // A postmaster that has exited since the scan has no command line, but can be signalled until it is reaped.
+            if words.isEmpty { continue }
             // If /proc does not reveal the working directory, consider the process only if the agent is allowed to
             // signal it. This server's postmaster runs as the owner of the data directory, so the agent can always
             // signal it.
