@@ -74,6 +74,11 @@ import Testing
             await beta.server.trouble { $0.isCutOff = true }
             await alpha.agent.requestShutdown()
             try await rig.eventually("the checkpoint is written") { await alpha.server.primaryUntil != nil }
+            // Otherwise, `patronictl why` reports that the leader cannot reach the DCS.
+            let lastContact = alpha.status.current.dcsLastSeen
+            try await rig.eventually("a renewal counts as contact with the DCS") {
+                alpha.status.current.dcsLastSeen > lastContact
+            }
             await alpha.server.crash()
             try await rig.eventually("the agent has finished") { alpha.callbacks.heard.last == "on_stop primary" }
             #expect(try await rig.leader == "alpha")

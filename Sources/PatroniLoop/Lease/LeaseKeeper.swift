@@ -153,8 +153,11 @@ final class LeaseKeeper {
         Task {
             while !Task.isCancelled {
                 await time.sleep(until: now + min(settings.loopWait, settings.ttl / 3))
-                if !Task.isCancelled, !lease.current.isReleasingLock, lease.isValid {
-                    await request(.renew(reportingLSN: false), isolation: isolation)
+                guard !Task.isCancelled, !lease.current.isReleasingLock, lease.isValid else { continue }
+                let start = time.wallTime
+                if case .held = await request(.renew(reportingLSN: false), isolation: isolation).outcome {
+                    cluster.recordRenewalDuringShutdown(at: start)
+                    board.publishSnapshot()
                 }
             }
         }

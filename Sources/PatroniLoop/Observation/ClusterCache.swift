@@ -10,7 +10,8 @@ final class ClusterCache {
     private(set) var current: Cluster?
     /// The most recent state that had a leader. It is kept during DCS outages.
     private(set) var lastWithLeader: Cluster?
-    private(set) var lastReadAt: WallTime?
+    /// When the DCS last responded to a read or, while the agent shuts down, to a renewal of the leader lock.
+    private(set) var lastContactAt: WallTime?
     /// Tracks the newest DCS key versions that this member has read or written, to detect a DCS that has lost changes.
     private(set) var rollbackDetector = DCSRollbackDetector()
 
@@ -34,7 +35,7 @@ final class ClusterCache {
 
     func recordRead(_ cluster: Cluster, at time: WallTime) {
         current = cluster
-        lastReadAt = time
+        lastContactAt = time
         if !cluster.isLeaderLockFree { lastWithLeader = cluster }
     }
 
@@ -59,6 +60,8 @@ final class ClusterCache {
     func recordLockHeld(by name: MemberName) {
         if current?.leader?.name != name { current?.leader = Leader(name: name) }
     }
+
+    func recordRenewalDuringShutdown(at time: WallTime) { lastContactAt = time }
 
     func recordLockReleased(by name: MemberName) {
         if current?.leader?.name == name { current?.leader = nil }

@@ -85,7 +85,7 @@ final class StatusBoard {
             lastTimelineSharedWithCluster: memberStatus.sharedTimeline, systemIdentifier: control?.systemIdentifier,
             pendingRestartReason: server.parametersPendingRestart.isEmpty ? nil : server.parametersPendingRestart,
             scheduledRestart: requests.scheduledRestart, cluster: cluster.current, settings: settings,
-            dcsLastSeen: cluster.lastReadAt?.secondsSince1970 ?? 0, failsafeMembers: failsafe.failsafeKeyContent,
+            dcsLastSeen: cluster.lastContactAt?.secondsSince1970 ?? 0, failsafeMembers: failsafe.failsafeKeyContent,
             failsafeActiveUntil: [lease.current.failsafeAgreedUntil, lease.current.failsafePromise?.until].compactMap {
                 $0
             }
