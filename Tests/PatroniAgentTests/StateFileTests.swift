@@ -15,11 +15,20 @@ import Testing
 @Suite(.fewAtATime) struct StateFileTests {
     @Test(arguments: ["patroni.dcs", "patroni.seal"])
     func `an unreadable state file stops the agent before its first cycle`(name: String) async throws {
+        // Permissions do not restrict root, but reading a directory fails for every user.
+        try await expectHalt(becauseOf: name) { try FileTree.create($0) }
+    }
+
+    @Test(arguments: ["", #"{"owner":"shop/alpha","sync":{"lea"#])
+    func `a truncated DCS state stops the agent before its first cycle`(text: String) async throws {
+        try await expectHalt(becauseOf: "patroni.dcs") { try AtomicFile.write($0, text, mode: 0o600) }
+    }
+
+    private func expectHalt(becauseOf name: String, create: (FilePath) throws -> Void) async throws {
         let rig = try await Rig()
         let alpha = try await rig.member("alpha")
         await alpha.server.place(.primary, control: .inProduction)
-        // Permissions do not restrict root, but reading a directory fails for every user.
-        try #require(mkdir("\(rig.data("alpha"))/\(name)", 0o700) == 0)
+        try create(FilePath(rig.data("alpha")).appending(name))
         let exit = await withDeadline(rig.time.now + .seconds(100), time: rig.time) { await alpha.agent.run() }
         await alpha.agent.requestShutdown()
         await alpha.store.close()

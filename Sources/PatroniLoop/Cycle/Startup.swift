@@ -12,6 +12,10 @@ import PatroniSupport
 package struct StartFailure: Error, Sendable, CustomStringConvertible {
     package var description: String
     package init(_ description: String) { self.description = description }
+
+    init(unreadableFile error: FileError) {
+        self.init("\(error). HINT: Make the file readable for the user that runs the agent.")
+    }
 }
 
 final class Startup {
@@ -120,12 +124,8 @@ final class Startup {
 
     /// An unreadable file is an error, because a member without this state could win an election and lose commits.
     private func loadFailoverState() async throws(StartFailure) {
-        do throws(FileError) {
-            try await seals.load()
-            try await stateFiles.loadLastSeenDCSState()
-        } catch {
-            throw StartFailure("\(error). HINT: Make the file readable for the user that runs the agent.")
-        }
+        do throws(FileError) { try await seals.load() } catch { throw StartFailure(unreadableFile: error) }
+        try await stateFiles.loadLastSeenDCSState()
     }
 
     /// Continues the previous agent process's lease if PostgreSQL is still running as a primary.
