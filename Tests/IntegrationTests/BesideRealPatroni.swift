@@ -1,6 +1,5 @@
 // One cluster of both programs: this one and Patroni 4.1.5, as during a migration.
 
-import Synchronization
 import Testing
 
 extension IntegrationTests {
@@ -57,21 +56,12 @@ extension IntegrationTests {
             }
         }
 
-        /// A Patroni leader refuses a switchover if a member has not responded within 2 s, which happens on a busy
-        /// machine. It can also respond with 503 to a switchover that completes. No other failure may change the leader.
+        /// A Patroni that leads refuses when a member has not answered it within 2 s, which happens on a busy machine.
         static func bringBack(to ours: TestMember, scope: String) async throws {
-            let hasPatroniResponded503 = Mutex(false)
             _ = try await eventually("our command brings the leadership back", within: .seconds(60), every: .seconds(1))
             {
                 let back = try await ours.control("switchover \(scope) --candidate \(ours.name) --force")
                 if back.output.contains("Successfully switched over to \"\(ours.name)\"") { return true }
-                if "\(back)".contains("is already the leader") {
-                    let isExplained = hasPatroniResponded503.withLock { $0 }
-                    #expect(isExplained, "the leader has changed after the failure printed above")
-                    return true
-                }
-                print(back)
-                if back.output.contains("details: 503") { hasPatroniResponded503.withLock { $0 = true } }
                 throw Refused(answer: back)
             }
         }
