@@ -58,12 +58,14 @@ extension IntegrationTests {
 
         /// A Patroni that leads refuses when a member has not answered it within 2 s, which happens on a busy machine.
         static func bringBack(to ours: TestMember, scope: String) async throws {
-            _ = try await eventually("our command brings the leadership back", within: .seconds(60), every: .seconds(1))
-            {
+            let result = try await eventually(
+                "the leader accepts the switchover", within: .seconds(60), every: .seconds(1)
+            ) {
                 let back = try await ours.control("switchover \(scope) --candidate \(ours.name) --force")
-                if back.output.contains("Successfully switched over to \"\(ours.name)\"") { return true }
-                throw Refused(answer: back)
+                if back.output.contains("details: 412") { throw Refused(answer: back) }
+                return back
             }
+            try #require(result.output.contains("Successfully switched over to \"\(ours.name)\""), "\(result)")
         }
 
         /// Both commands print the same about the same cluster, to the letter.

@@ -16,12 +16,12 @@ import Testing
 
 @testable import PatroniControl
 
-/// A cluster as its store knows it: alpha leads, beta and gamma follow. Nobody answers at their addresses.
-private final class ClusterOnPaper: Sendable {
+/// A cluster as its store knows it: alpha leads, beta and gamma follow. By default, their REST APIs are down.
+final class ClusterOnPaper: Sendable {
     let folder: String
-    private let stores: [any DCSClient]
+    let stores: [any DCSClient]
 
-    init(_ configuration: JSONObject = [:], sync: SyncState? = nil) async throws {
+    init(_ configuration: JSONObject = [:], sync: SyncState? = nil, apiPort: Int = 1) async throws {
         var template = Array("/tmp/patronictl-XXXXXX".utf8CString)
         folder = String(cString: try #require(mkdtemp(&template)))
         let control = try PatronictlConfiguration(local: ["embedded": ["path": .string("\(folder)/store")]])
@@ -37,7 +37,7 @@ private final class ClusterOnPaper: Sendable {
             var member = Member(name: name)
             (member.state, member.role) = (.running, name == "alpha" ? .primary : .replica)
             member.connectionURL = "postgres://127.0.0.1:1/postgres"
-            member.apiURL = "http://127.0.0.1:1/patroni"
+            member.apiURL = "http://127.0.0.1:\(apiPort)/patroni"
             #expect(await store.publishMember(member.json, by: soon).isWritten)
         }
         #expect(await stores[0].acquireLeader(by: soon).outcome == .held)

@@ -196,7 +196,8 @@ private struct LeaderChange {
         let target =
             view.leaderName == nil ? view.cluster.member(candidate.map { MemberName($0) }) : view.cluster.leaderMember
         if let target, let answer = await post(target, body, session) {
-            guard answer.status == 200 || answer.status == 202 else {
+            let isAccepted = answer.status == 200 || answer.status == 202
+            guard let message = isAccepted ? answer.text : await correctedResult(of: answer, view, session) else {
                 let word = kind == .failover ? "Failover" : "Switchover"
                 session.terminal.printLine("\(word) failed, details: \(answer.status), \(answer.text)")
                 // Print the hint on a separate line, because scripts parse the failure line and expect Patroni's exact
@@ -210,7 +211,7 @@ private struct LeaderChange {
                 return
             }
             let after = try await session.refresh(view)
-            session.terminal.printLine("\(timestamp(session)) \(answer.text)")
+            session.terminal.printLine("\(timestamp(session)) \(message)")
             session.showMembers(after)
             return
         }
@@ -225,6 +226,20 @@ private struct LeaderChange {
             request, ifVersion: nil, by: session.deadline())
         try session.requireSuccessfulDCSWrite(outcome)
         session.showMembers(view)
+    }
+
+    /// Returns the success message if the leader has changed as requested although the response reports a failure.
+    ///
+    /// Patroni reads ZooKeeper one key at a time. If the candidate acquires the leader lock and removes the request during
+    /// such a read, Patroni sees neither a leader nor a request, and reports a failure.
+    private func correctedResult(
+        of answer: HTTPClientResponse, _ view: ClusterView, _ session: ControlSession
+    ) async -> String? {
+        guard answer.status == 503, answer.text.lowercased() == "\(kind.rawValue) failed",
+            let winner = try? await session.refresh(view).leaderName, winner != view.leaderName,
+            candidate?.isEmpty != false || candidate == winner.text
+        else { return nil }
+        return "Successfully \(kind == .failover ? "failed" : "switched") over to \"\(winner)\""
     }
 
     private func post(_ member: Member, _ body: JSONObject, _ session: ControlSession) async -> HTTPClientResponse? {
