@@ -77,6 +77,11 @@ package enum ProcessTable {
         return bytes.split(separator: 0, omittingEmptySubsequences: true).map { String(decoding: $0, as: UTF8.self) }
     }
 
+    /// Returns whether a command line contains one of the paths, as an argument or as the value of an option.
+    package static func commandLine(_ words: [String], containsAnyOf paths: [String]) -> Bool {
+        words.contains { word in paths.contains { word == $0 || word.hasSuffix("=\($0)") } }
+    }
+
     /// Returns whether the process has opened one of the directories, or a file below them, for writing.
     package static func isWriting(_ pid: Int32, below directories: [String]) -> Bool {
         ((try? FileReading.entryNames(in: FilePath("/proc/\(pid)/fd"))) ?? []).contains { number in

@@ -32,9 +32,7 @@ struct OrphanedTool: Sendable, Hashable, CustomStringConvertible {
                 let words = ProcessTable.commandLine(of: process.pid)
                 guard let program = words.first, let name = names.first(where: { "/\(program)".hasSuffix("/\($0)") })
                 else { continue }
-                guard words.contains(where: { $0 == dataDirectory.string || $0.hasSuffix("=\(dataDirectory)") }) else {
-                    continue
-                }
+                guard ProcessTable.commandLine(words, containsAnyOf: [dataDirectory.string]) else { continue }
                 if !isOrphanedWALStreamer(process) { return OrphanedTool(name: name, pid: process.pid) }
                 kill(process.pid, SIGKILL)
             }

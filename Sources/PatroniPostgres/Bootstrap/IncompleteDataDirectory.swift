@@ -32,8 +32,7 @@ enum IncompleteDataDirectory {
         let paths = [data.string, (FileReading.realPath(data) ?? data).string]
         return ProcessTable.all().contains { process in
             guard process.pid != SystemInfo.processID else { return false }
-            let words = ProcessTable.commandLine(of: process.pid)
-            return words.contains { word in paths.contains { word == $0 || word.hasSuffix("=\($0)") } }
+            return ProcessTable.commandLine(ProcessTable.commandLine(of: process.pid), containsAnyOf: paths)
                 || ProcessTable.isWriting(process.pid, below: paths)
         }
     }
