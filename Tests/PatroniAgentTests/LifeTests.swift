@@ -160,6 +160,14 @@ import Testing
         }
     }
 
+    @Test func `on_stop does not run for a member that has no database`() async throws {
+        let rig = try await Rig()
+        let alpha = try await rig.member("alpha")
+        await alpha.agent.requestShutdown()
+        try await rig.running(alpha) {}
+        #expect(alpha.callbacks.heard == [])
+    }
+
     @Test func `the end of the agent stops the server and frees the key`() async throws {
         let rig = try await Rig()
         let alpha = try await rig.member("alpha")

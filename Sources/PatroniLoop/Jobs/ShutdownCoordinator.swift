@@ -83,7 +83,7 @@ final class ShutdownCoordinator {
         if case .stopFailed = result { return }
         leaseKeeper.record(.fencingUnneeded)
         if case .leftRunning = result { return }
-        await callbacks.didStop(as: ruleState.role)
+        if ruleState.role != .uninitialized { await callbacks.didStop(as: ruleState.role) }
     }
 
     /// Stops the primary as part of the running demotion job. Returns the reason if the handover has failed, in which
