@@ -66,7 +66,7 @@ import Testing
     @Test(arguments: [switchover, agentExit])
     func `the lock is kept after a stop without a shutdown checkpoint`(_ observation: Observation) {
         var shutdown = stopped(observation, with: nil)
-        #expect(outcome(of: &shutdown)?.handoverFailure == "PostgreSQL stopped without a shutdown checkpoint")
+        #expect(outcome(of: &shutdown)?.handoverFailure?.contains("without a shutdown checkpoint") == true)
     }
 
     @Test func `a manual failover and the exit of the only member release the lock`() {

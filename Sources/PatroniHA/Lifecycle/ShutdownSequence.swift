@@ -272,7 +272,9 @@ package struct ShutdownSequence: Sendable, Hashable {
         let candidates = HandoverCandidates(leader: me, cluster: cluster, settings: settings)
         if candidates.members.isEmpty, cluster.failover == nil { return }
         guard let checkpoint else {
-            handoverFailure = "PostgreSQL stopped without a shutdown checkpoint"
+            handoverFailure = """
+                PostgreSQL stopped without a shutdown checkpoint, after a crash or a shutdown timeout (see the leader's log)
+                """
             phase = .publishingMemberAsStopped
             return
         }
