@@ -12,11 +12,13 @@ package struct FileError: Error, Sendable, Hashable, CustomStringConvertible {
     package enum Cause: Sendable, Hashable, CustomStringConvertible {
         case system(Errno)
         case largerThan(Int)
+        case damaged
 
         package var description: String {
             switch self {
             case .system(let code): code.description
             case .largerThan(let limit): "the file is larger than \(limit) bytes"
+            case .damaged: "the file is damaged"
             }
         }
     }

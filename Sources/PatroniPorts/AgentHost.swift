@@ -29,7 +29,7 @@ package protocol AgentHost: Sendable {
     func saveLastSeenDCSState(_ text: String, in directory: FilePath, by deadline: Moment, time: any TimeSource) async
         -> String?
     /// Waits for the disk without a timeout, and throws if a saved state cannot be read.
-    func loadLastSeenDCSState(in directory: FilePath) async throws(FileError) -> String?
+    func loadLastSeenDCSState(of owner: String, in directory: FilePath) async throws(FileError) -> LastSeenDCSState?
     /// Records on disk, next to the data, that the cluster has had other members. Returns an error message if that
     /// fails.
     func recordClusterHasHadOtherMembers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async

@@ -28,7 +28,7 @@ import Testing
 
     @Test func `the seal file`() throws {
         let text = try Fixture("647a002b/patroni.seal").text()
-        #expect(Seal(text, of: "b")?.serialized(for: "b") == text)
+        #expect(try Seal(text, of: "b")?.serialized(for: "b") == text)
     }
 
     @Test(arguments: ["1e52079b", "647a002b"]) func `the record of kept WAL`(_ commit: String) throws {

@@ -19,9 +19,12 @@ import Testing
         try await expectHalt(becauseOf: name) { try FileTree.create($0) }
     }
 
-    @Test(arguments: ["", #"{"owner":"shop/alpha","sync":{"lea"#])
-    func `a truncated DCS state stops the agent before its first cycle`(text: String) async throws {
-        try await expectHalt(becauseOf: "patroni.dcs") { try AtomicFile.write($0, text, mode: 0o600) }
+    @Test(arguments: [
+        ("patroni.dcs", ""), ("patroni.dcs", #"{"owner":"shop/alpha","sync":{"lea"#),
+        ("patroni.dcs", #"{"owner":"shop/alpha"}"#), ("patroni.seal", ""), ("patroni.seal", #"{"member":"alpha"}"#),
+    ])
+    func `a damaged state file stops the agent before its first cycle`(name: String, text: String) async throws {
+        try await expectHalt(becauseOf: name) { try AtomicFile.write($0, text, mode: 0o600) }
     }
 
     private func expectHalt(becauseOf name: String, create: (FilePath) throws -> Void) async throws {

@@ -44,8 +44,14 @@ struct SystemHost: AgentHost {
     }
 
     /// Returns nil if the file is missing or its directory is inaccessible.
-    private func readIfPresent(_ path: FilePath) async throws(FileError) -> String? {
-        try await offPool { () throws(FileError) in FileReading.exists(path) ? try FileReading.text(path) : nil }
+    private func loadState<State>(
+        from path: FilePath, parse: (String) throws(MalformedStateError) -> State?
+    ) async throws(FileError) -> State? {
+        let text = try await offPool { () throws(FileError) in
+            FileReading.exists(path) ? try FileReading.text(path) : nil
+        }
+        guard let text else { return nil }
+        do { return try parse(text) } catch { throw FileError("read", path, .damaged) }
     }
 
     func saveDynamicConfiguration(
@@ -63,7 +69,9 @@ struct SystemHost: AgentHost {
     }
 
     func loadSeal(of member: MemberName, in directory: FilePath) async throws(FileError) -> Seal? {
-        try await readIfPresent(Self.sealFile(directory)).flatMap { Seal($0, of: member) }
+        try await loadState(from: Self.sealFile(directory)) { text throws(MalformedStateError) in
+            try Seal(text, of: member)
+        }
     }
 
     private static func lastSeenDCSStateFile(_ directory: FilePath) -> FilePath { directory.appending("patroni.dcs") }
@@ -74,8 +82,10 @@ struct SystemHost: AgentHost {
         await write(Self.lastSeenDCSStateFile(directory), text, by: deadline, time: time)
     }
 
-    func loadLastSeenDCSState(in directory: FilePath) async throws(FileError) -> String? {
-        try await readIfPresent(Self.lastSeenDCSStateFile(directory))
+    func loadLastSeenDCSState(of owner: String, in directory: FilePath) async throws(FileError) -> LastSeenDCSState? {
+        try await loadState(from: Self.lastSeenDCSStateFile(directory)) { text throws(MalformedStateError) in
+            try LastSeenDCSState(text, of: owner)
+        }
     }
 
     private static func otherMembersMarkerFile(_ directory: FilePath) -> FilePath {

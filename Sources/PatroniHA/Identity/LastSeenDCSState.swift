@@ -32,10 +32,13 @@ package struct LastSeenDCSState: Sendable, Hashable {
         return object.text()
     }
 
-    /// Returns nil if the text is malformed or belongs to another owner.
-    package init?(_ text: String, of owner: String) {
-        guard let object = (try? JSON.parse(text))?.object, object["owner"]?.string == owner else { return nil }
-        sync = SyncState(stored: object["sync"]?.text(), version: object["sync_version"]?.string.map { KeyVersion($0) })
+    /// Returns nil if the text belongs to another owner.
+    package init?(_ text: String, of owner: String) throws(MalformedStateError) {
+        guard let object = (try? JSON.parse(text))?.object, let savedOwner = object["owner"]?.string,
+            let savedSync = object["sync"]?.object
+        else { throw MalformedStateError() }
+        guard savedOwner == owner else { return nil }
+        sync = SyncState(stored: savedSync.text(), version: object["sync_version"]?.string.map { KeyVersion($0) })
         configurationVersion = object["config_version"]?.string.map { KeyVersion($0) }
         historyTimeline = object["history_timeline"]?.int.flatMap(Timeline.init(number:))
         newestTimeline = object["newest_timeline"]?.int.flatMap(Timeline.init(number:))

@@ -35,12 +35,12 @@ package struct Seal: Sendable, Hashable, Codable {
         return object.text()
     }
 
-    /// Parses a saved seal. Returns nil if the text is malformed or names another member, as happens in a cloned data
-    /// directory.
-    package init?(_ text: String, of member: MemberName) {
-        guard let object = (try? JSON.parse(text))?.object, object["member"]?.string == member.text,
+    /// Parses a saved seal. Returns nil if it names another member, as happens in a cloned data directory.
+    package init?(_ text: String, of member: MemberName) throws(MalformedStateError) {
+        guard let object = (try? JSON.parse(text))?.object, let owner = object["member"]?.string,
             let leader = object["leader"]?.string, let version = object["sync_version"]?.string
-        else { return nil }
+        else { throw MalformedStateError() }
+        guard owner == member.text else { return nil }
         self.init(leader: MemberName(leader), takeoverListVersion: KeyVersion(version))
     }
 }

@@ -46,21 +46,9 @@ final class StateFiles {
     private var owner: String { "\(config.local.scope)/\(config.memberName)" }
 
     /// Restores the DCS state that the previous agent process has seen last. A file of another member is ignored.
-    func loadLastSeenDCSState() async throws(StartFailure) {
+    func loadLastSeenDCSState() async throws(FileError) {
         let directory = config.local.postgres.dataDirectory
-        let text: String?
-        do throws(FileError) { text = try await host.loadLastSeenDCSState(in: directory) } catch {
-            throw StartFailure(unreadableFile: error)
-        }
-        guard let text else { return }
-        guard (try? JSON.parse(text))?["owner"]?.string != nil else {
-            throw StartFailure(
-                """
-                the file patroni.dcs in "\(directory)" is damaged, so this member cannot detect a restored DCS. HINT: \
-                Delete the file when the cluster has a leader, or if the DCS has not been restored from a backup.
-                """)
-        }
-        guard let state = LastSeenDCSState(text, of: owner) else { return }
+        guard let state = try await host.loadLastSeenDCSState(of: owner, in: directory) else { return }
         savedDCSState = state
         cluster.restore(state)
     }

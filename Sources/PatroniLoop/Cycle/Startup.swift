@@ -14,7 +14,12 @@ package struct StartFailure: Error, Sendable, CustomStringConvertible {
     package init(_ description: String) { self.description = description }
 
     init(unreadableFile error: FileError) {
-        self.init("\(error). HINT: Make the file readable for the user that runs the agent.")
+        let hint =
+            error.cause == .damaged
+            ? "The file protects commits during a failover. Delete it only when the cluster has a healthy leader, or when "
+                + "you have checked that this member has the newest data."
+            : "Make the file readable for the user that runs the agent."
+        self.init("\(error). HINT: \(hint)")
     }
 }
 
@@ -124,8 +129,10 @@ final class Startup {
 
     /// An unreadable file is an error, because a member without this state could win an election and lose commits.
     private func loadFailoverState() async throws(StartFailure) {
-        do throws(FileError) { try await seals.load() } catch { throw StartFailure(unreadableFile: error) }
-        try await stateFiles.loadLastSeenDCSState()
+        do throws(FileError) {
+            try await seals.load()
+            try await stateFiles.loadLastSeenDCSState()
+        } catch { throw StartFailure(unreadableFile: error) }
     }
 
     /// Continues the previous agent process's lease if PostgreSQL is still running as a primary.

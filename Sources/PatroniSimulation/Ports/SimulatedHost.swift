@@ -45,8 +45,10 @@ struct SimulatedHost: AgentHost {
         await write { $0.lastSeenDCSState = text }
     }
 
-    func loadLastSeenDCSState(in directory: FilePath) async -> String? {
-        world.members[world.agentProcesses[agentProcessID].memberIndex].lastSeenDCSState
+    func loadLastSeenDCSState(of owner: String, in directory: FilePath) async -> LastSeenDCSState? {
+        world.members[world.agentProcesses[agentProcessID].memberIndex].lastSeenDCSState.flatMap {
+            try? LastSeenDCSState($0, of: owner)
+        }
     }
 
     func recordClusterHasHadOtherMembers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async

@@ -177,12 +177,12 @@ extension Observation {
 
     @Test func `the next agent process detects a rollback from the saved state`() throws {
         let text = detector().lastSeen.serialized(for: "shop/beta")
-        let restarted = DCSRollbackDetector(lastSeen: try #require(LastSeenDCSState(text, of: "shop/beta")))
+        let restarted = DCSRollbackDetector(lastSeen: try #require(try LastSeenDCSState(text, of: "shop/beta")))
         #expect(restarted.lastSeen == detector().lastSeen)
         let stale = Self.view(leader: "alpha", sync: "beta", version: 49, timeline: 2)
         #expect(restarted.hasSeenNewerState(than: stale, Self.settings))
-        #expect(LastSeenDCSState(text, of: "shop/gamma") == nil, "a base backup copies the file")
-        #expect(LastSeenDCSState(String(text.dropLast(5)), of: "shop/beta") == nil)
+        #expect(try LastSeenDCSState(text, of: "shop/gamma") == nil, "a base backup copies the file")
+        #expect(throws: MalformedStateError.self) { try LastSeenDCSState(String(text.dropLast(5)), of: "shop/beta") }
     }
 
     @Test func `the format of the saved state is stable`() throws {
@@ -191,7 +191,7 @@ extension Observation {
             "config_version":"6","history_timeline":2,"newest_timeline":3,"system_identifier":"7723945336033991697",\#
             "leader":"alpha"}
             """#
-        #expect(try #require(LastSeenDCSState(text, of: "shop/beta")).serialized(for: "shop/beta") == text)
+        #expect(try #require(try LastSeenDCSState(text, of: "shop/beta")).serialized(for: "shop/beta") == text)
     }
 
     @Test func `a rollback lasts until a leader has rewritten /sync`() {

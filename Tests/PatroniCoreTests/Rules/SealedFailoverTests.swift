@@ -191,11 +191,11 @@ extension Seal {
         #expect(Situation(newer, RuleState()).followTarget == .member("alpha"))
     }
 
-    @Test func `a seal survives on disk, and only its own member's`() {
+    @Test func `a seal survives on disk, and only its own member's`() throws {
         let text = Seal.against.serialized(for: "beta")
-        #expect(Seal(text, of: "beta") == .against)
-        #expect(Seal(text, of: "gamma") == nil)
-        #expect(Seal("rubbish", of: "beta") == nil)
+        #expect(try Seal(text, of: "beta") == .against)
+        #expect(try Seal(text, of: "gamma") == nil)
+        #expect(throws: MalformedStateError.self) { try Seal("rubbish", of: "beta") }
     }
 }
 
