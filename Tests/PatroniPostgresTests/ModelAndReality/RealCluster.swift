@@ -21,7 +21,14 @@ final class RealCluster: Sendable {
 
     init() throws {
         var members: [String: TestMember] = [:]
-        for name in ["a", "b", "c"] { members[name] = try TestMember(MemberName(name)) }
+        for name in ["a", "b", "c"] {
+            members[name] = try TestMember(MemberName(name)) { settings in
+                // The model has no background writes, and a frozen server stays connected for the rest of a scenario.
+                settings.parameters["autovacuum"] = false
+                settings.parameters["wal_sender_timeout"] = "1h"
+                settings.parameters["wal_receiver_timeout"] = "1h"
+            }
+        }
         self.members = members
     }
 
