@@ -1,6 +1,7 @@
 // Real clusters whose DCS is restored from a backup, and whose leader's host is cloned.
 
 import Glibc
+import TestSupport
 import Testing
 
 @testable import PatroniSupport
@@ -97,7 +98,7 @@ extension IntegrationTests {
                         ?? copyDatabase(backup, to: "\(cluster.folder)/store.db"))
                 return nil
             }
-            let (data, peer) = ("\(cluster.folder)/restored", "http://127.0.0.1:\(Lab.freePort())")
+            let (data, peer) = ("\(cluster.folder)/restored", "http://127.0.0.1:\(TestPorts.next())")
             try await Shell.check(
                 "ETCDCTL_API=3 etcdctl snapshot restore \(backup) --name lab --data-dir \(data) --initial-cluster lab=\(peer) "
                     + "--initial-advertise-peer-urls \(peer) && chown -R --reference=\(cluster.folder)/etcd \(data)")
@@ -117,7 +118,7 @@ extension IntegrationTests {
             try await original.sql("CHECKPOINT")
             try await Shell.check(
                 "cp -a \(original.folder) \(folder); rm \(folder)/data/postmaster.pid \(folder)/agent.log && sed -i "
-                    + "-e 's|\(original.restPort)|\(Lab.freePort())|g' -e 's|\(original.postgresPort)|\(Lab.freePort())|g' "
+                    + "-e 's|\(original.restPort)|\(TestPorts.next())|g' -e 's|\(original.postgresPort)|\(TestPorts.next())|g' "
                     + "-e 's|\(original.folder)|\(folder)|g' \(folder)/patroni.yml")
             original.agent?.send(SIGSTOP)
             let command =

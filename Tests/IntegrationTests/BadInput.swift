@@ -2,6 +2,7 @@
 // Facts: HA-369, DCS-058.
 
 import Glibc
+import TestSupport
 import Testing
 
 extension IntegrationTests {
@@ -84,8 +85,8 @@ extension IntegrationTests {
                 let member = try #require(cluster.members.last)
                 let other = "\(cluster.folder)/twin"
                 try await Shell.check(
-                    "mkdir -p \(other) && sed -e 's|\(member.restPort)|\(Lab.freePort())|g' "
-                        + "-e 's|\(member.postgresPort)|\(Lab.freePort())|g' -e 's|\(member.folder)/|\(other)/|g' "
+                    "mkdir -p \(other) && sed -e 's|\(member.restPort)|\(TestPorts.next())|g' "
+                        + "-e 's|\(member.postgresPort)|\(TestPorts.next())|g' -e 's|\(member.folder)/|\(other)/|g' "
                         + "\(member.configurationFile) > \(other)/patroni.yml "
                         + "&& chown -R --reference=\(member.folder) \(other)")
                 let result = try await Shell.run(

@@ -2,6 +2,7 @@
 
 import PatroniPlatform
 import SystemPackage
+import TestSupport
 
 struct Consul: Sendable {
     /// Nil where `scripts/install-dependencies` could not fetch it.
@@ -11,7 +12,7 @@ struct Consul: Sendable {
     let daemon: Daemon
 
     static func start(in folder: String, lab: Lab) async throws -> Consul {
-        let ports = (0..<3).map { _ in Lab.freePort() }
+        let ports = (0..<3).map { _ in TestPorts.next() }
         let settings =
             "ports { http = \(ports[0]) server = \(ports[1]) serf_lan = \(ports[2]) serf_wan = -1 dns = -1 grpc = -1 }"
             + " performance { raft_multiplier = 1 } disable_update_check = true"

@@ -1,13 +1,14 @@
 // A real etcd cluster of one node, on free ports.
 
 import Glibc
+import TestSupport
 
 struct Etcd: Sendable {
     let port: Int
     let daemon: Daemon
 
     static func start(in folder: String, lab: Lab) async throws -> Etcd {
-        let (port, peerPort) = (Lab.freePort(), Lab.freePort())
+        let (port, peerPort) = (TestPorts.next(), TestPorts.next())
         let url = "http://127.0.0.1:\(port)"
         let peerURL = "http://127.0.0.1:\(peerPort)"
         let program = try await Shell.check("command -v etcd")

@@ -1,6 +1,7 @@
 // What the image's entrypoint makes of its variables, run where no container is.
 
 import Glibc
+import TestSupport
 import Testing
 
 extension IntegrationTests {
@@ -30,7 +31,7 @@ extension IntegrationTests {
                 sed 's#/usr/local/bin/patroni#\(lab.ours.agent)#g; s#/run/postgresql#\(folder)#' \
                     \(Lab.root)/deploy/image/entrypoint > \(folder)/entrypoint
                 """)
-            let (rest, postgres) = (Lab.freePort(), Lab.freePort())
+            let (rest, postgres) = (TestPorts.next(), TestPorts.next())
             let container = try Daemon(
                 "container", command: lab.asUser + ["/bin/sh", "\(folder)/entrypoint"], logFile: "\(folder)/log",
                 environment: [

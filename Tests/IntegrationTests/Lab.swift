@@ -1,4 +1,4 @@
-// What all clusters of a test run share: staged binaries, an unprivileged user, free ports, real Patroni for comparison.
+// What all clusters of a test run share: staged binaries, an unprivileged user, real Patroni for comparison.
 
 import Glibc
 import PatroniPlatform
@@ -65,42 +65,6 @@ struct Lab: Sendable {
     var asUser: [String] {
         guard let user else { return [] }
         return ["/usr/bin/setpriv", "--reuid=\(user)", "--regid=\(user)", "--init-groups", "--"]
-    }
-
-    // MARK: ports
-
-    /// Below the range from which outgoing connections take their ports. Rows of `scripts/side-by-side` have ranges of their own:
-    /// a port still counts as free until its server has started.
-    private static let ports: ClosedRange<Int> = {
-        guard let row = variable("PATRONI_TEST_ROW").flatMap({ Int($0) }) else { return 20_000...31_999 }
-        let first = 20_000 + (row % 4) * 3_000
-        return first...(first + 2_999)
-    }()
-
-    private static let nextPort = Mutex(ports.lowerBound + Int(getpid()) * 20 % ports.count)
-
-    /// A port on which no server listens.
-    static func freePort() -> Int {
-        while true {
-            let port = nextPort.withLock { next in
-                next = next >= ports.upperBound ? ports.lowerBound : next + 1
-                return next
-            }
-            if canBind(port) { return port }
-        }
-    }
-
-    private static func canBind(_ port: Int) -> Bool {
-        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
-        defer { close(descriptor) }
-        var address = sockaddr_in()
-        address.sin_family = sa_family_t(AF_INET)
-        address.sin_port = in_port_t(port).bigEndian
-        address.sin_addr.s_addr = 0
-        let size = socklen_t(MemoryLayout<sockaddr_in>.size)
-        return withUnsafePointer(to: &address) {
-            $0.withMemoryRebound(to: sockaddr.self, capacity: 1) { bind(descriptor, $0, size) }
-        } == 0
     }
 }
 

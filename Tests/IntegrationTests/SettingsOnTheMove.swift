@@ -2,6 +2,7 @@
 // Facts: CTL-115.
 
 import PatroniSupport
+import TestSupport
 import Testing
 
 extension IntegrationTests {
@@ -63,7 +64,7 @@ extension IntegrationTests {
 
         /// PostgreSQL keeps its port until it is restarted, and the agent reports that port until then (CFG-283).
         private func move(_ leader: TestMember, in cluster: TestCluster) async throws {
-            let (old, new) = (leader.postgresPort, Lab.freePort())
+            let (old, new) = (leader.postgresPort, TestPorts.next())
             @Sendable func address() async throws -> Int64? {
                 let members = try await leader.rest("GET", "/cluster").json["members"]?.array ?? []
                 return members.first { $0["name"]?.string == leader.name }?["port"]?.int

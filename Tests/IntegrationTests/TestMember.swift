@@ -3,6 +3,7 @@
 import Glibc
 import PatroniSupport
 import Synchronization
+import TestSupport
 
 /// What a REST call answered.
 struct Answer: Sendable {
@@ -36,8 +37,8 @@ final class TestMember: Sendable {
         self.folder = folder
         self.implementation = implementation
         self.lab = lab
-        restPort = Lab.freePort()
-        postgresPort = Lab.freePort()
+        restPort = TestPorts.next()
+        postgresPort = TestPorts.next()
     }
 
     // MARK: the agent

@@ -2,6 +2,7 @@
 
 import PatroniPlatform
 import SystemPackage
+import TestSupport
 
 struct ZooKeeper: Sendable {
     private static let library = "/usr/share/java/zookeeper.jar"
@@ -12,7 +13,7 @@ struct ZooKeeper: Sendable {
     let daemon: Daemon
 
     static func start(in folder: String, lab: Lab) async throws -> ZooKeeper {
-        let port = Lab.freePort()
+        let port = TestPorts.next()
         let settings = [
             "tickTime=500", "dataDir=\(folder)/zookeeper", "clientPort=\(port)", "clientPortAddress=127.0.0.1",
             "admin.enableServer=false", "4lw.commands.whitelist=ruok",

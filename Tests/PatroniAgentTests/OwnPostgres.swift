@@ -33,7 +33,7 @@ struct OwnPostgres {
         if geteuid() == 0 {
             programs.commandPrefix = ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups"]
         }
-        let port = try #require(SystemInfo.freePort())
+        let port = TestPorts.next()
         let text = """
             {"scope": "contract", "name": "alpha", "embedded": {"path": "\(directory)/store.db"},
              "restapi": {"listen": "127.0.0.1:1", "connect_address": "127.0.0.1:1"},

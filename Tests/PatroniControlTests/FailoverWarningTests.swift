@@ -45,7 +45,7 @@ import Testing
             configuration: agent, isControlClient: false, time: SystemClock(), logger: Logger(label: "test"))
         await dcs.apply(DCSTimings(ttl: .seconds(600), loopWait: .seconds(10), retryTimeout: .seconds(10)))
         var member = Member(name: "beta")
-        (member.role, member.apiURL) = (.replica, "http://127.0.0.1:\(try #require(SystemInfo.freePort()))/patroni")
+        (member.role, member.apiURL) = (.replica, "http://127.0.0.1:\(TestPorts.next())/patroni")
         (member.state, member.replicationState) = (.running, "streaming")
         #expect(await dcs.publishMember(member.json, by: deadline).isWritten)
         #expect(await dcs.writeConfiguration(["pause": true], ifVersion: nil, by: deadline).isWritten)

@@ -74,7 +74,7 @@ private struct InteractiveTerminal: Terminal {
             configuration: agent, isControlClient: false, time: SystemClock(), logger: Logger(label: "test"))
         await store.apply(DCSTimings(ttl: .seconds(600), loopWait: .seconds(10), retryTimeout: .seconds(10)))
         var member = Member(name: "beta")
-        (member.role, member.apiURL) = (.replica, "http://127.0.0.1:\(try #require(SystemInfo.freePort()))/patroni")
+        (member.role, member.apiURL) = (.replica, "http://127.0.0.1:\(TestPorts.next())/patroni")
         #expect(await store.publishMember(member.json, by: deadline).isWritten)
         #expect(await store.writeConfiguration(["pause": true], ifVersion: nil, by: deadline).isWritten)
 

@@ -35,7 +35,7 @@ import Testing
     func `an unexplained failure is a success only if the candidate is the leader`(
         winner: Int, response: String, expected: String
     ) async throws {
-        let port = Int(try #require(SystemInfo.freePort()))
+        let port = TestPorts.next()
         let cluster = try await ClusterOnPaper(apiPort: port)
         let api = FailingAPI(leader: cluster.stores[0], winner: cluster.stores[winner], response: response)
         let server = HTTPServer(handler: api, log: Logger(label: "test"))

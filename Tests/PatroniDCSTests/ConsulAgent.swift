@@ -7,6 +7,7 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
+import TestSupport
 import Testing
 
 /// One agent that is its own server.
@@ -24,7 +25,7 @@ final class ConsulAgent: Sendable {
         let program = try #require(Self.program, "consul is missing: scripts/install-dependencies fetches it")
         root = try temporaryDirectory("consul")
         process = StoreProcess(root: root, directory: root)
-        let ports = try (0..<3).map { _ in try freePort() }
+        let ports = (0..<3).map { _ in TestPorts.next() }
         endpoint = Endpoint(host: "127.0.0.1", port: ports[0])
         // Tests don't wait for ten seconds until a session ends.
         let settings = """

@@ -212,7 +212,7 @@ import Testing
     }
 
     @Test func nobodyThereIsSaidWithTheAddress() async throws {
-        let port = try freePort()
+        let port = TestPorts.next()
         let bench = try await StoreBench(.etcd3)
         let settings = Etcd3Settings(endpoints: [Endpoint(host: "127.0.0.1", port: port)])
         let a = try await bench.store("a", .etcd3(settings))

@@ -21,7 +21,7 @@ import Testing
         let program = try #require(found.first, "dnsmasq is missing: apt-get install dnsmasq-base")
         let folder = try temporaryDirectory("names")
         let server = StoreProcess(root: folder, directory: folder)
-        let port = UInt16(try freePort())
+        let port = UInt16(TestPorts.next())
         let hosts = (records + [(name: "_ready._tcp.here", port: 1)]).map {
             "--srv-host=\($0.name),localhost,\($0.port)"
         }

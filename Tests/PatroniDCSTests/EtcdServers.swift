@@ -7,6 +7,7 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
+import TestSupport
 import Testing
 
 /// One etcd cluster of one or three servers.
@@ -34,10 +35,10 @@ final class EtcdServers: @unchecked Sendable {
         certificates = usesTLS ? try await TestCertificates(in: root) : nil
         // A free port may be taken by somebody else before etcd gets it: then once more, with others.
         for attempt in 1...3 {
-            servers = try (0..<count).map { number in
+            servers = (0..<count).map { number in
                 Server(
-                    endpoint: Endpoint(host: "127.0.0.1", port: try freePort()),
-                    peerURL: "http://127.0.0.1:\(try freePort())", directory: "\(root)/s\(attempt)-\(number)",
+                    endpoint: Endpoint(host: "127.0.0.1", port: TestPorts.next()),
+                    peerURL: "http://127.0.0.1:\(TestPorts.next())", directory: "\(root)/s\(attempt)-\(number)",
                     scheme: usesTLS ? "https" : "http")
             }
             do {

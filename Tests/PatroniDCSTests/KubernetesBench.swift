@@ -10,6 +10,7 @@ import PatroniPlatform
 import PatroniSupport
 import Synchronization
 import SystemPackage
+import TestSupport
 import Testing
 
 @testable import PatroniDCS
@@ -144,7 +145,7 @@ final class Relay: Sendable {
 
     init(to host: String, _ port: Int) throws {
         target = (host, port)
-        self.port = try freePort()
+        self.port = TestPorts.next()
         listener = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
         guard Self.withAddress("127.0.0.1", self.port, { bind(listener, $0, $1) }) == 0, listen(listener, 64) == 0
         else {

@@ -68,7 +68,7 @@ import Testing
         let inUse = configuration(old, new.settings, group: 1, others: [old.settings])
         #expect(try await found(look(old, inUse)) == [.otherDCSSection("etcd3", inUse: "embedded")])
 
-        let nowhere = Etcd3Settings(endpoints: [Endpoint(host: "127.0.0.1", port: try freePort())])
+        let nowhere = Etcd3Settings(endpoints: [Endpoint(host: "127.0.0.1", port: TestPorts.next())])
         let places = try await look(old, configuration(old, new.settings, others: [.etcd3(nowhere)]))
         let silent = places.filter { if case .unreachable = $0.searchResult { true } else { false } }
         #expect(silent.first?.kind == .otherDCSSection("etcd3", inUse: "embedded"))

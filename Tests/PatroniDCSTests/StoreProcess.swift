@@ -58,5 +58,3 @@ func temporaryDirectory(_ what: String) throws -> String {
     guard mkdtemp(&template) != nil else { throw FileError("make", "/tmp", .last) }
     return String(decoding: template.dropLast().map(UInt8.init(bitPattern:)), as: UTF8.self)
 }
-
-func freePort() throws -> Int { Int(try #require(SystemInfo.freePort())) }

@@ -7,6 +7,7 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
+import TestSupport
 import Testing
 
 @testable import PatroniDCS
@@ -30,8 +31,8 @@ final class ZooKeeperServers: Sendable {
     init(count: Int = 1, usesTLS: Bool = false) async throws {
         root = try temporaryDirectory("zookeeper")
         certificates = usesTLS ? try await TestCertificates(in: root) : nil
-        endpoints = try (0..<count).map { _ in Endpoint(host: "127.0.0.1", port: try freePort()) }
-        let peers = try (0..<count).map { "server.\($0 + 1)=127.0.0.1:\(try freePort()):\(try freePort())" }
+        endpoints = (0..<count).map { _ in Endpoint(host: "127.0.0.1", port: TestPorts.next()) }
+        let peers = (0..<count).map { "server.\($0 + 1)=127.0.0.1:\(TestPorts.next()):\(TestPorts.next())" }
         for (number, endpoint) in endpoints.enumerated() {
             let directory = directory(number)
             mkdir(directory, 0o700)

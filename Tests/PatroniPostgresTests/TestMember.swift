@@ -21,7 +21,7 @@ final class TestMember: Sendable {
 
     init(_ name: MemberName, _ change: (inout PostgresSettings) -> Void = { _ in }) throws {
         directory = try makePostgresDirectory()
-        let port = Int(try #require(SystemInfo.freePort()))
+        let port = TestPorts.next()
         var settings = PostgresSettings(
             listenAddresses: "127.0.0.1", port: port,
             connectAddress: Endpoint(host: "127.0.0.1", port: port, database: "postgres"),

@@ -106,7 +106,7 @@ final class TestServer: Sendable {
     }
 
     private static func settings(_ directory: String) throws -> PostgresSettings {
-        let port = Int(try #require(SystemInfo.freePort()))
+        let port = TestPorts.next()
         var settings = PostgresSettings(
             listenAddresses: "127.0.0.1", port: port, connectAddress: Endpoint(host: "127.0.0.1", port: port),
             dataDirectory: FilePath(directory + "/data"), passfile: FilePath(directory + "/pgpass"))

@@ -6,6 +6,7 @@ import PatroniPlatform
 import PatroniSupport
 import Synchronization
 import SystemPackage
+import TestSupport
 import Testing
 
 @testable import PatroniProvisioning
@@ -26,13 +27,7 @@ final class TestMachine: Sendable {
         let user = try #require(SystemUser.current).name
         var layout = NodeLayout(root: FilePath("\(FileManager.default.temporaryDirectory.path)/machine-\(UUID())"))
         (layout.postgresUser, layout.etcdUser) = (user, user)
-        var free: Set<Int> = []
-        while free.count < 4 {
-            // All nodes of a cluster use the same ports, and other tests also listen on these addresses.
-            let port = try #require(SystemInfo.freePort())
-            if (2...4).allSatisfy({ SystemInfo.isPortFree(port, at: "127.0.0.\($0)") }) { free.insert(Int(port)) }
-        }
-        let ports = Array(free)
+        let ports = (0..<4).map { _ in TestPorts.next() }
         layout.ports =
             cluster?.layout.ports
             ?? .init(restAPI: ports[3], joinService: ports[0], etcdClients: ports[1], etcdPeers: ports[2])

@@ -3,6 +3,7 @@
 import Glibc
 import PatroniPlatform
 import SystemPackage
+import TestSupport
 import Testing
 
 @testable import PatroniSupport
@@ -92,7 +93,7 @@ extension IntegrationTests {
             try await TestCluster.with(.embedded, members: [ours]) { first in
                 let primary = try await first.waitForLeader()
                 // This host accepts connections and never answers.
-                let silent = Lab.freePort()
+                let silent = TestPorts.next()
                 let listener = try Daemon(
                     "a silent host",
                     command: [

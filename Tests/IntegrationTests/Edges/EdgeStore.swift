@@ -1,6 +1,7 @@
 // One of three etcd servers has a disk that hangs. It goes on answering: it renews leases and shows keys as they were.
 
 import Glibc
+import TestSupport
 import Testing
 
 extension IntegrationTests {
@@ -112,7 +113,7 @@ struct ThreeEtcds: Sendable {
         try await Shell.check("chown \(owner): \(folder)")
         let disk = try await HangingDisk.make(owner: owner)
         let program = try await Shell.check("command -v \(Lab.variable("PATRONI_TEST_ETCD") ?? "etcd")")
-        let ports = (0..<3).map { _ in (client: Lab.freePort(), peer: Lab.freePort()) }
+        let ports = (0..<3).map { _ in (client: TestPorts.next(), peer: TestPorts.next()) }
         let all = ports.enumerated().map { "s\($0)=http://127.0.0.1:\($1.peer)" }.joined(separator: ",")
         let servers = try ports.enumerated().map { number, ports -> Etcd in
             let daemon = try Daemon(

@@ -2,6 +2,7 @@
 
 import Glibc
 import Synchronization
+import TestSupport
 
 /// Passes on what a member and the store say to each other, until it is closed.
 final class StoreRelay: Sendable {
@@ -11,7 +12,7 @@ final class StoreRelay: Sendable {
     private let daemon = Mutex<Daemon?>(nil)
 
     init(to target: Int, in folder: String) throws {
-        (port, self.target, self.folder) = (Lab.freePort(), target, folder)
+        (port, self.target, self.folder) = (TestPorts.next(), target, folder)
         try open()
     }
 
