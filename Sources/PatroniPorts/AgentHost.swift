@@ -19,7 +19,7 @@ package protocol AgentHost: Sendable {
     func save(_ seal: Seal, of member: MemberName, in directory: FilePath, by deadline: Moment, time: any TimeSource)
         async
         -> String?
-    /// Waits for the disk without a timeout, and throws if a saved seal cannot be read.
+    /// Waits for the disk without a timeout, and throws if a standby's saved seal cannot be read.
     func loadSeal(of member: MemberName, in directory: FilePath) async throws(FileError) -> Seal?
     /// Saves the lease so that it survives an agent restart, or removes the saved lease if `lease` is nil. Returns
     /// false if that fails.

@@ -1,4 +1,4 @@
-// An agent does not run without the state that its predecessor saved for an election.
+// How an agent treats state files that are damaged or slow to read.
 
 import Glibc
 import PatroniClusterModel
@@ -13,31 +13,40 @@ import Testing
 @testable import PatroniLoop
 
 @Suite(.fewAtATime) struct StateFileTests {
-    @Test(arguments: ["patroni.dcs", "patroni.seal"])
-    func `an unreadable state file stops the agent before its first cycle`(name: String) async throws {
+    /// Nil stands for a file that cannot be read.
+    private static let damagedContents = [nil, "", #"{"owner":"shop/alpha","member":"alpha"}"#, #"{"owner":"sh"#]
+
+    private func damage(_ name: String, with text: String?, in directory: String) throws {
+        let file = FilePath(directory).appending(name)
         // Permissions do not restrict root, but reading a directory fails for every user.
-        try await expectHalt(becauseOf: name) { try FileTree.create($0) }
+        guard let text else { return try FileTree.create(file) }
+        try AtomicFile.write(file, text, mode: 0o600)
     }
 
-    @Test(arguments: [
-        ("patroni.dcs", ""), ("patroni.dcs", #"{"owner":"shop/alpha","sync":{"lea"#),
-        ("patroni.dcs", #"{"owner":"shop/alpha"}"#), ("patroni.seal", ""), ("patroni.seal", #"{"member":"alpha"}"#),
-    ])
-    func `a damaged state file stops the agent before its first cycle`(name: String, text: String) async throws {
-        try await expectHalt(becauseOf: name) { try AtomicFile.write($0, text, mode: 0o600) }
-    }
-
-    private func expectHalt(becauseOf name: String, create: (FilePath) throws -> Void) async throws {
+    @Test(arguments: damagedContents)
+    func `a damaged seal stops the agent of a standby before its first cycle`(text: String?) async throws {
         let rig = try await Rig()
         let alpha = try await rig.member("alpha")
-        await alpha.server.place(.primary, control: .inProduction)
-        try create(FilePath(rig.data("alpha")).appending(name))
+        try damage("patroni.seal", with: text, in: rig.data("alpha"))
+        try AtomicFile.write(FilePath(rig.data("alpha")).appending("standby.signal"), "")
         let exit = await withDeadline(rig.time.now + .seconds(100), time: rig.time) { await alpha.agent.run() }
         await alpha.agent.requestShutdown()
         await alpha.store.close()
         guard case .halted(let reason) = exit else { throw RigFailure(text: "the agent has kept running") }
-        #expect(reason.contains(name))
+        #expect(reason.contains("patroni.seal"))
         #expect(try await rig.leader == nil)
+    }
+
+    @Test(arguments: damagedContents)
+    func `a primary with damaged files remains the leader`(text: String?) async throws {
+        let rig = try await Rig()
+        let alpha = try await rig.member("alpha")
+        await alpha.server.place(.primary, control: .inProduction)
+        for name in ["patroni.seal", "patroni.dcs"] { try damage(name, with: text, in: rig.data("alpha")) }
+        let exits = try await rig.running(alpha) {
+            try await rig.eventually("alpha is the leader") { try await rig.leader == "alpha" }
+        }
+        #expect(exits == [.shutdownRequested])
     }
 
     @Test func `a state file is read even if the disk is slow`() async throws {

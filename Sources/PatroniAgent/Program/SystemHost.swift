@@ -69,8 +69,14 @@ struct SystemHost: AgentHost {
     }
 
     func loadSeal(of member: MemberName, in directory: FilePath) async throws(FileError) -> Seal? {
-        try await loadState(from: Self.sealFile(directory)) { text throws(MalformedStateError) in
-            try Seal(text, of: member)
+        do {
+            return try await loadState(from: Self.sealFile(directory)) { text throws(MalformedStateError) in
+                try Seal(text, of: member)
+            }
+        } catch {
+            // A promotion makes every earlier seal obsolete.
+            guard await offPool({ FileReading.exists(directory.appending("standby.signal")) }) else { return nil }
+            throw error
         }
     }
 

@@ -47,9 +47,18 @@ package struct DCSRollbackDetector: Sendable, Hashable {
     private var successorsKeyVersion: KeyVersion?
     /// When the last seen leader acquired the leader lock, or when the DCS rollback happened if that is later.
     private var leaderSince: Moment?
+    private var assumesRollbackAtNextRead = false
 
     /// Creates a detector that continues from the state that a previous agent process has seen.
     package init(lastSeen: LastSeenDCSState = LastSeenDCSState()) { self.lastSeen = lastSeen }
+
+    /// A detector for a member whose saved state cannot be read. It cannot rule out a rollback, and so assumes one in which
+    /// this member had every commit. Until a leader is confirmed, no member with less WAL is promoted.
+    package static var withLostState: DCSRollbackDetector {
+        var detector = DCSRollbackDetector()
+        detector.assumesRollbackAtNextRead = true
+        return detector
+    }
 
     /// Whether `cluster` is older than what this member has already read or written. A true result proves a rollback only
     /// if `cluster` comes from a quorum read that started after this copy of the detector was made. `settings` are those
@@ -101,6 +110,12 @@ package struct DCSRollbackDetector: Sendable, Hashable {
 
     /// Records a DCS read. `settings` are those from before that read.
     package mutating func observe(_ cluster: Cluster, me: MemberName, at now: Moment, _ settings: ClusterSettings) {
+        // An empty DCS has no outdated `/sync`, and the rule `empty-dcs` waits for the former leader instead.
+        if assumesRollbackAtNextRead, cluster.configuration != nil {
+            rollback = DCSRollback(syncBeforeRollback: SyncState(leader: me, standbys: []))
+            rollback?.syncVersionInRestoredDCS = cluster.sync.version
+        }
+        assumesRollbackAtNextRead = false
         if isSyncKeyDeleted(in: cluster, settings) { lastSeen.sync = .none }
         recordWrite(cluster.sync)
         recordWrite(cluster.successors)

@@ -195,7 +195,7 @@ enum RestoredDCSRules {
     private static func hasAllCommits(acknowledgedUnder sync: SyncState, _ situation: Situation) -> Bool {
         guard let leader = sync.leader else { return true }
         let behind = (situation.facts.peers ?? []).filter {
-            $0.response?.position != nil && !isPeerAhead($0, situation)
+            $0.response?.position != nil && $0.response?.isUnconfirmedClone != true && !isPeerAhead($0, situation)
         }
         let covered = behind.map(\.name) + [situation.me]
         return covered.contains { $0.matches(leader) } || covered.count(where: sync.hasStandby) > sync.quorum

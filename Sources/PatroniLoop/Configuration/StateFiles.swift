@@ -46,11 +46,17 @@ final class StateFiles {
     private var owner: String { "\(config.local.scope)/\(config.memberName)" }
 
     /// Restores the DCS state that the previous agent process has seen last. A file of another member is ignored.
-    func loadLastSeenDCSState() async throws(FileError) {
+    func loadLastSeenDCSState() async {
         let directory = config.local.postgres.dataDirectory
-        guard let state = try await host.loadLastSeenDCSState(of: owner, in: directory) else { return }
-        savedDCSState = state
-        cluster.restore(state)
+        do throws(FileError) {
+            guard let state = try await host.loadLastSeenDCSState(of: owner, in: directory) else { return }
+            savedDCSState = state
+            cluster.restore(DCSRollbackDetector(lastSeen: state))
+        } catch {
+            // Exiting would be less safe, because the others might then elect a member with less WAL.
+            log.warning("assuming that the DCS was restored, until a leader is confirmed: \(error)")
+            cluster.restore(.withLostState)
+        }
     }
 
     /// Returns whether a previous agent process has recorded that the cluster has other members.

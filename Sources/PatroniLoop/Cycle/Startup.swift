@@ -12,15 +12,6 @@ import PatroniSupport
 package struct StartFailure: Error, Sendable, CustomStringConvertible {
     package var description: String
     package init(_ description: String) { self.description = description }
-
-    init(unreadableFile error: FileError) {
-        let hint =
-            error.cause == .damaged
-            ? "The file protects commits during a failover. Delete it only when the cluster has a healthy leader, or when "
-                + "you have checked that this member has the newest data."
-            : "Make the file readable for the user that runs the agent."
-        self.init("\(error). HINT: \(hint)")
-    }
 }
 
 final class Startup {
@@ -127,12 +118,16 @@ final class Startup {
         try await loadFailoverState()
     }
 
-    /// An unreadable file is an error, because a member without this state could win an election and lose commits.
+    /// An unreadable seal is an error, because this standby could otherwise confirm commits of a replaced leader.
     private func loadFailoverState() async throws(StartFailure) {
-        do throws(FileError) {
-            try await seals.load()
-            try await stateFiles.loadLastSeenDCSState()
-        } catch { throw StartFailure(unreadableFile: error) }
+        do throws(FileError) { try await seals.load() } catch {
+            throw StartFailure(
+                """
+                \(error). HINT: A failover that is in progress might depend on this file. Make it readable for the agent, \
+                or delete it after this agent has been stopped for "ttl" seconds.
+                """)
+        }
+        await stateFiles.loadLastSeenDCSState()
     }
 
     /// Continues the previous agent process's lease if PostgreSQL is still running as a primary.

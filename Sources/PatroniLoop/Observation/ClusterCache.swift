@@ -46,8 +46,8 @@ final class ClusterCache {
         rollbackDetector.observe(cluster, me: me, at: now, settings)
     }
 
-    /// Continues from the state that the previous agent process has seen. Call it before the first cycle.
-    func restore(_ lastSeen: LastSeenDCSState) { rollbackDetector = DCSRollbackDetector(lastSeen: lastSeen) }
+    /// Continues from the state that the previous agent process has left. Call it before the first cycle.
+    func restore(_ detector: DCSRollbackDetector) { rollbackDetector = detector }
 
     func recordRollback(to cluster: Cluster, at now: Moment, ttl: Duration, reclaimDeadline: Moment?) {
         rollbackDetector.recordRollback(to: cluster, at: now, ttl: ttl, reclaimDeadline: reclaimDeadline)

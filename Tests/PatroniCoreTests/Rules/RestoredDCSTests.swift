@@ -76,6 +76,11 @@ extension Observation {
             world: { $0.peers = [.silent("alpha"), .silent("gamma")] }, fires: "leader-race/unconfirmed-after-restore",
             then: .settles(.mightLackCommitsAfterDCSRestore(["alpha", "gamma"]))),
         Row(
+            "a rebuilt standby does not prove that this member has every commit", election.restored(),
+            world: { $0.peers = [.silent("alpha"), .standby("gamma", at: 50).with { $0.isUnconfirmedClone = true }] },
+            fires: "leader-race/unconfirmed-after-restore",
+            then: .settles(.mightLackCommitsAfterDCSRestore(["alpha", "gamma"]))),
+        Row(
             "a member that was down learns the lost /sync from another member", election.listing("alpha", "beta"),
             world: { $0.peers = [.silent("alpha"), witness(at: 200)] }, fires: "leader-race/restore-reported-by-peer",
             then: .settles(.mightLackCommitsAfterDCSRestore(["alpha", "gamma"]))),
@@ -183,6 +188,24 @@ extension Observation {
         #expect(restarted.hasSeenNewerState(than: stale, Self.settings))
         #expect(try LastSeenDCSState(text, of: "shop/gamma") == nil, "a base backup copies the file")
         #expect(throws: MalformedStateError.self) { try LastSeenDCSState(String(text.dropLast(5)), of: "shop/beta") }
+    }
+
+    @Test func `a member that has lost its saved state assumes a rollback until a leader is confirmed`() {
+        var detector = DCSRollbackDetector.withLostState
+        detector.observe(Self.current, me: "beta", at: .start, Self.settings)
+        #expect(detector.rollback?.syncBeforeRollback == SyncState(leader: "beta", standbys: []))
+        #expect(detector.rollback?.allowsReclaimingLock(from: nil, at: .start) == false)
+        // A lock from a backup lasts up to one ttl.
+        detector.observe(Self.current, me: "beta", at: .start + Self.settings.ttl, Self.settings)
+        #expect(detector.rollback != nil)
+        for seconds in [61, 62] {
+            detector.observe(Self.current, me: "beta", at: .start + .seconds(seconds), Self.settings)
+            #expect(detector.rollback == nil)
+        }
+
+        var withEmptyDCS = DCSRollbackDetector.withLostState
+        withEmptyDCS.observe(Cluster(), me: "beta", at: .start, Self.settings)
+        #expect(withEmptyDCS.rollback == nil)
     }
 
     @Test func `the format of the saved state is stable`() throws {
