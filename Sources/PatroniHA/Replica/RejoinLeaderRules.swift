@@ -26,12 +26,14 @@ enum RejoinLeaderRules {
         "not-ready",
         """
         If the new leader has not finished its promotion, the agent waits up to loop_wait, because timelines can be \
-        compared only with a running primary (HA-236).
+        compared only with a running primary (HA-236). A member that has just stepped down waits up to ttl, because \
+        it would start without an upstream server.
         """
     ) {
         situation in
+        let limit = situation.ruleState.role == .demoted ? situation.settings.ttl : situation.settings.loopWait
         guard let leader = serverToCompareTimelinesWith(situation)?.member, !isLeaderRunningAsPrimary(situation),
-            situation.hasElapsed(lessThan: situation.settings.loopWait, since: situation.ruleState.stoppedSince)
+            situation.hasElapsed(lessThan: limit, since: situation.ruleState.stoppedSince)
         else { return nil }
         return .endCycle(.waitingForLeaderToPromote(leader), again: .milliseconds(200))
     }

@@ -133,10 +133,14 @@ import Testing
             }, memory: { $0.wasDemoted() }, fires: "recovery/not-ready",
             then: .settles(.waitingForLeaderToPromote("beta"))),
         Row(
+            "a former leader waits longer than loop_wait for a slow promotion",
+            former.cluster { $0.change("beta") { $0.role = .replica } }, memory: { $0.wasDemoted(secondsAgo: 11) },
+            fires: "recovery/not-ready", then: .settles(.waitingForLeaderToPromote("beta"))),
+        Row(
             "it does not come through: start at least",
             former.cluster { cluster in
                 cluster.change("beta") { $0.role = .replica }
-            }, memory: { $0.wasDemoted(secondsAgo: 11) }, fires: "recovery/start",
+            }, memory: { $0.wasDemoted(secondsAgo: 31) }, fires: "recovery/start",
             then: .begins(.start(.standby(.member("beta"))))),
         Row(
             "before following, compare", former, memory: { $0.wasDemoted() }, fires: "recovery/compare",
