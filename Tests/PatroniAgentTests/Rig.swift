@@ -73,11 +73,12 @@ final class Rig: Sendable {
     }
 
     private static func loader(
-        _ name: MemberName, _ directory: String, dcs: String = "", bootstrap: String = "", notifies: Bool = false
+        _ name: MemberName, _ directory: String, dcs: String = "", bootstrap: String = "", notifies: Bool = false,
+        tags: String = "{}"
     ) -> ConfigurationLoader {
         let notifications = notifies ? #""notifications": {"command": "/bin/true"},"# : ""
         let text = """
-            {"scope": "model", "name": "\(name)",
+            {"scope": "model", "name": "\(name)", "tags": \(tags),
              "restapi": {"listen": "127.0.0.1:1", "connect_address": "127.0.0.1:1"},
              "embedded": {"path": "\(directory)/store.db"},
              \(notifications)
@@ -94,9 +95,10 @@ final class Rig: Sendable {
     /// `dcs`: more of the cluster's first settings, with a comma before them; `bootstrap`: more of how it begins.
     func member(
         _ name: MemberName, dcs: String = "", bootstrap: String = "", recorder: any FlightRecording = NoFlightRecord(),
-        leaseGuard: any LeaseGuard = NoLeaseGuard(), citus: CitusDependencies? = nil, notifier: (any Notifier)? = nil
+        leaseGuard: any LeaseGuard = NoLeaseGuard(), citus: CitusDependencies? = nil, notifier: (any Notifier)? = nil,
+        tags: String = "{}"
     ) async throws -> RigMember {
-        let node = try await node(name, dcs: dcs, bootstrap: bootstrap, notifies: notifier != nil)
+        let node = try await node(name, dcs: dcs, bootstrap: bootstrap, notifies: notifier != nil, tags: tags)
         var ports = node.ports
         ports.flightRecorder = recorder
         ports.leaseGuard = leaseGuard
@@ -109,10 +111,11 @@ final class Rig: Sendable {
     }
 
     /// Creates the ports and the configuration of a member, without an agent.
-    func node(_ name: MemberName, dcs: String = "", bootstrap: String = "", notifies: Bool = false) async throws
+    func node(_ name: MemberName, dcs: String = "", bootstrap: String = "", notifies: Bool = false, tags: String = "{}")
+        async throws
         -> RigNode
     {
-        let loader = Self.loader(name, directory, dcs: dcs, bootstrap: bootstrap, notifies: notifies)
+        let loader = Self.loader(name, directory, dcs: dcs, bootstrap: bootstrap, notifies: notifies, tags: tags)
         mkdir(data(name), 0o700)
         let keeper = try LayeredConfiguration(loader: loader, loaded: try loader.load(), at: .current)
         let server = ModelServer(name, world)

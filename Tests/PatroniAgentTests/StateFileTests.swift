@@ -4,6 +4,7 @@ import Glibc
 import PatroniClusterModel
 import PatroniHA
 import PatroniPlatform
+import PatroniPorts
 import PatroniSupport
 import SystemPackage
 import TestSupport
@@ -47,6 +48,24 @@ import Testing
             try await rig.eventually("alpha is the leader") { try await rig.leader == "alpha" }
         }
         #expect(exits == [.shutdownRequested])
+    }
+
+    @Test(arguments: [true, false])
+    func `only a member that can be promoted makes others match its WAL`(isPromotable: Bool) async throws {
+        let rig = try await Rig()
+        let alpha = try await rig.member("alpha")
+        let beta = try await rig.member("beta", tags: #"{"nofailover": \#(!isPromotable)}"#)
+        await alpha.server.place(.primary, control: .inProduction)
+        try damage("patroni.dcs", with: "", in: rig.data("beta"))
+        try await rig.running(alpha) {
+            try await rig.eventually("the DCS has a configuration") {
+                alpha.status.current.cluster?.configuration != nil
+            }
+            try await rig.running(beta) {
+                try await rig.eventually("beta has read the DCS") { beta.status.current.cluster != nil }
+                #expect(beta.status.current.syncBeforeDCSRestore?.leader == (isPromotable ? "beta" : nil))
+            }
+        }
     }
 
     @Test func `a state file is read even if the disk is slow`() async throws {

@@ -53,6 +53,10 @@ final class StateFiles {
             savedDCSState = state
             cluster.restore(DCSRollbackDetector(lastSeen: state))
         } catch {
+            // A member that cannot be promoted would block every election in which it has the most WAL.
+            guard config.local.tags.isEligibleForPromotion else {
+                return log.warning("this member cannot detect an earlier DCS restore: \(error)")
+            }
             // Exiting would be less safe, because the others might then elect a member with less WAL.
             log.warning("assuming that the DCS was restored, until a leader is confirmed: \(error)")
             cluster.restore(.withLostState)
