@@ -47,8 +47,7 @@ import Testing
                 try await one.value("SELECT catalog_xmin FROM pg_replication_slots WHERE slot_name = 'l'"))
             #expect(horizon != nil && horizons == ["l": horizon])
             try await two.stop()
-            try copy.write(dataDirectory: two.server.files.dataDirectory)
-            two.takeOwnership(of: ["pg_replslot/l", "pg_replslot/l/state"])
+            try two.install(copy)
             try await two.startFollowing(one)
             #expect(try await self.position(two) == position)
             let round = try await keep(wanted, two)
@@ -65,6 +64,42 @@ import Testing
                 _ = try await self.keep(wanted, two)
                 return try await self.position(two) == next
             }
+        }
+    }
+
+    @Test func `a copy delivers the commits that follow a restart_lsn with an open transaction`() async throws {
+        let one = try TestMember("one") { $0.agentControlledParameters["wal_level"] = "logical" }
+        let two = try TestMember("two") { $0.agentControlledParameters["wal_level"] = "logical" }
+        try await withMembers(one, two) {
+            try await one.bootstrap()
+            try await one.value("CREATE TABLE t (id int)")
+            try await two.clone(from: one)
+            try await two.startFollowing(one)
+            try await one.value("SELECT pg_create_logical_replication_slot('l', 'test_decoding')")
+            let restartLSN = "SELECT restart_lsn FROM pg_replication_slots WHERE slot_name = 'l'"
+            let initial = try await one.value(restartLSN)
+
+            // A transaction that has an ID but no changes does not hold restart_lsn back.
+            let session = try await SQLConnection.open(one.superuser, by: soon())
+            _ = try await session.execute("BEGIN; SELECT pg_current_xact_id()", by: soon())
+            let opened = try #require(try await one.value("SELECT pg_current_wal_insert_lsn()"))
+            try await eventually("a restart_lsn within the transaction") {
+                try await one.value("CHECKPOINT")
+                try await one.value("SELECT pg_replication_slot_advance('l', pg_current_wal_flush_lsn())")
+                return try await one.value("SELECT (\(restartLSN)) >= '\(opened)'") == "t"
+            }
+            #expect(try await one.value(restartLSN) != initial)
+
+            let copy = try await LogicalSlotStateFiles.read(["l"], from: one.endpoint, two.server, by: soon())
+            try await one.value("INSERT INTO t VALUES (1)")
+            await session.close()
+            try await two.stop()
+            try two.install(copy)
+            try await two.startFollowing(one)
+            try await two.catchUp(with: one)
+            try await two.promote()
+            let changes = "SELECT data FROM pg_logical_slot_peek_changes('l', NULL, NULL) WHERE data LIKE 'table%'"
+            #expect(try await two.value(changes) == "table public.t: INSERT: id[integer]:1")
         }
     }
 

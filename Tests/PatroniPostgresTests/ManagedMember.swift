@@ -42,6 +42,13 @@ extension TestMember {
         for path in paths { chown("\(server.files.dataDirectory)/\(path)", owner.st_uid, owner.st_gid) }
     }
 
+    /// Installs copied slots while the server is stopped.
+    func install(_ copy: LogicalSlotStateFiles) throws {
+        try copy.write(dataDirectory: server.files.dataDirectory)
+        takeOwnership(of: copy.slots.flatMap { ["pg_replslot/\($0.name)", "pg_replslot/\($0.name)/state"] })
+        takeOwnership(of: copy.slots.compactMap(\.snapshot).map { "pg_logical/snapshots/\($0.fileName)" })
+    }
+
     func database(logger: Logger = testLogger) async throws -> LocalDatabase {
         var configuration = try AgentConfiguration(local: [
             "scope": .string(server.scope), "name": .string(server.name.text), "restapi": ["listen": "127.0.0.1:1"],

@@ -85,8 +85,7 @@ import Testing
             // A base backup begins in a new WAL segment.
             try await two.clone(from: one)
             let copy = try await LogicalSlotStateFiles.read(["feed"], from: one.endpoint, two.server, by: soon())
-            try copy.write(dataDirectory: two.server.files.dataDirectory)
-            two.takeOwnership(of: ["pg_replslot/feed", "pg_replslot/feed/state"])
+            try two.install(copy)
             try await two.startFollowing(one)
             let database = try await two.database()
             let slots: JSONObject = ["feed": Self.logical("postgres")]

@@ -17,14 +17,28 @@ struct LogicalSlotStateFiles: Sendable, Hashable {
         var plugin: String
         /// The contents of the slot's state file.
         var stateFileContents: [UInt8]
+        var snapshot: Snapshot?
+    }
+
+    /// The file in `pg_logical/snapshots` from which decoding resumes at the slot's `restart_lsn`.
+    ///
+    /// Without the file, PostgreSQL waits until the transactions that were open at that LSN have ended, and silently skips
+    /// the commits up to that point. A slot whose `restart_lsn` has never moved has no such file and needs none.
+    struct Snapshot: Sendable, Hashable {
+        var fileName: String
+        var contents: [UInt8]
     }
 
     var slots: [Slot]
 
     private static let query = """
-        SELECT slot_name, database, plugin,
-         pg_catalog.encode(pg_catalog.pg_read_binary_file('pg_replslot/' || slot_name || '/state'), 'hex') AS state
-         FROM pg_catalog.pg_replication_slots
+        SELECT slot_name, database, plugin, file_name,
+         pg_catalog.encode(pg_catalog.pg_read_binary_file('pg_replslot/' || slot_name || '/state'), 'hex') AS state,
+         pg_catalog.encode(
+          pg_catalog.pg_read_binary_file(path, 0, (pg_catalog.pg_stat_file(path, true)).size, true), 'hex') AS snapshot
+         FROM pg_catalog.pg_replication_slots,
+          LATERAL (SELECT pg_catalog.regexp_replace(restart_lsn::text, '/0*(.)', '-\\1') || '.snap') AS f(file_name),
+          LATERAL (SELECT 'pg_logical/snapshots/' || file_name) AS p(path)
          WHERE NOT pg_catalog.pg_is_in_recovery() AND slot_type = 'logical' AND slot_name = ANY($1::name[])
         """
 
@@ -39,7 +53,11 @@ struct LogicalSlotStateFiles: Sendable, Hashable {
                 guard let name = row[0], let database = row[1], let plugin = row[2],
                     let state = row.hexDecodedBytes("state")
                 else { return nil }
-                return Slot(name: name, database: database, plugin: plugin, stateFileContents: state)
+                var slot = Slot(name: name, database: database, plugin: plugin, stateFileContents: state)
+                if let fileName = row[3], let contents = row.hexDecodedBytes("snapshot"), !contents.isEmpty {
+                    slot.snapshot = Snapshot(fileName: fileName, contents: contents)
+                }
+                return slot
             })
     }
 
@@ -85,6 +103,12 @@ struct LogicalSlotStateFiles: Sendable, Hashable {
     /// Installs the slots in the data directory of a stopped server. This call blocks.
     func write(dataDirectory: FilePath) throws(FileError) {
         for slot in slots {
+            if let snapshot = slot.snapshot {
+                let snapshots = dataDirectory.appending("pg_logical/snapshots")
+                try AtomicFile.write(
+                    snapshots.appending(snapshot.fileName), snapshot.contents, mode: GroupAccess.fileMode(in: snapshots)
+                )
+            }
             let slotDirectory = dataDirectory.appending("pg_replslot/\(slot.name)")
             let temporary = slotDirectory.appendingSuffix(".tmp")
             try FileTree.remove(temporary)
