@@ -25,6 +25,9 @@ package struct DesiredConfiguration: Sendable, Hashable {
     /// Whether the signal files and postgresql.auto.conf are left unchanged, because the restored backup has its own
     /// recovery settings (HA-060).
     var keepsExistingRecoverySettings = false
+    /// Whether the signal files are left unchanged. PostgreSQL reads them only at a start and removes them during a
+    /// promotion, so a write for a running replica must not create them again.
+    var keepsSignalFiles = false
 
     package init(parameters: Parameters, recovery: RecoverySettings? = nil) {
         self.parameters = parameters
@@ -127,7 +130,7 @@ package struct ServerConfiguration: Sendable {
                 change.warnings.append("removing \(target) from \"\(files.autoConfFile)\"")
             }
             record(.autoConf, try writer.removeRecoverySettingsFromAutoConf())
-            record(.signalFile, try updateSignalFiles(desired.recovery?.signal))
+            if !desired.keepsSignalFiles { record(.signalFile, try updateSignalFiles(desired.recovery?.signal)) }
         }
         let access = authenticationFileContents(desired)
         if let text = access.hostBased {

@@ -195,8 +195,7 @@ final class ConfigurationManager {
 
     func recordRunningAsPrimary() async {
         guard !isPrimary, !writer.isBootstrapping else { return }
-        // Writing the recovery settings again would re-create standby.signal.
-        writer.forgetWrittenRecoverySettings()
+        writer.recordPrimary(tracker.postmaster)
         await changeRole(isPrimary: true)
     }
 

@@ -25,6 +25,8 @@ package final class ConfigurationWriter {
     /// is a primary.
     private(set) var writtenRecoverySettings: RecoverySettings? { didSet { recoveryRevision += 1 } }
     private var recoveryRevision = 0
+    /// The postmaster that was last known to run as a primary.
+    private var primary: Postmaster?
     /// Whether the agent found the server running and has not rewritten its recovery settings since.
     private(set) var wasServerFoundRunning = false
     /// Whether a bootstrap is in progress. During a bootstrap, only the bootstrap code writes the configuration files,
@@ -181,7 +183,9 @@ package final class ConfigurationWriter {
     /// Whether the server is a replica whose recovery settings are unknown, as happens when the agent finds PostgreSQL
     /// already running. Its configuration cannot be rewritten until an HA cycle has compared or written those settings.
     func lacksRecoverySettings(_ server: LocalServer) async -> Bool {
-        await ServerConfiguration(server).hasStandbySignal() && writtenRecoverySettings == nil
+        // On a primary, the file is obsolete, and the next write removes it.
+        if primary?.hasExited == false { return false }
+        return await ServerConfiguration(server).hasStandbySignal() && writtenRecoverySettings == nil
     }
 
     /// Must run in `writes`. Returns false if nothing can be written yet.
@@ -189,7 +193,9 @@ package final class ConfigurationWriter {
         let server = try await instance.server()
         let parameters = if let new { new } else { await effectiveParameters(server) }
         if await lacksRecoverySettings(server) { return false }
-        try await writeFiles(DesiredConfiguration(parameters: parameters, recovery: writtenRecoverySettings), server)
+        var desired = DesiredConfiguration(parameters: parameters, recovery: writtenRecoverySettings)
+        desired.keepsSignalFiles = desired.recovery != nil
+        try await writeFiles(desired, server)
         try tracker.reload()
         return true
     }
@@ -303,8 +309,11 @@ package final class ConfigurationWriter {
     func recordRunningRecoverySettings(_ settings: RecoverySettings) { writtenRecoverySettings = settings }
 
     /// Marks the recovery settings in the configuration files as unknown. Call this method after the server has been
-    /// stopped, promoted or cloned.
+    /// stopped or cloned.
     func forgetWrittenRecoverySettings() { writtenRecoverySettings = nil }
+
+    /// Records that `postmaster` runs as a primary, so that later writes omit the recovery settings.
+    func recordPrimary(_ postmaster: Postmaster?) { (primary, writtenRecoverySettings) = (postmaster, nil) }
 
     /// Marks the contents of the configuration files as unknown. Call this method after `pg_rewind`, which replaces the
     /// files with those of its source.

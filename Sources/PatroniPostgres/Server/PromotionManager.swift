@@ -126,7 +126,7 @@ final class PromotionManager {
         var nextSignal = time.now + .milliseconds(100)
         while time.now < deadline, !postmaster.hasExited {
             if await acceptsWrites() {
-                writer.forgetWrittenRecoverySettings()
+                writer.recordPrimary(postmaster)
                 return true
             }
             if JobToken.current.isCancelled { return false }
