@@ -89,6 +89,18 @@ import Testing
         #expect(watch.streamingObstacle == nil)
     }
 
+    @Test func `a diagnosis of the previous upstream is discarded`() {
+        var state = WALReceiverState()
+        state.observe(standby(nil), at: start)
+        _ = state.beginDiagnosisIfDue(at: start + .seconds(10), every: .seconds(10))
+        _ = state.recordDiagnosis(.walRemoved("segment 9"))
+        #expect(state.streamingObstacle == .walRemoved("segment 9"))
+        state.recordUpstreamChange()
+        #expect(state.streamingObstacle == nil)
+        let isLateResultRecorded = state.recordDiagnosis(.walRemoved("segment 9"))
+        #expect(!isLateResultRecorded)
+    }
+
     /// CFG-065, CFG-336.
     @Test func `the log has Patroni's line once a loop, or only when it changes`() {
         var log = CycleLogFilter()

@@ -130,7 +130,7 @@ enum FollowerRules {
             ) { situation in
                 guard case .walRemoved(let why) = situation.observation.streamingObstacle, !situation.isPaused,
                     !situation.isStandbyCluster, let leader = situation.leader,
-                    desiredUpstream(situation) == .member(leader),
+                    desiredUpstream(situation) == .member(leader), situation.facts.upstream == .upToDate,
                     RejoinLeaderRules.isLeaderRunningAsPrimary(situation), !isRestoringFromArchive(situation),
                     situation.settings.removeDataDirectoryOnRewindFailure
                         || situation.settings.removeDataDirectoryOnDivergedTimelines
@@ -226,8 +226,9 @@ enum FollowerRules {
             return .nobody
         }
         if let desired = situation.observation.tags.replicateFrom, desired != situation.me,
-            situation.cluster?.member(desired)?.connectionURL != nil,
-            situation.cluster?.isInReplicationLoop(situation.me, replicatingFrom: desired) == false
+            let upstream = situation.cluster?.member(desired), upstream.connectionURL != nil,
+            situation.cluster?.isInReplicationLoop(situation.me, replicatingFrom: desired) == false,
+            !CascadeBypass.isNeeded(around: upstream, to: leader, situation)
         {
             return .member(desired)
         }

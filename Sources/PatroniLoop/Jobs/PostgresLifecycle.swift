@@ -124,6 +124,7 @@ final class PostgresLifecycle {
     /// Changes the upstream server. The role is unchanged, so the reload or restart callback runs (HA-305, HA-306).
     func follow(_ target: FollowTarget, restart: Bool) async throws(JobFailure) {
         try await replication.follow(cluster.upstream(for: target, settings), restart: restart)
+        walReceiver.recordUpstreamChange()
         if restart {
             await callbacks.didRestart(as: ruleState.role)
         } else {

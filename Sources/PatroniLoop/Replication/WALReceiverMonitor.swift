@@ -41,6 +41,7 @@ final class WALReceiverMonitor {
 
     func observe(_ status: ServerStatus) { state.observe(status, at: now) }
     func recordServerStart() { state.recordStart() }
+    func recordUpstreamChange() { state.recordUpstreamChange() }
 
     /// Makes a stalled WAL receiver reconnect as soon as the DCS shows a running leader. Otherwise PostgreSQL would
     /// wait five seconds before it retries.

@@ -28,6 +28,11 @@ struct WALReceiverState {
         remainingWakeUps = Self.maximumWakeUps
     }
 
+    /// Discards the diagnosis, including one that is in progress, because it concerns the previous upstream server.
+    mutating func recordUpstreamChange() {
+        (streamingObstacle, diagnosedAt) = (nil, nil)
+    }
+
     mutating func observe(_ status: ServerStatus, at now: Moment) {
         switch status {
         // The state of the receiver is unknown.
@@ -71,7 +76,7 @@ struct WALReceiverState {
 
     /// Records why the receiver is stalled. Returns true if the cause has changed.
     mutating func recordDiagnosis(_ result: StreamingFailure?) -> Bool {
-        guard stalledSince != nil, result != streamingObstacle else { return false }
+        guard stalledSince != nil, diagnosedAt != nil, result != streamingObstacle else { return false }
         streamingObstacle = result
         // The obstacle has been removed, so the receiver should retry immediately.
         if result == nil { remainingWakeUps = max(remainingWakeUps, 1) }

@@ -228,7 +228,8 @@ import Testing
         Row(
             "nor because another upstream than the leader lacks it",
             withoutLog.settings(mayRemove).tagged("replicatefrom", "gamma"), memory: found(.none),
-            fires: "following/not-streaming", then: .settles(.notStreaming(leader: "alpha", .walRemoved("segment 9")))),
+            world: { $0.upstream = .needsReload }, fires: "following/change-upstream",
+            then: .begins(.follow(.member("alpha"), restart: false))),
         Row(
             "nor while the archive has it", withoutLog.settings(mayRemove).server(.fromArchive), memory: found(.none),
             fires: "following/no-action", then: .settles(.following(leader: "alpha"))),

@@ -1,0 +1,17 @@
+// Decides when a cascading replica streams from the leader although its upstream member is present.
+
+import PatroniClusterModel
+
+/// A member that was reinitialized has no WAL from before its base backup. A replica that cascades from that member and
+/// needs older WAL can get it only from the leader, which retains it in the replica's slot.
+enum CascadeBypass {
+    /// Whether the replica must stream from `leader` instead of `upstream`. The bypass begins when the upstream lacks
+    /// the required WAL, and ends when the replica has reached the LSN that the upstream has published.
+    static func isNeeded(around upstream: Member, to leader: MemberName, _ situation: Situation) -> Bool {
+        if case .walRemoved = situation.observation.streamingObstacle { return true }
+        guard situation.ruleState.configuredUpstream == .member(leader), let own = situation.runningServer?.position,
+            let published = upstream.position
+        else { return false }
+        return own < published
+    }
+}
