@@ -1,6 +1,7 @@
 // Opens outgoing TCP connections. If DNS is slow, cached addresses are tried, so that a reachable server is not
 // reported as unreachable.
 
+import Glibc
 import NIOCore
 import NIOPosix
 import PatroniPlatform
@@ -56,6 +57,11 @@ struct TCPConnector: Sendable {
         let opened = loop.makePromise(of: (any Channel).self)
         let opening = ClientBootstrap(group: loop).connectTimeout(max(.nanoseconds(1), deadline - .now()))
             .resolver(FixedAddressResolver(addresses: sockets, loop: loop))
+            // A request such as a switchover can take many minutes. Keepalives end it 30 s after the server's host has failed.
+            .channelOption(.socketOption(.so_keepalive), value: 1)
+            .channelOption(.tcpOption(NIOBSDSocket.Option(rawValue: TCP_KEEPIDLE)), value: 10)
+            .channelOption(.tcpOption(NIOBSDSocket.Option(rawValue: TCP_KEEPINTVL)), value: 5)
+            .channelOption(.tcpOption(NIOBSDSocket.Option(rawValue: TCP_KEEPCNT)), value: 4)
             .channelInitializer { [initializeChannel] channel in
                 channel.eventLoop.makeCompletedFuture { try initializeChannel(channel) }
             }.connect(host: addresses.joined(separator: ", "), port: port)
