@@ -44,6 +44,22 @@ import Testing
         #expect(found.isEmpty)
     }
 
+    @Test(arguments: [ControlState.inArchiveRecovery, .inCrashRecovery])
+    func `a recovering server with only an idle checkpointer is stopped immediately after ttl`(_ state: ControlState) {
+        func firstEscalation(isIdle: (Int) -> Bool) -> Int? {
+            var stop = Self.supervision(isPrimary: false)
+            let found = Self.steps(&stop, seconds: 0...100) { second in
+                var snapshot = Look(controlFileState: state)
+                snapshot.hasOnlyIdleCheckpointer = isIdle(second)
+                return snapshot
+            }
+            return found.first { $0.value == .stopImmediately(.interruptedCrashRestart) }?.key
+        }
+        #expect(firstEscalation { $0 >= 2 } == 32)
+        // A restartpoint can take long.
+        #expect(firstEscalation { $0 < 2 } == nil)
+    }
+
     @Test func `before the last checkpoint the sender that stands still behind the others is ended, alone`() {
         var stop = Self.supervision()
         let found = Self.steps(&stop, seconds: 0...6) { second in

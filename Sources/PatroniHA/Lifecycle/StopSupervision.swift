@@ -23,6 +23,8 @@ package struct StopSupervision: Sendable, Hashable {
         package var isFrozen: Bool
         /// The WAL file that is being archived.
         package var archivingFile: String?
+        /// Whether the only server process is a checkpointer that is not writing a checkpoint.
+        package var hasOnlyIdleCheckpointer = false
 
         package init(
             controlFileState: ControlState?, clientCount: Int = 0, walSenders: [WALSenderProcess] = [],
@@ -64,6 +66,7 @@ package struct StopSupervision: Sendable, Hashable {
         case clientsStillConnected = "client sessions did not terminate"
         case overallTimeoutExpired = "the shutdown has exceeded primary_start_timeout (minimum 60 s)"
         case archiveCommandStalled = "the shutdown is blocked by archive_command"
+        case interruptedCrashRestart = "PostgreSQL does not complete a shutdown that has interrupted its crash restart"
         case processesFrozen = "the server processes are suspended (SIGSTOP)"
         case immediateStopIgnored = "the immediate shutdown did not complete"
     }
@@ -94,6 +97,7 @@ package struct StopSupervision: Sendable, Hashable {
     private var isShutdownCheckpointWritten = false
     private var lastShutdownProgressAt: Moment
     private var fileBeingArchived: FileBeingArchived?
+    private var idleInRecoverySince: Moment?
 
     private struct FileBeingArchived: Sendable, Hashable {
         var file: String
@@ -145,6 +149,8 @@ package struct StopSupervision: Sendable, Hashable {
         if let stopTimeout, taken >= stopTimeout { return .primaryStopTimeoutExpired }
         if snapshot.isFrozen, taken >= Self.stallTimeout { return .processesFrozen }
         if snapshot.clientCount > 0, taken >= clientTimeout { return .clientsStillConnected }
+        // If PostgreSQL 15 receives the request while it restarts after a backend crash, it never signals its checkpointer.
+        if let idleInRecoverySince, now - idleInRecoverySince >= clientTimeout { return .interruptedCrashRestart }
         // Stop waiting for a slow archiver. `pg_control` already shows "shut down", so an immediate shutdown loses
         // nothing.
         if isShutdownCheckpointWritten, snapshot.clientCount == 0, snapshot.walSenders.isEmpty, let fileBeingArchived,
@@ -163,6 +169,8 @@ package struct StopSupervision: Sendable, Hashable {
             lastShutdownProgressAt = now
         }
         self.isShutdownCheckpointWritten = isShutDown
+        let isRecovering = [.inArchiveRecovery, .inCrashRecovery].contains(snapshot.controlFileState)
+        idleInRecoverySince = isRecovering && snapshot.hasOnlyIdleCheckpointer ? idleInRecoverySince ?? now : nil
         // The archive timeout restarts for each WAL file, so an archiver that makes progress is never interrupted.
         if fileBeingArchived?.file != snapshot.archivingFile {
             fileBeingArchived = snapshot.archivingFile.map { FileBeingArchived(file: $0, since: now) }

@@ -17,6 +17,11 @@ struct ServerProcess: Sendable, Hashable {
 
     var isWALReceiver: Bool { title.contains("walreceiver") }
 
+    var isLogger: Bool { title.trimmed.hasSuffix(": logger") }
+
+    /// During a shutdown checkpoint or restartpoint, the title continues with `performing shutdown`.
+    var isIdleCheckpointer: Bool { title.trimmed.hasSuffix(": checkpointer") }
+
     /// Whether the process is a WAL sender.
     var isWALSender: Bool { title.contains("walsender ") }
 
@@ -68,11 +73,13 @@ extension Postmaster {
         // Ignore suspended client sessions and WAL senders when deciding whether the server is frozen. A suspended
         // background process blocks the shutdown, whereas the postmaster eventually kills a suspended client session.
         let server = children.filter { !$0.isClientBackend && !$0.isWALSender }
-        return StopSupervision.ProcessSnapshot(
+        var snapshot = StopSupervision.ProcessSnapshot(
             controlFileState: control, clientCount: children.count(where: \.isClientBackend),
             walSenders: children.filter(\.isWALSender).map { .init(pid: $0.pid, sentLSN: $0.sentLSN) },
             isFrozen: isFrozen || server.contains(where: \.isSuspended),
             archivingFile: server.lazy.compactMap(\.fileBeingArchived).first)
+        snapshot.hasOnlyIdleCheckpointer = children.filter { !$0.isLogger }.map(\.isIdleCheckpointer) == [true]
+        return snapshot
     }
 
     /// Sends SIGTERM to the WAL receivers and returns how many were still running.
