@@ -50,13 +50,15 @@ extension Postmaster {
     /// Signals the children repeatedly until all have changed state, because signal delivery is asynchronous.
     private func signalChildren(_ signal: Int32, before end: Moment?, _ time: any TimeSource) async {
         let pid = pid
-        for _ in 0..<20 {
+        for attempt in 0..<20 {
             let isComplete = await offPool { () -> Bool in
                 let children = ProcessTable.children(of: pid)
                 if signal == SIGCONT {
                     for child in children { ProcessHandle(pid: child.pid)?.setFileWritesBlocked(false) }
                 }
-                let others = children.filter { $0.isSuspended != (signal == SIGSTOP) }
+                // The first attempt includes every child. A process that waits for a disk is not suspended yet, but has a
+                // pending SIGSTOP, which only SIGCONT discards.
+                let others = children.filter { attempt == 0 || $0.isSuspended != (signal == SIGSTOP) }
                 for child in others {
                     if let end, time.now >= end { return true }
                     _ = try? ProcessHandle(pid: child.pid)?.send(signal)
