@@ -86,8 +86,9 @@ extension IntegrationTests {
 
                 let told = try await eventually("everybody's reason", within: .seconds(60)) {
                     let told = try await barred.control("why").output
+                    // A member that is comparing timelines reports that job instead of its lasting reason.
                     return told.contains("as reported by \(barred.name)")
-                        && told.contains("as reported by \(late.name)")
+                        && told.contains("as reported by \(late.name)") && !told.contains(" is busy: ")
                         ? told : nil
                 }
                 #expect(

@@ -66,7 +66,10 @@ import Testing
     @Test(arguments: [switchover, agentExit])
     func `the lock is kept after a stop without a shutdown checkpoint`(_ observation: Observation) {
         var shutdown = stopped(observation, with: nil)
-        #expect(outcome(of: &shutdown)?.handoverFailure?.contains("without a shutdown checkpoint") == true)
+        let reason = """
+            PostgreSQL stopped without a shutdown checkpoint, after a crash or a shutdown timeout (see the leader's log)
+            """
+        #expect(outcome(of: &shutdown)?.handoverFailure == reason)
     }
 
     @Test func `a manual failover and the exit of the only member release the lock`() {

@@ -88,7 +88,7 @@ struct ReinitCommand: ControlCommand {
         throw .failed(
             """
             could not reinitialize \(failed.joined(separator: ", "))
-            HINT: The agent retries automatically. Run "patronictl list" to check its progress.
+            HINT: Run "patronictl list" to check the member. If its data has already been removed, the agent retries automatically.
             """
         )
     }
